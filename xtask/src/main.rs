@@ -24,10 +24,13 @@ mod kernel;
 mod kubernetes;
 mod log_campaign;
 mod machine;
+mod manifests;
 mod markdown;
 mod measure;
 mod newer_postgres;
 mod node;
+mod one_machine;
+mod operator;
 mod package;
 mod peer;
 mod postgres;
@@ -40,6 +43,7 @@ mod steady;
 mod steps;
 mod supply_chain;
 mod test_programs;
+mod trial;
 
 use binary::Beside;
 use clap::{Parser, Subcommand};
@@ -82,7 +86,7 @@ enum Task {
     /// The pods of a cluster on a real Kubernetes of this machine: books transfers while pods are killed, and counts them afterwards. As root.
     Kubernetes(kubernetes::Options),
     /// A cluster on three hosts of its own, made by the manual's steps: an update and lost hosts while clients book. As root.
-    Hosts(hosts::Options),
+    Hosts(trial::Options),
     /// Feeds mutated inputs to every reader of foreign bytes, and looks for a panic.
     Fuzz(campaigns::FuzzOptions),
     /// Requests drawn from the OpenAPI description against a running node.

@@ -36,6 +36,11 @@ pub const DASHBOARDS: Tools = Tools {
     folder: "python-dashboards",
     requirements: "xtask/python/dashboards.txt",
 };
+/// Kubernetes' published schemas, and what holds objects against them.
+pub const MANIFESTS: Tools = Tools {
+    folder: "python-manifests",
+    requirements: "xtask/python/manifests.txt",
+};
 /// What stands in for an S3-compatible object store where there is none: `moto_server`.
 pub const OBJECT_STORE: Tools = Tools {
     folder: "object-store",

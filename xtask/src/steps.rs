@@ -5,7 +5,8 @@ use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, ScaleOp
 use crate::process::{cargo, run as run_command, run_quietly, side_by_side};
 use crate::supply_chain::SbomOptions;
 use crate::{
-    clients, dashboards, documents, edges, guide, newer_postgres, schemathesis, supply_chain, test_programs,
+    clients, dashboards, documents, edges, guide, manifests, newer_postgres, schemathesis, supply_chain,
+    test_programs,
 };
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -52,6 +53,8 @@ enum Step {
     Schemathesis,
     /// Grafana knows every field of the dashboards.
     Dashboards,
+    /// Kubernetes knows every field of what is rendered for it.
+    Manifests,
     /// Clients made from the OpenAPI description compile, and talk to a running node.
     Clients,
     /// The manual's examples do what their pages show.
@@ -141,6 +144,7 @@ fn carry_out(step: Step) -> Result<()> {
             schemathesis::run(&options, Beside::Workspace)
         }
         Step::Dashboards => dashboards::check(),
+        Step::Manifests => manifests::check(),
         Step::Clients => clients::run(Beside::Workspace),
         Step::Guide => guide::run(),
         Step::Scale => {

@@ -31,6 +31,7 @@ mod rest;
 mod rights;
 mod server;
 mod settings;
+mod sharing;
 mod stages;
 mod trace;
 mod unread;

@@ -9,6 +9,7 @@ use crate::edge::Edge;
 use crate::error::{ApiError, Place};
 use crate::gate::Gate;
 use crate::operation::{self, Needs, Operation, Permission};
+use crate::sharing::{Sharing, Visitor};
 use crate::stages::{self, Stage};
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -100,12 +101,14 @@ pub(crate) async fn place(State(edge): State<Edge>, request: Request, next: Next
         Identity::Unknown => Needs::Writer,
         _ => operation::needs(asked.operation, request.uri().path()),
     };
-    let location = match consistency(headers, &edge.config.bounds) {
-        Ok(consistency) => cluster.location(needs, consistency).await,
+    let consistency = match consistency(headers, &edge.config.bounds) {
+        Ok(consistency) => consistency,
         Err(error) => return refuse(error, is_grpc),
     };
-    let answered = match location {
+    let is_shared = needs == Needs::Reader && consistency != Consistency::Linearizable && !is_forwarded;
+    let answered = match cluster.location(needs, consistency).await {
         WriterLocation::Here => match edge.decide(&asked) {
+            Ok(()) if is_shared => Ok(cluster.answer_as_any_could(request, next).await),
             Ok(()) => Ok(next.run(request).await),
             Err(error) => Err(error),
         },
@@ -146,9 +149,22 @@ impl Edge {
 pub(crate) struct Cluster {
     pub members: Arc<dyn Members>,
     pub forwarder: Forwarder,
+    pub sharing: Arc<Sharing>,
 }
 
 impl Cluster {
+    /// Answers a read that another node could have had, and has its client try for one where this has too many.
+    async fn answer_as_any_could(&self, mut request: Request, next: Next) -> Response {
+        let visitor = request.extensions_mut().remove::<Visitor>();
+        let leaves = visitor.filter(|visitor| self.sharing.note(visitor, || self.members.reads_elsewhere()));
+        let version = request.version();
+        let mut answer = next.run(request).await;
+        if let Some(visitor) = leaves {
+            visitor.send_away(version, &mut answer);
+        }
+        answer
+    }
+
     /// Where a request is answered.
     async fn location(&self, needs: Needs, consistency: Consistency) -> WriterLocation {
         match (needs, consistency) {

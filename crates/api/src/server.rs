@@ -20,6 +20,7 @@ use crate::past::only_reads;
 use crate::placement::{AnsweredBy, Cluster, forwarder, is_grpc, place, refuse};
 use crate::proxied::{ClientAddress, Proxied};
 use crate::settings::LiveStatus;
+use crate::sharing::{Sharing, Visitor};
 use crate::stages::{Stage, Stages, ToldStages};
 use crate::trace::{TraceContext, TraceId};
 use crate::unread::Unread;
@@ -43,6 +44,7 @@ use socket2::{SockRef, TcpKeepalive};
 use std::future::Future;
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -172,6 +174,7 @@ pub async fn serve_member(
     let cluster = Cluster {
         members,
         forwarder: forwarder(config.tls.others.clone()),
+        sharing: Arc::new(Sharing::new()),
     };
     run(node, Some(cluster), listeners, config, shutdown).await
 }
@@ -366,11 +369,11 @@ struct Visit {
 }
 
 impl Visit {
-    /// To its end. Whoever is slow to begin holds nobody up.
+    /// To its end. Whoever is slow to begin holds nobody up. A stop waits for `_under_way`.
     async fn serve(
         mut self,
         builder: Builder<TokioExecutor>,
-        graceful: Watcher,
+        _under_way: Watcher,
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let opened = tokio::select! {
             opened = door::open(self.stream, self.tls.as_ref(), self.head_timeout) => opened?,
@@ -384,7 +387,10 @@ impl Visit {
         let is_encrypted = matches!(opened.line, door::Line::Encrypted(_));
         let must_be = is_encrypted && self.tls.is_some_and(|tls| !tls.takes_clear());
         let (peer, client) = (opened.peer, self.client);
+        let visitor = Visitor::default();
+        let the_same = visitor.clone();
         let service = router.map_request(move |mut request: hyper::Request<Incoming>| {
+            request.extensions_mut().insert(the_same.clone());
             request.extensions_mut().insert(client.clone());
             if let Some(peer) = &peer {
                 request.extensions_mut().insert(peer.clone());
@@ -397,8 +403,14 @@ impl Visit {
         });
         let stream = FirstBytes::new(opened.line, self.head_timeout);
         let stream = TokioIo::new(Unread::new(stream, self.unread_timeout));
-        let connection = builder.serve_connection(stream, TowerToHyperService::new(service));
-        graceful.watch(connection.into_owned()).await
+        let mut connection = pin!(builder.serve_connection(stream, TowerToHyperService::new(service)));
+        tokio::select! {
+            ended = connection.as_mut() => return ended,
+            _ = self.stopping.wait_for(|is| *is) => {}
+            () = visitor.is_sent_away() => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        connection.await
     }
 }
 

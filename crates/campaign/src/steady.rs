@@ -1,11 +1,11 @@
-//! Clients that book without end while somebody else disturbs the cluster. Owns: what they were told, and that the books agree with it. Must not:
+//! Clients that book, or read, without end while somebody else disturbs the cluster. Owns: what they were told, and that the books agree with it. Must not:
 //! know what is done to whom, or where programs run.
 
 use crate::gaps::{Mark, MarkKind, longest};
 use crate::history::Moment;
 use anyhow::{Result, ensure};
 use client::tls::{Credentials, TlsPaths};
-use client::{Client, Options, Secret, Tls};
+use client::{Client, Freshness, Options, Secret, Tls};
 use ledger::{Account, AccountId, Amount, Code, LedgerId, Transfer, TransferId};
 use serde_json::{Value, json};
 use std::io::BufRead;
@@ -16,6 +16,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Between an answer and the same client's next request.
 const THINK: Duration = Duration::from_millis(20);
+/// The same for those who read: many of them leave a small machine room for the rest.
+const THINK_OF_READERS: Duration = Duration::from_millis(200);
 /// A cluster that begins takes its first accounts late.
 const FIRST_WITHIN: Duration = Duration::from_secs(120);
 
@@ -33,6 +35,9 @@ pub struct Place {
     pub key_file: Option<PathBuf>,
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub clients: u16,
+    /// They look an account up instead, at any node.
+    #[arg(long)]
+    pub read: bool,
 }
 
 /// What all clients heard.
@@ -49,11 +54,22 @@ impl Heard {
         Moment(self.began.elapsed().as_nanos() as u64)
     }
 
+    fn note(&self, kind: MarkKind, client: u16) {
+        let at = self.now();
+        let mut marks = self.marks.lock().expect("clients do not panic");
+        marks.push(Mark { kind, client, at });
+    }
+
+    fn note_failure(&self, error: &client::Error) {
+        let mut failed = self.failed.lock().expect("clients do not panic");
+        failed.push(error.to_string());
+    }
+
     /// What there was between two moments, as JSON.
-    fn between(&self, from: Moment, to: Moment, failed_before: usize) -> Value {
+    fn between(&self, kind: MarkKind, from: Moment, to: Moment, failed_before: usize) -> Value {
         let marks = self.marks.lock().expect("clients do not panic");
         let failed = self.failed.lock().expect("clients do not panic");
-        let gap = longest(&marks, MarkKind::Write, from, to);
+        let gap = longest(&marks, kind, from, to);
         let answered = marks
             .iter()
             .filter(|mark| mark.at > from && mark.at <= to)
@@ -85,7 +101,9 @@ pub async fn run(place: &Place, questions: impl BufRead, mut tell: impl FnMut(&V
     });
     let began = Instant::now();
     // The first administrator may not be there yet, either.
-    while let Err(error) = client.submit_accounts(accounts.to_vec()).await {
+    while !place.read
+        && let Err(error) = client.submit_accounts(accounts.to_vec()).await
+    {
         ensure!(began.elapsed() < FIRST_WITHIN, "no accounts can be made: {error}");
         tokio::time::sleep(THINK).await;
     }
@@ -98,6 +116,10 @@ pub async fn run(place: &Place, questions: impl BufRead, mut tell: impl FnMut(&V
     let mut clients = Vec::new();
     for number in 0..place.clients {
         let (client, heard) = (connect(place).await?, heard.clone());
+        if place.read {
+            clients.push(tokio::spawn(read(client, heard, number)));
+            continue;
+        }
         let transfer = move |count: u64| Transfer {
             id: TransferId(u128::from(world) << 64 | u128::from(number) << 48 | u128::from(count)),
             debit_account_id: account(1),
@@ -109,11 +131,15 @@ pub async fn run(place: &Place, questions: impl BufRead, mut tell: impl FnMut(&V
         };
         clients.push(tokio::spawn(book(client, heard, number, transfer)));
     }
+    let kind = match place.read {
+        true => MarkKind::Any,
+        false => MarkKind::Write,
+    };
     let (mut from, mut failed) = (Moment(0), 0);
     for question in questions.lines() {
         question?;
         let now = heard.now();
-        tell(&heard.between(from, now, failed));
+        tell(&heard.between(kind, from, now, failed));
         (from, failed) = (now, heard.failed.lock().expect("clients do not panic").len());
     }
     heard.ends.store(true, Ordering::Relaxed);
@@ -121,6 +147,10 @@ pub async fn run(place: &Place, questions: impl BufRead, mut tell: impl FnMut(&V
         client.await?;
     }
     let booked = heard.marks.lock().expect("clients do not panic").len();
+    if place.read {
+        tell(&json!({ "read": booked }));
+        return Ok(());
+    }
     let balance = client
         .with_timeout(FIRST_WITHIN)
         .balance(account(2), None)
@@ -157,19 +187,22 @@ async fn book(client: Client, heard: Arc<Heard>, number: u16, transfer: impl Fn(
         // The same one until it has an answer: so nothing is booked that is not counted.
         match client.transfer(transfer(count)).await {
             Ok(_) => {
-                let mark = Mark {
-                    kind: MarkKind::Write,
-                    client: number,
-                    at: heard.now(),
-                };
-                heard.marks.lock().expect("clients do not panic").push(mark);
+                heard.note(MarkKind::Write, number);
                 count += 1;
             }
-            Err(error) => {
-                let mut failed = heard.failed.lock().expect("clients do not panic");
-                failed.push(error.to_string());
-            }
+            Err(error) => heard.note_failure(&error),
         }
         tokio::time::sleep(THINK).await;
+    }
+}
+
+async fn read(client: Client, heard: Arc<Heard>, number: u16) {
+    let client = client.with_freshness(Freshness::Any);
+    while !heard.ends.load(Ordering::Relaxed) {
+        match client.lookup_accounts(&[AccountId(1)]).await {
+            Ok(_) => heard.note(MarkKind::Any, number),
+            Err(error) => heard.note_failure(&error),
+        }
+        tokio::time::sleep(THINK_OF_READERS).await;
     }
 }

@@ -27,6 +27,7 @@
 mod driver;
 mod error;
 mod feed;
+mod freshness;
 mod reads;
 mod repeat;
 mod schedule;
@@ -35,6 +36,7 @@ mod work;
 
 pub use error::Error;
 pub use feed::{AppliedBlock, AppliedFeed, Block, Change, Entry, Feed};
+pub use freshness::Freshness;
 pub use ledger;
 pub use reads::{AccountRecord, Page, Query, Sides, TransferRecord, TrialBalance, TrialBalanceLine};
 pub use schedule::{ScheduledRecord, TransferState};
@@ -94,6 +96,7 @@ pub struct Client {
     work: mpsc::UnboundedSender<Work>,
     grpc: LedgerClient<Channel>,
     timeout: Duration,
+    freshness: Freshness,
     trace: Option<Trace>,
 }
 
@@ -137,6 +140,7 @@ impl Client {
             work,
             grpc,
             timeout: options.timeout,
+            freshness: Freshness::default(),
             trace: None,
         })
     }
@@ -146,6 +150,15 @@ impl Client {
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
             timeout,
+            ..self.clone()
+        }
+    }
+
+    /// The same connection, whose look-ups, queries, balances and trial balances may be older than the latest state.
+    #[must_use]
+    pub fn with_freshness(&self, freshness: Freshness) -> Self {
+        Self {
+            freshness,
             ..self.clone()
         }
     }

@@ -229,6 +229,7 @@ impl Client {
             let left = deadline.saturating_duration_since(Instant::now());
             let mut request = Request::new(message.clone());
             request.set_timeout(left);
+            self.freshness.tell(&mut request);
             if let Some(trace) = &self.trace {
                 trace.tell(&mut request);
             }

@@ -67,7 +67,9 @@ pub fn look(topology: &Topology, secrets: &Path) -> Result<Seen, ClusterError> {
             .map(|host| host.join().expect("asking does not panic"))
             .collect()
     });
-    let mut problems: Vec<String> = hosts.iter().flat_map(of_host).collect();
+    let needed = topology.hosts.iter().zip(&hosts);
+    let needed = needed.filter(|(host, _)| !topology.comes_and_goes(host));
+    let mut problems: Vec<String> = needed.flat_map(|(_, seen)| of_host(seen)).collect();
     let writer = topology.nodes.then(|| {
         let said = ["the ledger has no writer", "several nodes write"];
         one(&hosts, |host| host.writes, said, &mut problems)

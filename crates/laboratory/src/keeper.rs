@@ -13,7 +13,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use topology::{Host, ProcessKind, RenderedFile, TlsMode, write_host};
+use topology::{Host, PASSWORDS_FILE, ProcessKind, RenderedFile, TlsMode, Topology, write_host};
 
 /// PostgreSQL's keeper and nodes end within seconds; the supervisor kills after a minute what does not.
 const RESTARTS_WITHIN: Duration = Duration::from_secs(90);
@@ -104,6 +104,14 @@ for kind; do
     case "$(readlink "/proc/$pid/exe")" in *" (deleted)") echo "$kind" ;; esac
 done"#;
 
+/// Runs a file of SQL where PostgreSQL is the primary, and says so. `$1` is its programs' directory, `$2` that of its socket, `$3` its port.
+const AT_PRIMARY: &str = r#"set -eu
+cd /
+ask="runuser --user postgres -- $1/psql -XqAt -v ON_ERROR_STOP=1 --host $2 --port $3 --dbname postgres"
+[ "$($ask --command "select pg_is_in_recovery()" 2> /dev/null)" = f ] || exit 0
+timeout 60 $ask --file "$4"
+echo primary"#;
+
 /// Who keeps the programs of a cluster's hosts.
 #[derive(Clone, Debug)]
 pub enum Keeper {
@@ -142,6 +150,21 @@ impl Keeper {
 
     pub(crate) fn finish(&self, host: &Host) -> Result<(), ClusterError> {
         self.run(host, FINISH, &[config(host)], &[]).map(drop)
+    }
+
+    /// Gives the roles the passwords that a host's files have now. False where its PostgreSQL is not the primary.
+    pub(crate) fn set_passwords(&self, topology: &Topology, host: &Host) -> Result<bool, ClusterError> {
+        let of = &host.directories;
+        let words = [
+            topology.programs.postgres_directory.display().to_string(),
+            of.run.display().to_string(),
+            topology.ports.postgres.to_string(),
+            of.config.join(PASSWORDS_FILE).display().to_string(),
+        ];
+        Ok(self
+            .run(host, AT_PRIMARY, &words, &[])?
+            .trim_end()
+            .ends_with("primary"))
     }
 
     pub(crate) fn reload(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {

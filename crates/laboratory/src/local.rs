@@ -47,6 +47,7 @@ const LOCAL_DISK_GIB_MAX: u64 = 32;
 
 /// At which the nodes of such a cluster listen for each other.
 const MEMBERS_PORT: u16 = 7401;
+const READERS_PORT: u16 = 7412;
 
 /// Reads the cluster of a directory, or makes the topology of one with three hosts; then writes every file that its
 /// processes need. `program` is this program; it is copied to where every user can run it.
@@ -457,6 +458,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         balance: Balance::default(),
         ports: Ports {
             members: Some(MEMBERS_PORT),
+            balancer_readers: Some(READERS_PORT),
             ..Ports::default()
         },
         programs: Programs {

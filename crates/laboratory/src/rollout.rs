@@ -13,8 +13,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 use topology::{
-    Host, Machine, ProcessKind, Role, Secrets, TlsMode, Topology, Turn, Uptake, at, only_reader, render,
-    turns, uptake,
+    Host, Machine, PASSWORDS_FILE, ProcessKind, Role, Secrets, TlsMode, Topology, Turn, Uptake, at,
+    only_reader, render, turns, uptake,
 };
 
 /// A program that started again reads what it missed before it serves.
@@ -61,7 +61,8 @@ pub fn roll_out(
     let (opened, _) = Secrets::open_for(&mut topology, secrets, SystemTime::now())?;
     let tls = topology.tls.unwrap_or(TlsMode::Off);
     let mut hosts = Vec::new();
-    for host in &topology.hosts {
+    // Pods get their files from Kubernetes.
+    for host in topology.hosts.iter().filter(|host| !topology.is_pod(host)) {
         let machine = Machine::measure(secrets)?;
         let files = render(&topology, host, machine, &opened);
         hosts.push((host, keeper.lay(host, &files, tls, secrets)?));
@@ -107,7 +108,7 @@ pub fn roll_out(
     if is_changed {
         rollout.run(turns(tls), tell)?;
     }
-    for host in &topology.hosts {
+    for (host, _) in &rollout.hosts {
         keeper.finish(host)?;
     }
     if is_to_ask(&topology) {
@@ -125,6 +126,7 @@ impl Rollout<'_> {
             let shared: Vec<_> = files.iter().filter(|file| only_reader(file).is_none()).collect();
             self.keeper.place(host, &shared, self.tls)?;
         }
+        self.set_passwords(tell)?;
         for (kind, turn) in turns.iter().copied() {
             let hosts = self.in_turn(kind);
             let hosts = match turn {
@@ -150,6 +152,22 @@ impl Rollout<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Before any program has a new one: where that fails, all have the old ones. Programs keep their sessions until their turn.
+    fn set_passwords(&self, tell: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
+        let has_new = |files: &[PathBuf]| files.iter().any(|file| file == Path::new(PASSWORDS_FILE));
+        if !self.hosts.iter().any(|(_, files)| has_new(files)) {
+            return Ok(());
+        }
+        for host in self.topology.hosts_with(Role::Postgres) {
+            if self.keeper.set_passwords(self.topology, host)? {
+                tell("PostgreSQL's roles have the passwords of the secrets");
+                return Ok(());
+            }
+        }
+        let problem = "PostgreSQL has no primary that could take the passwords: no program was told anything";
+        Err(ClusterError::Refused(problem.to_owned()))
     }
 
     /// The hosts that run a program, the writer last: so it changes once.

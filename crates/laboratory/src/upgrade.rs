@@ -172,7 +172,7 @@ impl Upgrade<'_> {
         self.keeper
             .take_program(host, &self.topology.programs.shanraq, bytes)?;
         let (asker, tls) = Asker::open(self.topology, self.secrets)?;
-        if asker.writes(host, &tls) && self.topology.hosts_with(Role::Node).count() > 1 {
+        if asker.writes(host, &tls) && self.topology.writers().count() > 1 {
             let handed = hand_over(self.topology, self.secrets, None)?;
             tell(&format!("{} writes instead of {}", handed.to, handed.from));
         }

@@ -32,7 +32,7 @@ const COUNTS_FOR: Duration = Duration::from_mins(10);
 const STANDS_BACK: Duration = Duration::from_secs(2);
 /// How long one that was elected waits for a majority's clocks.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How old another member's word may be that it could write: they are asked twice a second.
+/// How old another member's word may be that it could write, or how much it reads: they are asked twice a second.
 const JUST_NOW: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(20);
 /// Of so many answers the quickest one says how far another member is: a busy host is late now and then.
@@ -69,6 +69,8 @@ struct Heard {
     heights: BTreeMap<String, (Height, BootTime)>,
     /// When each said last that it could write.
     could_write: BTreeMap<String, BootTime>,
+    /// What each answers in a second, those that only read among them.
+    reads: BTreeMap<String, (u32, BootTime)>,
     ledger: Option<Reading>,
     /// Who wrote last.
     writer: Option<String>,
@@ -115,6 +117,10 @@ impl Reading {
             most: i128::from(self.most) + age - i128::from(time),
         }
     }
+}
+
+fn was_just_now(at: BootTime, now: BootTime) -> bool {
+    u128::from(now.0.saturating_sub(at.0)) <= JUST_NOW.as_nanos()
 }
 
 impl Clocks {
@@ -175,7 +181,11 @@ impl Clocks {
 
     async fn ask(&self, other: &Present, channel: Option<Channel>) {
         let name = other.member.name.as_str();
-        self.lock().names.insert(name.to_owned());
+        // Those that only read come and go: no majority waits for them, and no report misses them.
+        let counts = other.member.may_write;
+        if counts {
+            self.lock().names.insert(name.to_owned());
+        }
         let Some(channel) = channel else {
             return;
         };
@@ -184,6 +194,14 @@ impl Clocks {
         match tokio::time::timeout(TIMEOUT, client.clock(ClockRequest {})).await {
             Ok(Ok(reply)) => {
                 let reply = reply.into_inner();
+                if let Some(reads) = reply.reads.filter(|_| reply.name == name) {
+                    self.lock()
+                        .reads
+                        .insert(name.to_owned(), (reads, BootTime::now()));
+                }
+                if !counts {
+                    return;
+                }
                 self.hear(name, &reply, asked, BootTime::now());
                 if self.lock().reports.get(name) != Some(&reply.reports) {
                     self.copy_reports(name, &mut client, reply.reports).await;
@@ -328,8 +346,14 @@ impl Clocks {
     /// Whether another member said just now that it could write.
     pub(crate) fn another_could_write(&self) -> bool {
         let (now, heard) = (BootTime::now(), self.lock());
-        let is_young = |at: &BootTime| u128::from(now.0.saturating_sub(at.0)) <= JUST_NOW.as_nanos();
-        heard.could_write.values().any(is_young)
+        heard.could_write.values().any(|at| was_just_now(*at, now))
+    }
+
+    /// What the other members said just now that they answer in a second.
+    pub(crate) fn reads(&self) -> Vec<u32> {
+        let (now, heard) = (BootTime::now(), self.lock());
+        let young = heard.reads.values().filter(|(_, at)| was_just_now(*at, now));
+        young.map(|(reads, _)| *reads).collect()
     }
 
     /// Whether the time with which this node stamps has left a majority's clocks behind: it is to step down.

@@ -240,8 +240,13 @@ impl Member {
         if let Some(to) = &to {
             // Before the node stops, which cannot be taken back.
             let members = self.whereabouts.elector.members().await?;
-            if *to == self.whereabouts.name || !members.iter().any(|present| present.member.name == *to) {
-                let (name, reason) = (to.clone(), "it is not another member that is there");
+            let refusal = match members.iter().find(|present| present.member.name == *to) {
+                Some(present) if !present.member.may_write => Some("it only reads"),
+                Some(_) if *to != self.whereabouts.name => None,
+                _ => Some("it is not another member that is there"),
+            };
+            if let Some(reason) = refusal {
+                let name = to.clone();
                 return Err(ElectionError::Handover { name, reason }.into());
             }
         }
@@ -303,6 +308,10 @@ impl Members for Member {
     fn primary(&self) -> Option<String> {
         let (writer, primary) = self.clocks.former();
         primary.filter(|_| writer.as_deref() == Some(self.whereabouts.name.as_str()))
+    }
+
+    fn reads_elsewhere(&self) -> Vec<u32> {
+        self.clocks.reads()
     }
 
     fn handover(&self, to: Option<String>) -> BoxFuture<'_, Result<(), String>> {

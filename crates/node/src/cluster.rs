@@ -57,4 +57,8 @@ pub trait Members: Send + Sync + 'static {
     fn reports_version(&self) -> u64;
     /// The server of PostgreSQL at which this node writes, if it does.
     fn primary(&self) -> Option<String>;
+    /// The reads of bounded or any age that each of the other nodes answers in a second, as they said just now.
+    fn reads_elsewhere(&self) -> Vec<u32> {
+        Vec::new()
+    }
 }

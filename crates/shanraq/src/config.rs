@@ -113,6 +113,9 @@ pub struct ClusterConfig {
     /// The port at which it listens for members alone, at the addresses of `server.listen` and `advertise`. Whoever reaches it is
     /// believed. Default: none; members come to the port of the API.
     pub members_port: Option<NonZeroU16>,
+    /// Whether it never becomes the writer. Default: false.
+    #[serde(default)]
+    pub only_reads: bool,
     /// How long a writer that cannot reach etcd stays the writer, in seconds, 1 to 60. Default: 5.
     #[serde(default = "default_lease_s")]
     pub lease_s: u32,
@@ -132,7 +135,7 @@ pub struct ClusterConfig {
 pub struct SentinelConfig {
     /// Patroni's scope.
     pub scope: String,
-    /// All nodes that watch, by the names of their hosts' servers in Patroni; this node's `name` is among them.
+    /// The nodes of whom most must agree with this one, by the names of their hosts' servers in Patroni; its `name` is among them.
     pub nodes: BTreeSet<String>,
     /// The data directory of this host's PostgreSQL, if it has one.
     #[serde(default, deserialize_with = "toml_file::path::deserialize_option")]
@@ -187,7 +190,7 @@ impl ClusterConfig {
             grpc_address: self.advertise.clone(),
             rest_address: self.advertise.clone(),
             members_address: self.members_address(),
-            may_write: true,
+            may_write: !self.only_reads,
             instance: String::new(),
         };
         let mut options = ElectionOptions::new(self.etcd.iter().cloned(), &self.ledger, member)?;

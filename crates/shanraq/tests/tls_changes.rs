@@ -324,6 +324,15 @@ fn a_cluster_moves_to_tls_and_changes_keys_certificates_and_authority_while_clie
     administrator.say(&address, &["key", "end", id]);
     assert!(load.is_refused(&address, options(&key, tls)));
 
+    // Nodes serve only with a password that PostgreSQL takes, and each is waited for.
+    let of_nodes = || std::fs::read(Path::new(cluster.path()).join("secrets/writer")).unwrap();
+    let before = of_nodes();
+    Manual::open(&cluster, &load, "## Passwords").run(0);
+    assert_ne!(of_nodes(), before);
+    cluster.wait("it is healthy with new passwords", |status| {
+        status["healthy"] == true
+    });
+
     let manual = Manual::open(&cluster, &load, "## Certificates");
     let node = cluster.at(1, "node");
     let before = cluster.serial_at(&node);

@@ -10,10 +10,10 @@ pub fn at(host: &Host, port: u16) -> String {
 
 /// Where a host's programs listen. A pod's own address is new at each start, and it is reached by that of its service.
 pub fn listen_at(topology: &Topology, host: &Host, port: u16) -> String {
-    match (&topology.kubernetes, host.address.ip()) {
-        (Some(_), Some(IpAddr::V4(_))) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).to_string(),
-        (Some(_), Some(IpAddr::V6(_))) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).to_string(),
-        _ => at(host, port),
+    match host.address.ip().filter(|_| topology.is_pod(host)) {
+        Some(IpAddr::V4(_)) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).to_string(),
+        Some(IpAddr::V6(_)) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).to_string(),
+        None => at(host, port),
     }
 }
 

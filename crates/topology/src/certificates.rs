@@ -121,6 +121,11 @@ fn public(directory: &Path) -> Result<Option<Pair>, TopologyError> {
     }))
 }
 
+/// Who starts and ends readers in Kubernetes: it looks at metrics, as monitors do.
+pub(crate) fn scaler() -> Identity {
+    Identity::new(pki::Role::Monitor, "scaler").expect("the name is a plain one")
+}
+
 /// The parts that a host's programs play.
 pub(crate) fn parts(topology: &Topology, host: &Host) -> Vec<pki::Role> {
     let is_postgres = host.has(Role::Postgres);
@@ -145,6 +150,13 @@ pub(crate) fn parts(topology: &Topology, host: &Host) -> Vec<pki::Role> {
 
 fn subjects(topology: &Topology, has_public: bool) -> Result<Vec<Subject>, TopologyError> {
     let mut all = vec![Subject::new(Identity::new(pki::Role::Client, OPERATOR)?, &[])];
+    if topology
+        .kubernetes
+        .as_ref()
+        .is_some_and(|it| it.reads_per_node.is_some())
+    {
+        all.push(Subject::new(scaler(), &[]));
+    }
     for host in &topology.hosts {
         for part in parts(topology, host) {
             let identity = Identity::new(part, &host.name.0)?;

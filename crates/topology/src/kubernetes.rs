@@ -11,14 +11,24 @@ use serde::{Deserialize, Serialize};
 pub struct Kubernetes {
     /// The image with this program, as a node has to be.
     pub image: String,
-    /// The image with PostgreSQL, Patroni, etcd and this program, which guards promotions.
-    pub postgres_image: String,
+    /// The image with PostgreSQL, Patroni, etcd and this program, which guards promotions. Default: `image`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres_image: Option<String>,
+    /// Of `etcd` and `postgres`, the roles whose hosts are machines beside Kubernetes. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<Role>,
     /// What a pod's program has of the processor at the least, in thousandths of a core; it takes more where there is more. Default: 100.
     #[serde(default = "Kubernetes::default_cpu_m")]
     pub cpu_m: u32,
-    /// So many nodes there are always, the others while there is much to do. Default: all of them are there always.
+    /// The reads of bounded or any age that a node is to answer in a second: readers are started and ended by that. Default: all are there always.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub nodes_min: Option<usize>,
+    pub reads_per_node: Option<u32>,
+    /// So many readers stay however little is read. Default: 0.
+    #[serde(default)]
+    pub readers_min: usize,
+    /// Whether the vertical autoscaler says what pods should ask for. Default: false.
+    #[serde(default)]
+    pub recommend: bool,
     /// The class of the volumes. Default: the cluster's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class: Option<String>,
@@ -34,14 +44,43 @@ impl Kubernetes {
 }
 
 /// What a pod can be, in the order in which they are needed.
-pub(crate) const ROLES: [Role; 3] = [Role::Etcd, Role::Postgres, Role::Node];
+pub(crate) const ROLES: [Role; 5] = [
+    Role::Etcd,
+    Role::Postgres,
+    Role::Node,
+    Role::Reader,
+    Role::Projection,
+];
 
 impl Topology {
-    /// The hosts with a role as one set of pods, and its name: that of each host without its number.
+    /// Whether a host is a pod, not a machine.
+    pub fn is_pod(&self, host: &Host) -> bool {
+        let kubernetes = self.kubernetes.as_ref();
+        kubernetes.is_some_and(|it| !host.roles.iter().any(|role| it.machines.contains(role)))
+    }
+
+    /// Whether a host is there only while there is much to do.
+    pub fn comes_and_goes(&self, host: &Host) -> bool {
+        let by_load = self.kubernetes.as_ref().filter(|it| it.reads_per_node.is_some());
+        by_load.is_some_and(|it| {
+            let mut readers = self.hosts_with(Role::Reader).skip(it.readers_min);
+            readers.any(|reader| reader.name == host.name)
+        })
+    }
+
+    /// The pods with a role as one set, and its name: that of each host without its number.
     pub(crate) fn pods(&self, role: Role) -> Option<(&str, Vec<&Host>)> {
-        let hosts: Vec<&Host> = self.hosts_with(role).collect();
+        let hosts: Vec<&Host> = self
+            .hosts
+            .iter()
+            .filter(|host| self.is_in_set(host, role))
+            .collect();
         let (set, _) = hosts.first()?.name.0.rsplit_once('-')?;
         Some((set, hosts))
+    }
+
+    fn is_in_set(&self, host: &Host, role: Role) -> bool {
+        self.is_pod(host) && host.roles == [role]
     }
 }
 
@@ -52,7 +91,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     let refuse = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
     let named = [
         ("image", Some(&kubernetes.image)),
-        ("postgres_image", Some(&kubernetes.postgres_image)),
+        ("postgres_image", kubernetes.postgres_image.as_ref()),
         ("storage_class", kubernetes.storage_class.as_ref()),
         ("priority_class", kubernetes.priority_class.as_ref()),
     ];
@@ -68,16 +107,8 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     if kubernetes.cpu_m == 0 {
         return refuse("kubernetes.cpu_m", "must be at least 1");
     }
-    let nodes = topology.hosts_with(Role::Node).count();
-    if kubernetes
-        .nodes_min
-        .is_some_and(|least| !(2..=nodes).contains(&least))
-    {
-        return refuse(
-            "kubernetes.nodes_min",
-            &format!("must be 2 at least, as one may be lost, and {nodes} at most, which the topology names"),
-        );
-    }
+    check_readers(topology, kubernetes)?;
+    check_machines(topology, kubernetes)?;
     if topology.is_loopback() {
         return refuse(
             "kubernetes",
@@ -94,9 +125,63 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         );
     }
     for (index, host) in topology.hosts.iter().enumerate() {
-        check_host(&format!("hosts[{index}]"), host)?;
+        if topology.is_pod(host) {
+            check_host(&format!("hosts[{index}]"), host)?;
+        }
     }
     ROLES.into_iter().try_for_each(|role| check_set(topology, role))
+}
+
+fn check_readers(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
+    let readers = topology.hosts_with(Role::Reader).count();
+    let (field, problem) = match kubernetes.reads_per_node {
+        Some(0) => ("reads_per_node", "must be at least 1".to_owned()),
+        Some(_) if readers == 0 || !topology.nodes => (
+            "reads_per_node",
+            "needs hosts with the role reader, which come and go".to_owned(),
+        ),
+        None if kubernetes.readers_min > 0 => (
+            "readers_min",
+            "needs reads_per_node: without it all readers are there always".to_owned(),
+        ),
+        _ if kubernetes.readers_min > readers => (
+            "readers_min",
+            format!("must be {readers} at most, which the topology names"),
+        ),
+        _ => return Ok(()),
+    };
+    Err(TopologyError::field(format!("kubernetes.{field}"), problem))
+}
+
+/// Pods reach machines, but not the other way round: the addresses of services are Kubernetes' own.
+fn check_machines(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
+    let refuse = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
+    let is_on_machines = |role| kubernetes.machines.contains(&role);
+    if kubernetes
+        .machines
+        .iter()
+        .any(|role| !matches!(role, Role::Etcd | Role::Postgres))
+    {
+        return refuse("kubernetes.machines", "may name etcd and postgres");
+    }
+    if is_on_machines(Role::Postgres) && !is_on_machines(Role::Etcd) {
+        return refuse(
+            "kubernetes.machines",
+            "must name etcd, too: Patroni reaches no pod",
+        );
+    }
+    if is_on_machines(Role::Etcd) && topology.network.is_some() {
+        let problem = "would keep pods from the machines, as their addresses are not known: give those a firewall of your own";
+        return refuse("network", problem);
+    }
+    let is_mixed = |host: &Host| !topology.is_pod(host) && !host.roles.iter().copied().all(is_on_machines);
+    match topology.hosts.iter().position(is_mixed) {
+        Some(index) => refuse(
+            &format!("hosts[{index}].roles"),
+            "a machine has no roles but those of kubernetes.machines",
+        ),
+        None => Ok(()),
+    }
 }
 
 fn check_host(field: &str, host: &Host) -> Result<(), TopologyError> {
@@ -106,12 +191,12 @@ fn check_host(field: &str, host: &Host) -> Result<(), TopologyError> {
         _ => {
             return refuse(
                 "roles",
-                "a pod has one role: etcd, postgres or node. Services are in place of balancers",
+                "a pod has one role: etcd, postgres, node, reader or projection. Services are in place of balancers",
             );
         }
     }
     // The machine that renders says nothing about a pod.
-    if host.memory_mb.is_none() || host.disk_gb.is_none() {
+    if host.memory_mb.is_none() || host.disk_gb.is_none() && !host.has(Role::Projection) {
         return refuse("memory_mb", "and disk_gb must be said for a pod");
     }
     if host.directories.wal.is_some() {
@@ -126,7 +211,7 @@ fn check_set(topology: &Topology, role: Role) -> Result<(), TopologyError> {
         .hosts
         .iter()
         .enumerate()
-        .filter(|(_, host)| host.has(role));
+        .filter(|(_, host)| topology.is_in_set(host, role));
     let mut first: Option<&Host> = None;
     for (number, (index, host)) in hosts.enumerate() {
         let name = &first.unwrap_or(host).name.0;

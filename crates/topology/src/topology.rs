@@ -29,7 +29,7 @@ pub struct Topology {
     /// Whether ledger nodes run in it. Default: true.
     #[serde(default = "yes")]
     pub nodes: bool,
-    /// Whether accounts and transfers are kept as tables of the same database, by a process beside each node of which one
+    /// Whether accounts and transfers are kept as tables of the same database, by processes of which one
     /// at a time works. Default: false; `shanraq cluster up` sets it in the file that it makes.
     #[serde(default)]
     pub projection: bool,
@@ -155,8 +155,11 @@ pub struct Ports {
     /// in the file that it makes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<u16>,
-    /// HAProxy: the ledger's API, any node. Default: 7410.
+    /// HAProxy: the ledger's API. Default: 7410.
     pub balancer_api: u16,
+    /// HAProxy: the same for clients that read, spread over all nodes. Default: none; `shanraq cluster up` sets 7412 in the file that it makes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balancer_readers: Option<u16>,
     /// HAProxy: the PostgreSQL primary. Default: 5000.
     pub balancer_primary: u16,
     /// HAProxy: PostgreSQL replicas. Default: 5001.
@@ -258,6 +261,10 @@ pub enum Role {
     Postgres,
     /// A ledger node.
     Node,
+    /// A ledger node that reads and passes requests on, and never becomes the writer.
+    Reader,
+    /// The SQL projection, apart from the nodes. Where no host has this role, it runs beside each node that may write.
+    Projection,
     /// HAProxy for clients.
     Balancer,
     /// PgBouncer for SQL readers.
@@ -390,6 +397,7 @@ impl Default for Ports {
             node: 7400,
             members: None,
             balancer_api: 7410,
+            balancer_readers: None,
             balancer_primary: 5000,
             balancer_replicas: 5001,
             balancer_health: 7411,
@@ -475,9 +483,14 @@ impl Host {
         "eth0".to_owned()
     }
 
-    /// Whether it has a role.
+    /// Whether it has a role. A reader is a node, too.
     pub fn has(&self, role: Role) -> bool {
-        self.roles.contains(&role)
+        self.roles.contains(&role) || role == Role::Node && self.has(Role::Reader)
+    }
+
+    /// Whether it has a node that can become the writer.
+    pub fn may_write(&self) -> bool {
+        self.roles.contains(&Role::Node)
     }
 }
 
@@ -518,6 +531,11 @@ impl Topology {
         self.hosts.iter().filter(move |host| host.has(role))
     }
 
+    /// The hosts whose nodes can become the writer, in the file's order.
+    pub fn writers(&self) -> impl Iterator<Item = &Host> {
+        self.hosts.iter().filter(|host| host.may_write())
+    }
+
     /// A host by its name.
     ///
     /// # Errors
@@ -538,12 +556,16 @@ impl Topology {
     /// Not among loopback addresses: there a dead host refuses by itself, and one address cannot mean three relays. Nor in Kubernetes, which
     /// refuses for a pod that is gone.
     pub fn has_relays(&self) -> bool {
-        !self.is_loopback() && self.kubernetes.is_none()
+        !self.is_loopback() && !self.hosts_with(Role::Postgres).any(|host| self.is_pod(host))
     }
 
-    /// Whether a host runs the SQL projection: beside a node, whose data keys it needs.
+    /// Whether a host runs the SQL projection.
     pub fn projects_at(&self, host: &Host) -> bool {
-        self.projection && self.nodes && host.has(Role::Node)
+        let is_its_place = match self.hosts_with(Role::Projection).next() {
+            Some(_) => host.has(Role::Projection),
+            None => host.may_write(),
+        };
+        self.projection && self.nodes && is_its_place
     }
 
     /// The processes that run on a host, in the order in which they are started.

@@ -40,6 +40,7 @@ const READERS: &[(&str, ProcessKind, Uptake)] = &[
     ("fence.password", Patroni, Alone),
     ("standby.pgpass", Patroni, Alone),
     ("rewind.sh", Patroni, Alone),
+    ("stop.sh", Patroni, Alone),
     ("pgbackrest/", Patroni, Alone),
     ("node.toml", Node, Restart),
     ("writer.password", Node, Restart),
@@ -203,7 +204,7 @@ pub fn turns(mode: TlsMode) -> &'static [(ProcessKind, Turn)] {
 mod tests {
     use super::*;
 
-    /// For the kernel, for systemd, and for people who run them when the manual says so.
+    /// For the kernel, for systemd, and for PostgreSQL's superuser.
     const NOBODYS: [&str; 5] = [
         "bootstrap.sh",
         "passwords.sql",

@@ -84,6 +84,7 @@ fn other_choices_are_rendered_as_the_golden_files_say() {
     topology.balance.api = topology::BalanceAlgorithm::ConsistentHash;
     topology.balance.replicas = topology::BalanceAlgorithm::Leastconn;
     topology.ports.members = Some(7401);
+    topology.ports.balancer_readers = Some(7412);
     topology.public_url = Some("https://localhost:7410".to_owned());
     topology.hosts[0].directories.wal = Some("/wal/postgres".into());
     topology.generation = Some(2);
@@ -139,6 +140,51 @@ fn a_log_with_a_disk_of_its_own_lies_in_a_directory_of_the_servers_user() {
         let owned = format!("d {around} 0700 postgres ");
         assert!(directories.contains(&owned), "{owned}");
     }
+}
+
+/// The three hosts and a fourth one.
+fn with_another(role: topology::Role) -> Topology {
+    let mut topology = three_hosts();
+    let mut host = topology.hosts[2].clone();
+    host.name = HostName("h4".to_owned());
+    host.address = "192.0.2.4".parse().unwrap();
+    host.roles = vec![role];
+    topology.hosts.push(host);
+    topology.check().unwrap();
+    topology
+}
+
+fn text_at(topology: &Topology, host: &str, path: &str) -> Option<String> {
+    let mut files = rendered(topology, host).into_iter();
+    files
+        .find(|file| file.path == Path::new(path))
+        .map(|file| file.text)
+}
+
+/// A node whose file changes starts again, and writes pause when that is the writer.
+#[test]
+fn nodes_that_are_added_change_nothing_for_those_that_are_there() {
+    for (role, only_reads) in [(topology::Role::Node, false), (topology::Role::Reader, true)] {
+        let grown = with_another(role);
+        let of = |topology: &Topology, host| text_at(topology, host, "node.toml").unwrap();
+        assert_eq!(of(&grown, "h1"), of(&three_hosts(), "h1"));
+        assert_eq!(of(&grown, "h4").contains("\nonly_reads = true\n"), only_reads);
+        assert!(of(&grown, "h4").contains(r#"nodes = ["h1", "h2", "h3", "h4"]"#));
+        assert_eq!(text_at(&grown, "h4", "projection.toml").is_none(), only_reads);
+        assert!(
+            text_at(&grown, "h1", "haproxy.cfg")
+                .unwrap()
+                .contains("server h4 ")
+        );
+    }
+}
+
+#[test]
+fn a_host_for_the_projection_has_it_alone_with_the_keys_and_no_right_to_write() {
+    let topology = with_another(topology::Role::Projection);
+    let has = |host, path| text_at(&topology, host, path).is_some();
+    assert!(has("h4", "projection.toml") && has("h4", "ledger-keys"));
+    assert!(!has("h4", "writer.password") && !has("h1", "projection.toml"));
 }
 
 #[test]

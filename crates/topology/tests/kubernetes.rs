@@ -6,8 +6,9 @@ mod support;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::time::SystemTime;
 use support::{fixed_secrets, pods};
-use topology::{PodFiles, RenderedFile, Secrets, TlsMode, Topology, manifests};
+use topology::{Kubernetes, PodFiles, RenderedFile, Role, Secrets, TlsMode, Topology, manifests};
 
 fn secrets(topology: &Topology) -> Secrets {
     let mut secrets = fixed_secrets();
@@ -25,6 +26,17 @@ fn rendered(tls: TlsMode) -> Vec<RenderedFile> {
 fn text(files: &[RenderedFile], path: &str) -> String {
     let file = files.iter().find(|file| file.path == Path::new(path)).unwrap();
     file.text.clone()
+}
+
+fn settings(topology: &mut Topology) -> &mut Kubernetes {
+    topology.kubernetes.as_mut().unwrap()
+}
+
+/// One document of many.
+fn object<'a>(all: &'a str, kind: &str, name: &str) -> Option<&'a str> {
+    let lines = [format!("\nkind: {kind}\n"), format!("\n  name: {name}\n")];
+    all.split("\n---")
+        .find(|one| lines.iter().all(|line| one.contains(line)))
 }
 
 /// The files of a pod, out of its Secret.
@@ -86,6 +98,15 @@ fn a_pod_listens_wherever_it_is_and_is_called_by_the_address_of_its_service() {
         patroni.contains("  listen: 0.0.0.0:5432\n  connect_address: 10.96.0.32:5432\n"),
         "{patroni}"
     );
+    for line in [
+        "use_unix_socket_repl: true",
+        "local replication shanraq_replication",
+    ] {
+        assert!(
+            patroni.contains(line),
+            "it can ask for its own timeline: {patroni}"
+        );
+    }
     assert!(patroni.contains("fence"), "promotions are guarded: {patroni}");
     let node = of("node-1", "node.toml");
     assert!(
@@ -124,15 +145,9 @@ fn files_are_placed_with_the_modes_that_hosts_have() {
 #[test]
 fn what_pods_cannot_be_is_refused_with_the_field() {
     type Change = fn(&mut Topology);
-    let cases: [(Change, &str); 8] = [
-        (
-            |it| it.hosts[1].roles.push(topology::Role::Node),
-            "hosts[1].roles",
-        ),
-        (
-            |it| it.hosts[4].roles = vec![topology::Role::Balancer],
-            "hosts[4].roles",
-        ),
+    let cases: [(Change, &str); 14] = [
+        (|it| it.hosts[1].roles.push(Role::Node), "hosts[1].roles"),
+        (|it| it.hosts[4].roles = vec![Role::Balancer], "hosts[4].roles"),
         (|it| it.hosts[2].name.0 = "postgres-2".to_owned(), "hosts[2].name"),
         (|it| it.hosts[2].memory_mb = Some(8192), "hosts[2]"),
         (|it| it.hosts[3].disk_gb = None, "hosts[3].memory_mb"),
@@ -141,9 +156,36 @@ fn what_pods_cannot_be_is_refused_with_the_field() {
             |it| it.kubernetes.as_mut().unwrap().image = "a b".to_owned(),
             "kubernetes.image",
         ),
+        (|it| settings(it).readers_min = 1, "kubernetes.readers_min"),
         (
-            |it| it.kubernetes.as_mut().unwrap().nodes_min = Some(1),
-            "kubernetes.nodes_min",
+            |it| settings(it).reads_per_node = Some(0),
+            "kubernetes.reads_per_node",
+        ),
+        (
+            |it| {
+                it.hosts.retain(|host| !host.has(Role::Reader));
+                settings(it).reads_per_node = Some(1);
+            },
+            "kubernetes.reads_per_node",
+        ),
+        (
+            |it| (settings(it).reads_per_node, settings(it).readers_min) = (Some(1), 2),
+            "kubernetes.readers_min",
+        ),
+        (
+            |it| settings(it).machines = vec![Role::Node],
+            "kubernetes.machines",
+        ),
+        (
+            |it| settings(it).machines = vec![Role::Postgres],
+            "kubernetes.machines",
+        ),
+        (
+            |it| {
+                settings(it).machines = vec![Role::Etcd];
+                it.hosts[0].roles.push(Role::Node);
+            },
+            "hosts[0].roles",
         ),
     ];
     for (change, field) in cases {
@@ -155,24 +197,80 @@ fn what_pods_cannot_be_is_refused_with_the_field() {
 }
 
 #[test]
-fn nodes_beyond_the_least_come_by_load() {
+fn readers_come_and_go_by_what_all_nodes_read_beyond_the_share_of_those_that_stay() {
     let mut topology = pods();
-    let mut more = topology.hosts.last().unwrap().clone();
-    more.name.0 = "node-2".to_owned();
-    more.address = "10.96.0.43".parse().unwrap();
-    topology.hosts.push(more);
-    let rendered = |topology: &Topology| text(&manifests(topology, &secrets(topology)), "workloads.yaml");
-    assert!(!rendered(&topology).contains("kind: HorizontalPodAutoscaler"));
-    topology.kubernetes.as_mut().unwrap().nodes_min = Some(2);
-    topology.check().unwrap();
-    let text = rendered(&topology);
-    let (_, scaler) = text.split_once("kind: HorizontalPodAutoscaler").unwrap();
+    topology.tls = Some(TlsMode::On);
+    let fixed = text(&manifests(&topology, &secrets(&topology)), "workloads.yaml");
     assert!(
-        scaler.contains("\n  maxReplicas: 3\n") && scaler.contains("\n  minReplicas: 2\n"),
-        "{scaler}"
+        object(&fixed, "StatefulSet", "reader")
+            .unwrap()
+            .contains("\n  replicas: 1\n")
     );
-    let (_, set) = text
-        .split_once("kind: StatefulSet\nmetadata:\n  labels:\n    app.kubernetes.io/component: node")
-        .unwrap();
-    assert!(set.contains("\n  replicas: 2\n"), "{set}");
+    assert_eq!(object(&fixed, "ScaledObject", "reader"), None);
+
+    settings(&mut topology).reads_per_node = Some(20_000);
+    topology.check().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let (secrets, _) = Secrets::open_for(&mut topology, directory.path(), SystemTime::now()).unwrap();
+    let files = manifests(&topology, &secrets);
+    let (open, kept) = (text(&files, "workloads.yaml"), text(&files, "secrets.yaml"));
+    assert!(
+        !object(&open, "StatefulSet", "reader")
+            .unwrap()
+            .contains("replicas")
+    );
+    assert!(
+        object(&open, "StatefulSet", "node")
+            .unwrap()
+            .contains("\n  replicas: 2\n")
+    );
+    let scaled = object(&open, "ScaledObject", "reader").unwrap();
+    for line in [
+        "formula: \"max(reads - 40000.0, 0.0)\"",
+        "target: \"20000\"",
+        "minReplicaCount: 0",
+        "maxReplicaCount: 1",
+        "url: \"https://10.96.0.20:7410/metrics\"",
+        "authMode: \"bearer,tls\"",
+    ] {
+        assert!(scaled.contains(line), "{line}: {scaled}");
+    }
+    assert!(
+        object(&kept, "Secret", "reader-scaler")
+            .unwrap()
+            .contains("PRIVATE KEY")
+    );
+    assert!(!open.contains("PRIVATE KEY"));
+    let comes_and_goes = topology.hosts.iter().filter(|host| topology.comes_and_goes(host));
+    assert!(comes_and_goes.map(|host| &host.name.0).eq(["reader-0"]));
+}
+
+#[test]
+fn the_vertical_autoscaler_recommends_for_every_set_and_ends_no_pod() {
+    let mut topology = pods();
+    settings(&mut topology).recommend = true;
+    let text = text(&manifests(&topology, &secrets(&topology)), "workloads.yaml");
+    for set in ["etcd", "postgres", "node", "reader", "projection"] {
+        let asked = object(&text, "VerticalPodAutoscaler", set).unwrap();
+        assert!(asked.contains("updateMode: \"Off\""), "{asked}");
+    }
+}
+
+#[test]
+fn etcd_and_postgresql_on_machines_get_no_pods_and_are_found_at_their_addresses() {
+    let mut topology = pods();
+    settings(&mut topology).machines = vec![Role::Etcd, Role::Postgres];
+    topology.hosts[1].name.0 = "first".to_owned();
+    topology.check().unwrap();
+    let files = manifests(&topology, &secrets(&topology));
+    let (open, kept) = (text(&files, "workloads.yaml"), text(&files, "secrets.yaml"));
+    assert!(!open.contains("component: etcd") && !open.contains("component: postgres"));
+    let node = text(&files_of("node-0", &kept).files, "node.toml");
+    assert!(node.contains("\"10.96.0.31:5432\"") && node.contains("listen = \"0.0.0.0:7400\""));
+    let machine = topology::Machine {
+        memory_bytes: 0,
+        disk_bytes: 0,
+    };
+    let files = topology::render(&topology, &topology.hosts[1], machine, &secrets(&topology));
+    assert!(text(&files, "patroni.yml").contains("listen: 10.96.0.31:5432"));
 }

@@ -52,7 +52,19 @@ fn an_unknown_key_is_refused_with_its_line() {
 #[test]
 fn each_field_that_cannot_work_is_named() {
     type Change = fn(&mut Topology);
-    let cases: [(&str, Change); 23] = [
+    let cases: [(&str, Change); 26] = [
+        ("hosts[2].roles", |t| {
+            t.hosts[2].roles.push(topology::Role::Reader)
+        }),
+        ("hosts[2].roles", |t| {
+            t.projection = false;
+            t.hosts[2].roles.push(topology::Role::Projection);
+        }),
+        ("nodes", |t| {
+            let roles = t.hosts.iter_mut().flat_map(|host| &mut host.roles);
+            let nodes = roles.filter(|role| **role == topology::Role::Node);
+            nodes.for_each(|role| *role = topology::Role::Reader);
+        }),
         ("projection", |t| t.nodes = false),
         ("name", |t| t.name = "Two Words".to_owned()),
         ("hosts", |t| t.hosts.clear()),

@@ -1,10 +1,11 @@
 //! A Debian 12 as hosts have it before anything of the cluster is there, and the packages that the cluster wants from the internet: hosts have no way
 //! there. Owns: what is in it.
 
-use super::{FIRST, NAMES, emptied, network};
+use super::{FIRST, NAMES, network};
 use crate::process::{capture, run};
-use crate::{chroot, installed};
-use anyhow::Result;
+use crate::trial::emptied;
+use crate::{chroot, conda, installed};
+use anyhow::{Context, Result};
 use std::fmt::Write;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -89,6 +90,7 @@ impl Base {
                 capture(install.env("PIP_CERT", "/etc/authorities.pem"))?.trim()
             );
         }
+        place_newer_postgres(&base)?;
         place(checks, "usr/bin/stand-in")?;
         let systemctl = base.join("usr/bin/systemctl");
         let _ = fs::remove_file(&systemctl);
@@ -99,6 +101,22 @@ impl Base {
     pub fn path(&self) -> &Path {
         &self.0
     }
+}
+
+/// Where PostgreSQL's own packages have it. It finds its files only where it was installed.
+fn place_newer_postgres(base: &Path) -> Result<()> {
+    let link = base.join("usr/lib/postgresql/18");
+    if link.is_symlink() {
+        return Ok(());
+    }
+    let programs = conda::NEWER_POSTGRES.programs()?;
+    let programs = programs.context("micromamba must be installed: it brings a newer PostgreSQL")?;
+    let installed = programs.parent().context("its programs are in a folder")?;
+    run(Command::new("cp")
+        .args(["--archive", "--parents"])
+        .arg(installed)
+        .arg(base))?;
+    Ok(symlink(installed, link)?)
 }
 
 fn apt(base: &Path, words: &[&str]) -> Result<()> {

@@ -2,9 +2,9 @@
 //! it ends at one moment when it loses its power.
 
 use super::base::Base;
-use super::emptied;
 use super::network::Network;
 use crate::process::run;
+use crate::trial::emptied;
 use anyhow::{Context, Result};
 use std::cell::RefCell;
 use std::fs;

@@ -6,31 +6,19 @@
 mod base;
 mod host;
 mod network;
-mod one_machine;
+mod site;
 
-use crate::binary::{self, Beside};
-use crate::guide;
+pub use site::{Site, address, first};
+
+use crate::operator::Operator;
 use crate::process::{root, run as run_command, target_folder};
-use crate::steady::Steady;
+use crate::steady::{Does, Steady};
+use crate::trial::{CALM, CLIENTS, OUTAGE, Options, READERS, Tried};
+use crate::{guide, one_machine};
 use anyhow::{Context, Result, bail};
-use base::Base;
-use host::Host;
-use network::Network;
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
-
-/// How it is run.
-#[derive(clap::Args)]
-pub struct Options {
-    /// This program, instead of one that is built now.
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
-    /// Leave all of it running afterwards until Enter is pressed.
-    #[arg(long)]
-    stay: bool,
-}
 
 const PAGE: &str = "docs/deployment.md";
 /// The manual's hosts, by their last number, and those that come later; nobody else is in their network.
@@ -39,66 +27,27 @@ const FIRST: usize = 3;
 /// Whose host is lost.
 const PARTS: [&str; 2] = ["writer", "primary"];
 const PATIENCE: Duration = Duration::from_secs(300);
-const CLIENTS: u16 = 4;
-const CALM: Duration = Duration::from_secs(5);
-const OUTAGE: Duration = Duration::from_secs(15);
 /// As a package's upgrade does: another file takes the place of the one that runs.
 const UPGRADE_PACKAGES: &str =
     "for file in /usr/lib/postgresql/15/bin/postgres /usr/bin/etcd /usr/sbin/haproxy; do
     cp -p $file $file.new && mv $file.new $file
 done";
-/// Where the manual says how a cluster grows.
-const GROWTH: (&str, &str) = ("docs/maintenance.md", "\n## More hosts\n");
+/// Where the manual says how a cluster is changed.
+const MAINTENANCE: &str = "docs/maintenance.md";
 
 /// Runs it; an error says what did not come about or was lost.
 pub fn run(options: &Options) -> Result<()> {
-    let shanraq = match &options.program {
-        Some(program) => program.canonicalize()?,
-        None => binary::debug("shanraq", Beside::Nothing)?,
-    };
-    let checks = binary::debug("checks", Beside::Nothing)?;
-    let manual = Manual::read()?;
     let folder = target_folder().join("hosts");
-    fs::create_dir_all(&folder)?;
-    let topology = folder.join("cluster.toml");
-    fs::write(&topology, &manual.topology)?;
-    let program = folder.join("shanraq");
-    // Without what debuggers read it is a tenth as large.
-    run_command(Command::new("strip").arg("-o").arg(&program).arg(&shanraq))?;
-    let base = Base::make(&program, &checks, &topology)?;
-    let network = Network::make()?;
-    let mut hosts = Vec::new();
-    for (name, number) in NAMES.into_iter().zip(1..).take(FIRST) {
-        hosts.push(Host::start(&base, &network, name, number, &folder.join(name))?);
-    }
+    let tried = options.programs(&folder)?;
+    let manual = Manual::read()?;
     let mut trial = Trial {
-        base,
-        network,
-        hosts,
-        checks,
-        folder,
+        site: Site::start(&tried, &manual.topology, &folder)?,
+        tried: &tried,
     };
     let done = trial.set_up(&manual).and_then(|()| trial.disturb());
-    if options.stay {
-        if let Err(error) = &done {
-            println!("it failed: {error:#}");
-        }
-        println!(
-            "{}\nEnter ends it",
-            crate::process::shown(&trial.hosts[0].inside("bash"))
-        );
-        std::io::stdin().read_line(&mut String::new())?;
-    }
-    let pauses = done?;
-    let Trial { checks, folder, .. } = &trial;
-    let (checks, directory) = (checks.clone(), folder.join("one-machine"));
+    options.stay(&done, &trial.site.hosts[0].inside("bash"))?;
     drop(trial);
-    let there = one_machine::pauses(&program, &checks, &directory, &PARTS)?;
-    for ((part, here), there) in PARTS.iter().zip(pauses).zip(there) {
-        let times = here as f64 / there as f64;
-        println!("the {part}'s host is lost: {here} ms, {times:.2} times what it is on one machine");
-    }
-    Ok(())
+    one_machine::compare(&tried, &done?)
 }
 
 /// What it says to do, with the addresses of this network.
@@ -128,19 +77,15 @@ impl Manual {
     }
 }
 
-struct Trial {
-    // Before the network that they are in.
-    hosts: Vec<Host>,
-    network: Network,
-    base: Base,
-    checks: PathBuf,
-    folder: PathBuf,
+struct Trial<'a> {
+    site: Site,
+    tried: &'a Tried,
 }
 
-impl Trial {
+impl Trial<'_> {
     /// As a new operator does at the first host.
     fn set_up(&self, manual: &Manual) -> Result<()> {
-        let first = &self.hosts[0];
+        let first = &self.site.hosts[0];
         // The steps before the first that is a block of its own.
         run_command(
             first
@@ -162,16 +107,9 @@ impl Trial {
         Ok(())
     }
 
-    fn disturb(&mut self) -> Result<Vec<u64>> {
-        let secrets = self.hosts[0].path("/root/shanraq/secrets");
-        let address = format!("https://{}100:7410", network::PREFIX);
-        let mut clients = Steady::start(
-            Command::new(&self.checks),
-            CLIENTS,
-            &address,
-            &secrets.join("pki/issued/client/operator/authorities.pem"),
-            Some(&secrets.join("administrator")),
-        )?;
+    /// Gives back the pause that the loss of each part cost.
+    fn disturb(&mut self) -> Result<Vec<(&'static str, u64)>> {
+        let mut clients = self.clients(7410, CLIENTS, Does::Book)?;
         clients.tell("nothing is disturbed", CALM)?;
         self.operate("shanraq cluster handover --topology cluster.toml")?;
         clients.tell("the writer hands over", CALM)?;
@@ -179,68 +117,97 @@ impl Trial {
         self.operate("cp /usr/bin/shanraq new && printf ' ' >> new")?;
         self.operate("./new cluster upgrade --program ./new --topology cluster.toml --watch 3")?;
         clients.tell("all hosts get another program", CALM)?;
-        for host in &self.hosts {
+        for host in &self.site.hosts {
             run_command(host.inside("sh").args(["-euc", UPGRADE_PACKAGES]))?;
         }
         self.operate("shanraq cluster upgrade --packages --topology cluster.toml")?;
         clients.tell("PostgreSQL, etcd and HAProxy are new", CALM)?;
+        self.follow("Passwords")?;
+        self.wait_until_healthy()?;
+        clients.tell("all passwords are new", CALM)?;
         let mut pauses = Vec::new();
         for part in PARTS {
             let status = self.status()?;
             let name = status[part].as_str().context("nobody has that part")?;
-            let host = self.hosts.iter().find(|host| host.name() == name);
-            let host = host.context("it is a host")?;
+            let host = self.site.host(name)?;
             host.lose_power()?;
             let what = format!("the {part}'s host {name} loses its power");
-            pauses.push(clients.tell(&what, OUTAGE)?);
+            pauses.push((part, clients.tell(&what, OUTAGE)?));
             host.start_again()?;
             self.wait_until_healthy()?;
             clients.tell(&format!("{name} comes back"), CALM)?;
         }
-        self.hosts[1].replace()?;
+        self.site.hosts[1].replace()?;
         self.operate("scp -q /usr/bin/shanraq h2:/usr/bin/ && scp -qr /root/shanraq h2:")?;
         self.operate("ssh h2 'cd shanraq && shanraq cluster install --host h2 --start --replace'")?;
         self.wait_until_healthy()?;
         clients.tell("another machine takes the place of h2", CALM)?;
-        self.grow()?;
+        self.grow(&mut clients)?;
+        self.follow("A new major version of PostgreSQL")?;
         self.wait_until_healthy()?;
-        clients.tell("two more hosts have nodes", CALM)?;
+        clients.tell_of_stop("the ledger moves to PostgreSQL 18", CALM)?;
+        self.operate("grep -qx 18 /var/lib/shanraq/postgres/PG_VERSION")?;
         clients.end()?;
         Ok(pauses)
     }
 
-    /// By the manual's steps for hosts that come later.
-    fn grow(&mut self) -> Result<()> {
-        for (name, number) in NAMES.into_iter().zip(1..).skip(FIRST) {
-            let folder = self.folder.join(name);
-            let host = Host::start(&self.base, &self.network, name, number, &folder)?;
-            self.hosts.push(host);
-            let more = format!(
-                "\n[[hosts]]\nname = \"{name}\"\naddress = \"{}{number}\"\nroles = [\"node\"]\n",
-                network::PREFIX
-            );
+    /// By the manual's steps for hosts that come later, while many clients read.
+    fn grow(&mut self, clients: &mut Steady) -> Result<()> {
+        let mut readers = self.clients(7412, READERS, Does::Read)?;
+        readers.tell("three nodes are read", OUTAGE)?;
+        clients.tell("meanwhile", Duration::ZERO)?;
+        while let Some((name, address)) = self.site.add()? {
+            let more =
+                format!("\n[[hosts]]\nname = \"{name}\"\naddress = \"{address}\"\nroles = [\"reader\"]\n");
             self.operate(&format!("printf '%s' '{more}' >> cluster.toml"))?;
         }
-        let page = fs::read_to_string(root().join(GROWTH.0))?;
-        let section = page
-            .split_once(GROWTH.1)
-            .context("the manual says how it grows")?
-            .1;
-        let blocks = guide::blocks(section);
-        self.operate(&blocks.first().context("it gives the commands")?.text)
+        self.follow("More hosts")?;
+        self.wait_until_healthy()?;
+        let nodes: Vec<String> = (1..=NAMES.len()).map(address).collect();
+        self.operator().wait_until_even(&nodes)?;
+        clients.tell("two more hosts have nodes", Duration::ZERO)?;
+        readers.tell("meanwhile", Duration::ZERO)?;
+        readers.end()
+    }
+
+    /// Does what the first block of a section of the manual says.
+    fn follow(&self, heading: &str) -> Result<()> {
+        let page = fs::read_to_string(root().join(MAINTENANCE))?;
+        let section = page.split_once(&format!("# {heading}\n"));
+        let (_, section) = section.with_context(|| format!("{MAINTENANCE} has no {heading}"))?;
+        self.operate(
+            &guide::blocks(section)
+                .first()
+                .context("it gives the commands")?
+                .text,
+        )
+    }
+
+    /// At a port of the shared address.
+    fn clients(&self, port: u16, count: u16, does: Does) -> Result<Steady> {
+        let address = format!("https://{}:{port}", address(100));
+        self.operator().clients(&self.tried.checks, &address, count, does)
+    }
+
+    /// On this machine.
+    fn operator(&self) -> Operator<'static> {
+        Operator {
+            secrets: self.site.hosts[0].path("/root/shanraq/secrets"),
+            command: Box::new(|program| Command::new(program)),
+        }
     }
 
     /// At the first host that runs, where the operator keeps what they need.
     fn operate(&self, line: &str) -> Result<()> {
         println!("# at h1\n{line}");
-        let mut shell = self.hosts[0].inside("bash");
+        let mut shell = self.site.hosts[0].inside("bash");
         run_command(shell.args(["-euc", &format!("cd /root/shanraq && {line}")]))
     }
 
     /// Asked from outside, where the secrets are the same.
     fn status(&self) -> Result<serde_json::Value> {
-        let program = self.hosts[0].path("/usr/bin/shanraq");
-        let topology = self.hosts[0].path("/root/shanraq/cluster.toml");
+        let program = self.site.hosts[0].path("/usr/bin/shanraq");
+        let topology = self.site.hosts[0].path("/root/shanraq/cluster.toml");
         let output = Command::new(program)
             .args(["cluster", "status", "--json", "--topology"])
             .arg(topology)
@@ -261,12 +228,4 @@ impl Trial {
             std::thread::sleep(Duration::from_millis(200));
         }
     }
-}
-
-/// A directory of its own for each run; what a run before left is gone.
-fn emptied(folder: &Path) -> Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder)?;
-    }
-    Ok(fs::create_dir_all(folder)?)
 }

@@ -25,17 +25,22 @@ impl Network {
     /// Its namespace, with `eth0`.
     pub fn join(&self, host: &str, number: usize) -> Result<String> {
         let namespace = format!("{BRIDGE}-{host}");
-        let cable = format!("{BRIDGE}{number}");
         ip(&["netns", "add", &namespace])?;
-        ip(&[
-            "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
-        ])?;
-        ip(&["link", "set", &cable, "master", BRIDGE, "up"])?;
+        self.plug_in(number, &namespace)?;
         let inside = |words: &[&str]| ip(&[&["-n", &namespace], words].concat());
         inside(&["link", "set", "lo", "up"])?;
         inside(&["address", "add", &format!("{PREFIX}{number}/24"), "dev", "eth0"])?;
         inside(&["link", "set", "eth0", "up"])?;
         Ok(namespace)
+    }
+
+    /// Gives `eth0` to a namespace, by its name or the number of a process in it.
+    pub fn plug_in(&self, number: usize, namespace: &str) -> Result<()> {
+        let cable = format!("{BRIDGE}{number}");
+        ip(&[
+            "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", namespace,
+        ])?;
+        ip(&["link", "set", &cable, "master", BRIDGE, "up"])
     }
 }
 

@@ -1,22 +1,22 @@
 //! The cluster of the trial, as its operator and its clients reach it. Owns: the topology that it is made from, and who plays which part now.
 
 use super::machine::Machine;
+use crate::operator::Operator;
 use crate::process::{capture, run};
-use crate::steady::Steady;
-use anyhow::{Context, Result, bail};
+use crate::steady::{Does, Steady};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-const TOPOLOGY: &str = include_str!("cluster.toml");
 /// Where clients go: the topology's `shared_address`, at the port for them.
 const SERVICE: &str = "https://10.96.0.10:7410";
 /// As the image has it.
 const USER: u32 = 65_532;
 /// A machine that does much else is slow to start nine pods.
-const PATIENCE: Duration = Duration::from_secs(900);
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// What one pod of several is at a time.
 #[derive(Clone, Copy)]
@@ -27,51 +27,95 @@ pub enum Part {
     Primary,
 }
 
+/// How a pod goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum End {
+    /// It is told so, and has time.
+    Deleted,
+    /// Its processes end at once, as with their machine, and another pod comes in its place.
+    Killed,
+}
+
+/// What the topology says of a host.
+struct Host {
+    name: String,
+    address: String,
+    roles: Vec<String>,
+    disk_gb: Option<i64>,
+}
+
 pub struct Cluster<'a> {
     machine: &'a Machine,
     shanraq: &'a Path,
     topology: String,
+    hosts: Vec<Host>,
     folder: PathBuf,
+    operator: Operator<'a>,
+}
+
+impl Host {
+    fn read(host: &toml::Value) -> Option<Self> {
+        let text = |value: &toml::Value| value.as_str().map(str::to_owned);
+        Some(Self {
+            name: text(host.get("name")?)?,
+            address: text(host.get("address")?)?,
+            roles: host.get("roles")?.as_array()?.iter().filter_map(text).collect(),
+            disk_gb: host.get("disk_gb").and_then(toml::Value::as_integer),
+        })
+    }
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(machine: &'a Machine, shanraq: &'a Path, image: &str) -> Self {
-        Self {
+    pub fn new(machine: &'a Machine, shanraq: &'a Path, topology: String) -> Result<Self> {
+        let table: toml::Table = topology.parse()?;
+        let hosts = table["hosts"].as_array().context("it has hosts")?;
+        let hosts: Option<Vec<Host>> = hosts.iter().map(Host::read).collect();
+        let folder = machine.folder().join("cluster");
+        Ok(Self {
             machine,
             shanraq,
-            topology: TOPOLOGY.replace(super::image::NAME, image),
-            folder: machine.folder().join("cluster"),
-        }
+            topology,
+            hosts: hosts.context("hosts have names, addresses and roles")?,
+            operator: Operator {
+                secrets: folder.join("secrets"),
+                command: Box::new(|program| machine.inside(program)),
+            },
+            folder,
+        })
     }
 
-    /// Makes it, as an operator does, and waits until all pods serve.
-    pub fn apply(&self) -> Result<()> {
+    pub fn topology(&self) -> &str {
+        &self.topology
+    }
+
+    /// As an operator does; gives the folder with the files.
+    pub fn render(&self) -> Result<PathBuf> {
         fs::create_dir_all(&self.folder)?;
-        let topology = self.folder.join("cluster.toml");
-        fs::write(&topology, &self.topology)?;
-        self.make_volumes()?;
-        let rendered = self.folder.join("rendered");
+        fs::write(self.folder.join("cluster.toml"), &self.topology)?;
         let mut render = Command::new(self.shanraq);
-        render.args(["cluster", "render", "--topology"]).arg(&topology);
-        run(render.arg("--out").arg(&rendered))?;
-        run(self
-            .machine
-            .kubectl()
-            .args(["apply", "--filename"])
-            .arg(&rendered))?;
+        render.args(["cluster", "render", "--packed", "--out", "rendered"]);
+        run(render.current_dir(&self.folder))?;
+        Ok(self.folder.join("rendered"))
+    }
+
+    /// Makes it, and waits until it is healthy.
+    pub fn apply(&self, rendered: &Path) -> Result<()> {
+        self.make_volumes()?;
         let began = Instant::now();
+        capture(self.machine.kubectl().args(["apply", "--filename"]).arg(rendered))?;
         self.wait_until_well()?;
-        println!("all pods serve after {:.0} s", began.elapsed().as_secs_f64());
+        println!(
+            "the cluster is healthy after {:.0} s",
+            began.elapsed().as_secs_f64()
+        );
         Ok(())
     }
 
     /// Nothing makes volumes on this machine by itself.
     fn make_volumes(&self) -> Result<()> {
-        let topology: toml::Table = self.topology.parse()?;
-        let hosts = topology["hosts"].as_array().context("it has hosts")?;
         let mut volumes = Vec::new();
-        for host in hosts {
-            let name = host["name"].as_str().context("a host has a name")?;
+        for Host { name, disk_gb, .. } in &self.hosts {
+            let Some(disk_gb) = disk_gb else { continue };
             let path = self.folder.join("volumes").join(name);
             fs::create_dir_all(&path)?;
             std::os::unix::fs::chown(&path, Some(USER), Some(USER))?;
@@ -81,39 +125,39 @@ impl<'a> Cluster<'a> {
                 "metadata": { "name": name },
                 "spec": {
                     "storageClassName": "trial",
-                    "capacity": { "storage": format!("{}Gi", host["disk_gb"]) },
+                    "claimRef": { "namespace": "default", "name": format!("data-{name}") },
+                    "capacity": { "storage": format!("{disk_gb}Gi") },
                     "accessModes": ["ReadWriteOnce"],
                     "hostPath": { "path": path },
                 },
             }));
         }
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": volumes });
-        let file = self.folder.join("volumes.json");
-        fs::write(&file, list.to_string())?;
-        run(self.machine.kubectl().args(["apply", "--filename"]).arg(file))
+        self.machine.apply("volumes", &volumes)
     }
 
-    /// Every pod that the cluster needs is there and ready.
+    /// Every pod that is wanted is there and ready, and the cluster says that it is healthy.
     pub fn wait_until_well(&self) -> Result<()> {
         self.repeat(|| {
-            for set in ["etcd", "postgres", "node"] {
-                let sets = self.get(&["statefulset", set])?;
-                let (wanted, ready) = (&sets["spec"]["replicas"], &sets["status"]["readyReplicas"]);
-                if wanted != ready {
-                    bail!("{set}: {ready} of {wanted} pods are ready");
-                }
+            for set in self.list("statefulsets")? {
+                let ready = set["status"]["readyReplicas"].as_u64().unwrap_or(0);
+                let (name, wanted) = (&set["metadata"]["name"], &set["spec"]["replicas"]);
+                ensure!(*wanted == ready, "{name}: {ready} of {wanted} pods are ready");
             }
             // One that goes still counts as ready.
-            let pods = self.get(&["pods"])?;
-            let pods = pods["items"].as_array().context("it is a list")?;
-            match pods
-                .iter()
-                .find(|pod| !pod["metadata"]["deletionTimestamp"].is_null())
-            {
-                Some(pod) => bail!("{} goes", pod["metadata"]["name"]),
-                None => Ok(()),
+            for pod in self.list("pods")? {
+                let about = &pod["metadata"];
+                ensure!(about["deletionTimestamp"].is_null(), "{} goes", about["name"]);
             }
+            let mut status = self.machine.inside(self.shanraq);
+            status.args(["cluster", "status", "--topology"]);
+            let said = status.arg(self.folder.join("cluster.toml")).output()?;
+            ensure!(said.status.success(), "{}", String::from_utf8_lossy(&said.stdout));
+            Ok(())
         })
+    }
+
+    fn list(&self, kind: &str) -> Result<Vec<Value>> {
+        Ok(serde_json::from_value(self.get(&[kind])?["items"].take())?)
     }
 
     fn get(&self, what: &[&str]) -> Result<Value> {
@@ -127,11 +171,21 @@ impl<'a> Cluster<'a> {
         Ok(serde_json::from_str(&said)?)
     }
 
-    /// Ends a pod; without warning where it is not asked.
-    pub fn end(&self, pod: &str, is_asked: bool) -> Result<()> {
+    pub fn end(&self, pod: &str, end: End) -> Result<()> {
         let mut delete = self.machine.kubectl();
         delete.args(["delete", "pod", pod, "--wait=false"]);
-        if !is_asked {
+        if end == End::Killed {
+            let status = self.get(&["pod", pod])?["status"].take();
+            for container in status["containerStatuses"].as_array().into_iter().flatten() {
+                let id = container["containerID"].as_str().unwrap_or_default();
+                let kill = [
+                    "tasks",
+                    "kill",
+                    "--signal=KILL",
+                    id.trim_start_matches("containerd://"),
+                ];
+                capture(self.machine.containers().args(kill))?;
+            }
             delete.args(["--grace-period=0", "--force"]);
         }
         capture(&mut delete).map(drop)
@@ -153,84 +207,90 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// The pod of a set that says yes, asked as an operator.
-    fn one_of(&self, set: &str, question: &str) -> Result<String> {
-        let pki = self.folder.join("secrets/pki/issued/client/operator");
-        let mut found = None;
+    /// The host with that role that says yes.
+    fn one_of(&self, role: &str, question: &str) -> Result<String> {
         self.repeat(|| {
-            // One more node comes by load alone.
-            for number in 0..4 {
-                let pod = format!("{set}-{number}");
-                let Ok(service) = self.get(&["service", &pod]) else {
-                    continue;
-                };
-                let address = service["spec"]["clusterIP"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned();
-                let mut ask = self.machine.inside("curl");
-                ask.args(["--silent", "--fail", "--max-time", "2", "--output", "/dev/null"]);
-                ask.arg("--cacert").arg(pki.join("authorities.pem"));
-                ask.arg("--cert")
-                    .arg(pki.join("certificate.pem"))
-                    .arg("--key")
-                    .arg(pki.join("key.pem"));
-                if capture(ask.arg(format!("https://{address}:{question}"))).is_ok() {
-                    found = Some(pod);
-                    return Ok(());
-                }
-            }
-            bail!("no pod of {set} says yes to {question}")
-        })?;
-        found.context("one was found")
+            let says_yes = |host: &&Host| self.operator.ask(&format!("{}:{question}", host.address)).is_ok();
+            let found = self.hosts_with(role).find(says_yes);
+            Ok(found
+                .with_context(|| format!("no {role} says yes to {question}"))?
+                .name
+                .clone())
+        })
     }
 
-    /// Waits until so many nodes serve.
-    pub fn wait_for_nodes(&self, count: u64) -> Result<()> {
+    fn hosts_with(&self, role: &str) -> impl Iterator<Item = &Host> {
+        self.hosts
+            .iter()
+            .filter(move |host| host.roles.iter().any(|it| it == role))
+    }
+
+    /// Waits until so many readers serve.
+    pub fn wait_for_readers(&self, count: u64) -> Result<()> {
         self.repeat(|| {
-            let set = self.get(&["statefulset", "node"])?;
-            let ready = &set["status"]["readyReplicas"];
-            match *ready == count {
-                true => Ok(()),
-                false => bail!("{ready} nodes are ready, not {count}"),
+            let set = self.get(&["statefulset", "reader"])?;
+            match set["status"]["readyReplicas"].as_u64().unwrap_or(0) {
+                ready if ready == count => Ok(()),
+                ready => bail!("{ready} readers are ready, not {count}"),
             }
         })
     }
 
-    /// Has nodes that are not needed any more go at once, where a cluster in use waits for ten minutes.
+    /// Waits until all nodes and readers answer as many reads.
+    pub fn wait_until_even(&self) -> Result<()> {
+        let nodes = self.hosts_with("node").chain(self.hosts_with("reader"));
+        let addresses: Vec<String> = nodes.map(|node| node.address.clone()).collect();
+        self.operator.wait_until_even(&addresses)
+    }
+
+    /// Has readers that are not needed any more go at once, where a cluster in use waits for ten minutes.
     pub fn calm_down_quickly(&self) -> Result<()> {
         let soon = json!({
             "stabilizationWindowSeconds": 15,
             "policies": [{ "type": "Pods", "value": 1, "periodSeconds": 15 }],
         });
-        let patch = json!({ "spec": { "behavior": { "scaleDown": soon } } }).to_string();
-        let change = ["patch", "hpa", "node", "--type=merge", "--patch", &patch];
+        let advanced = json!({ "horizontalPodAutoscalerConfig": { "behavior": { "scaleDown": soon } } });
+        let patch = json!({ "spec": { "cooldownPeriod": 30, "advanced": advanced } }).to_string();
+        let change = [
+            "patch",
+            "scaledobject",
+            "reader",
+            "--type=merge",
+            "--patch",
+            &patch,
+        ];
         capture(self.machine.kubectl().args(change)).map(drop)
     }
 
+    /// Tells what the vertical autoscaler would have each container ask for.
+    pub fn tell_recommendations(&self) -> Result<()> {
+        for set in self.list("verticalpodautoscalers")? {
+            let name = &set["metadata"]["name"];
+            let all = set["status"]["recommendation"]["containerRecommendations"].as_array();
+            for one in all.with_context(|| format!("nothing is recommended for {name}"))? {
+                println!(
+                    "{} of {name} should ask for {}",
+                    one["containerName"], one["target"]
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// Clients, which come by the service.
-    pub fn clients(&self, checks: &Path, count: u16) -> Result<Steady> {
-        let secrets = self.folder.join("secrets");
-        let authorities = secrets.join("pki/issued/client/operator/authorities.pem");
-        let checks = self.machine.inside(checks);
-        Steady::start(
-            checks,
-            count,
-            SERVICE,
-            &authorities,
-            Some(&secrets.join("administrator")),
-        )
+    pub fn clients(&self, checks: &Path, count: u16, does: Does) -> Result<Steady> {
+        self.operator.clients(checks, SERVICE, count, does)
     }
 
     /// Tries until it succeeds.
-    fn repeat(&self, mut attempt: impl FnMut() -> Result<()>) -> Result<()> {
+    fn repeat<T>(&self, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
         let deadline = Instant::now() + PATIENCE;
-        while let Err(error) = attempt() {
-            if Instant::now() > deadline {
-                return Err(error.context(format!("not within {} s", PATIENCE.as_secs())));
+        loop {
+            match attempt() {
+                // Each look takes a process of `kubectl`, on the cores that the pods have.
+                Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_secs(1)),
+                done => return done.with_context(|| format!("not within {} s", PATIENCE.as_secs())),
             }
-            std::thread::sleep(Duration::from_millis(200));
         }
-        Ok(())
     }
 }

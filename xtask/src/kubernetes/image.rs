@@ -45,11 +45,7 @@ pub fn build(shanraq: &Path) -> Result<()> {
     fs::create_dir_all(&context)?;
     let packaging = root().join("packaging/postgres");
     fs::copy(packaging.join("programs.toml"), context.join("programs.toml"))?;
-    // Without what debuggers read it is a tenth as large.
-    run(Command::new("strip")
-        .arg("-o")
-        .arg(context.join("shanraq"))
-        .arg(shanraq))?;
+    fs::copy(shanraq, context.join("shanraq"))?;
     let mut build = Command::new("podman");
     build.args(["--runtime", "runc", "build", "--quiet", "--network", "host"]);
     build.args(["--ulimit", "nofile=1024:1024", "--ulimit", "nproc=1024:1024"]);

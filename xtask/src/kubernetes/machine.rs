@@ -4,6 +4,7 @@
 
 use super::programs::Programs;
 use crate::process::{capture, run};
+use crate::trial::emptied;
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -14,9 +15,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The machine's own address.
-const ADDRESS: &str = "10.77.0.1";
+pub const ADDRESS: &str = "10.77.0.1";
 /// Of pods. The trial's topology has addresses of [`SERVICES`].
-const PODS: &str = "10.88.0.0/24";
+pub const PODS: &str = "10.88.0.0/24";
 const SERVICES: &str = "10.96.0.0/16";
 /// How long any of its programs may take to answer on a machine that does much else.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -32,9 +33,7 @@ pub struct Machine {
 impl Machine {
     /// Starts it; `folder` is emptied.
     pub fn start(programs: Programs, folder: &Path) -> Result<Self> {
-        if folder.exists() {
-            fs::remove_dir_all(folder)?;
-        }
+        emptied(folder)?;
         fs::create_dir_all(folder.join("cni"))?;
         // It takes in, and forgets, whatever loses its parent. What the programs write beside their folders is gone with it.
         let script = "mount -t tmpfs none /run && mkdir -p /run/netns && mount -t tmpfs none /var/log && echo up && \
@@ -157,24 +156,6 @@ impl Machine {
                 "--conntrack-max-per-core=0",
             ],
         )?;
-        let as_whom = ["", "authentication-", "authorization-"]
-            .map(|purpose| format!("--{purpose}{}", &kubeconfig[2..]));
-        let how = [
-            "--secure-port=4443",
-            "--kubelet-insecure-tls",
-            "--kubelet-preferred-address-types=InternalIP",
-            "--metric-resolution=15s",
-            &format!("--cert-dir={}", file("certificates")),
-        ];
-        let arguments: Vec<&str> = as_whom.iter().map(String::as_str).chain(how).collect();
-        self.begin(
-            "metrics-server",
-            &self.programs.metrics.join("metrics-server"),
-            &arguments,
-        )?;
-        let metrics = self.folder.join("metrics.yaml");
-        fs::write(&metrics, include_str!("metrics.yaml"))?;
-        capture(self.kubectl().args(["apply", "--filename"]).arg(metrics))?;
         self.wait("the machine takes pods", || {
             let wait = ["wait", "--for=condition=Ready", "node/node", "--timeout=20s"];
             capture(self.kubectl().args(wait)).map(drop)
@@ -309,15 +290,7 @@ conf_dir = \"{folder}/cni\"
             .args(["save", "--quiet", "--output"])
             .arg(&file)
             .arg(image))?;
-        let import = [
-            "--address",
-            "/run/containerd.sock",
-            "--namespace",
-            "k8s.io",
-            "images",
-            "import",
-        ];
-        capture(self.inside("ctr").args(import).arg(&file))?;
+        capture(self.containers().args(["images", "import"]).arg(&file))?;
         Ok(fs::remove_file(&file)?)
     }
 
@@ -333,7 +306,8 @@ conf_dir = \"{folder}/cni\"
         command
     }
 
-    fn inner(&self) -> String {
+    /// Its first process, by its number outside.
+    pub fn inner(&self) -> String {
         let id = self.first.id();
         let children = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap_or_default();
         children.split(' ').next().unwrap_or_default().to_owned()
@@ -345,14 +319,33 @@ conf_dir = \"{folder}/cni\"
         command
     }
 
-    fn begin(&self, name: &str, program: &Path, arguments: &[&str]) -> Result<()> {
-        let log = File::create(self.folder.join(format!("{name}.log")))?;
-        let mut command = self.inside(program);
+    /// Makes objects; they are kept in a file of that name.
+    pub fn apply(&self, name: &str, objects: &[Value]) -> Result<()> {
+        let file = self.folder.join(format!("{name}.json"));
+        fs::write(
+            &file,
+            json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string(),
+        )?;
+        capture(self.kubectl().args(["apply", "--filename"]).arg(file)).map(drop)
+    }
+
+    /// A command for what runs its containers.
+    pub fn containers(&self) -> Command {
+        let mut command = self.inside("ctr");
+        command.args(["--address", "/run/containerd.sock", "--namespace", "k8s.io"]);
         command
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
+    }
+
+    fn begin(&self, name: &str, program: &Path, arguments: &[&str]) -> Result<()> {
+        let mut command = self.inside(program);
+        command.args(arguments);
+        self.spawn(name, command)
+    }
+
+    /// Starts a command of [`Self::inside`], with a log of that name.
+    pub fn spawn(&self, name: &str, mut command: Command) -> Result<()> {
+        let log = File::create(self.folder.join(format!("{name}.log")))?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         command.spawn().with_context(|| format!("cannot start {name}"))?;
         Ok(())
     }

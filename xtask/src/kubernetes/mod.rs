@@ -1,117 +1,109 @@
 //! A cluster of pods on a real Kubernetes. Owns: the trial: one `kubectl apply`, transfers that are booked through the service while pods are
-//! killed, and their count afterwards.
+//! killed, replaced and added, and their count afterwards.
 
+mod autoscalers;
+mod beside_machines;
 mod cluster;
 mod image;
 mod machine;
 mod programs;
 
-use crate::binary::{self, Beside};
+use crate::one_machine;
 use crate::process::target_folder;
+use crate::steady::{Does, Steady};
+use crate::trial::{self, CALM, CLIENTS, OUTAGE, READERS, Tried};
 use anyhow::Result;
-use cluster::{Cluster, Part};
+use autoscalers::Autoscalers;
+use cluster::{Cluster, End, Part};
 use machine::Machine;
 use programs::Programs;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+const TOPOLOGY: &str = include_str!("cluster.toml");
+/// Whose pod goes.
+const PARTS: [(&str, Part); 2] = [("writer", Part::Writer), ("primary", Part::Primary)];
 
 /// How it is run.
 #[derive(clap::Args)]
 pub struct Options {
-    /// This program, instead of one that is built now.
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
+    #[command(flatten)]
+    trial: trial::Options,
     /// This image of Podman's for all pods, instead of one that is built now.
     #[arg(long, value_name = "NAME")]
     image: Option<String>,
-    /// Leave all of it running afterwards until Enter is pressed.
+    /// Nodes alone are pods; etcd and PostgreSQL are on three hosts beside Kubernetes.
     #[arg(long)]
-    stay: bool,
+    machines: bool,
 }
 
 /// Runs it; an error says what did not come about or was lost.
 pub fn run(options: &Options) -> Result<()> {
-    let shanraq = match &options.program {
-        Some(program) => program.canonicalize()?,
-        None => binary::debug("shanraq", Beside::Nothing)?,
-    };
-    let checks = binary::debug("checks", Beside::Nothing)?;
+    let folder = target_folder().join("kubernetes");
+    let tried = options.trial.programs(&folder)?;
     let programs = Programs::install()?;
+    let autoscalers = (!options.machines).then(Autoscalers::install).transpose()?;
     let image = match &options.image {
         Some(image) => image,
         None => {
-            image::build(&shanraq)?;
+            image::build(&tried.shanraq)?;
             image::NAME
         }
     };
-    let machine = Machine::start(programs, &target_folder().join("kubernetes/machine"))?;
+    let topology = TOPOLOGY.replace(image::NAME, image);
+    let machine = Machine::start(programs, &folder.join("machine"))?;
     machine.load(image)?;
-    let cluster = Cluster::new(&machine, &shanraq, image);
-    let done = cluster.apply().and_then(|()| disturb(&cluster, &checks));
-    if options.stay {
-        if let Err(error) = &done {
-            println!("it failed: {error:#}");
+    let Some(autoscalers) = autoscalers else {
+        let cluster = Cluster::new(&machine, &tried.shanraq, beside_machines::topology(&topology)?)?;
+        let done = beside_machines::run(&machine, &cluster, &tried);
+        options.trial.stay(&done, &machine.kubectl())?;
+        return done;
+    };
+    autoscalers.start(&machine)?;
+    let done = disturb(&Cluster::new(&machine, &tried.shanraq, topology)?, &tried);
+    options.trial.stay(&done, &machine.kubectl())?;
+    drop(machine);
+    one_machine::compare(&tried, &done?)
+}
+
+/// Clients book all the while. What was acknowledged must be there afterwards, once. Gives back the pause that the loss of each part cost.
+fn disturb(cluster: &Cluster, tried: &Tried) -> Result<Vec<(&'static str, u64)>> {
+    cluster.apply(&cluster.render()?)?;
+    let mut clients = cluster.clients(&tried.checks, CLIENTS, Does::Book)?;
+    clients.tell("nothing is disturbed", CALM)?;
+    let mut pauses = Vec::new();
+    for (name, part) in PARTS {
+        for (end, word) in [(End::Deleted, "deleted"), (End::Killed, "killed")] {
+            let pod = cluster.find(part)?;
+            cluster.end(&pod, end)?;
+            let pause = clients.tell(&format!("the {name}'s pod {pod} is {word}"), OUTAGE)?;
+            pauses.extend((end == End::Killed).then_some((name, pause)));
+            cluster.wait_until_well()?;
+            clients.tell(&format!("{pod} is back"), Duration::ZERO)?;
         }
-        println!("{}\nEnter ends it", crate::process::shown(&machine.kubectl()));
-        std::io::stdin().read_line(&mut String::new())?;
     }
-    done
-}
-
-/// What is done to a pod, and to which.
-struct Disturbance {
-    what: &'static str,
-    to: Part,
-    /// Whether it may end in good order.
-    is_asked: bool,
-}
-
-const DISTURBANCES: [Disturbance; 4] = [
-    Disturbance {
-        what: "the writer's pod is deleted",
-        to: Part::Writer,
-        is_asked: true,
-    },
-    Disturbance {
-        what: "the writer's pod is killed",
-        to: Part::Writer,
-        is_asked: false,
-    },
-    Disturbance {
-        what: "the pod of PostgreSQL's primary is deleted",
-        to: Part::Primary,
-        is_asked: true,
-    },
-    Disturbance {
-        what: "the pod of PostgreSQL's primary is killed",
-        to: Part::Primary,
-        is_asked: false,
-    },
-];
-
-/// Clients book all the while. What was acknowledged must be there afterwards, once.
-fn disturb(cluster: &Cluster, checks: &Path) -> Result<()> {
-    let mut clients = cluster.clients(checks, 4)?;
-    clients.tell("nothing is disturbed", Duration::from_secs(5))?;
-    for disturbance in &DISTURBANCES {
-        let pod = cluster.find(disturbance.to)?;
-        cluster.end(&pod, disturbance.is_asked)?;
-        clients.tell(&format!("{} ({pod})", disturbance.what), Duration::from_secs(15))?;
-        cluster.wait_until_well()?;
-        clients.tell(&format!("{pod} is back"), Duration::ZERO)?;
-    }
-    for set in ["etcd", "postgres", "node"] {
+    for set in ["etcd", "postgres", "node", "projection"] {
         cluster.renew(set)?;
         cluster.wait_until_well()?;
         clients.tell(&format!("all pods of {set} are new"), Duration::ZERO)?;
     }
+    scale(cluster, tried, &mut clients)?;
     clients.end()?;
-    let mut many = cluster.clients(checks, 64)?;
-    cluster.wait_for_nodes(4)?;
-    many.tell("under load there is another node", Duration::ZERO)?;
-    many.end()?;
+    cluster.tell_recommendations()?;
+    Ok(pauses)
+}
+
+/// Three nodes become five while many clients read, and three again when those are gone.
+fn scale(cluster: &Cluster, tried: &Tried, clients: &mut Steady) -> Result<()> {
+    cluster.wait_for_readers(0)?;
+    let mut readers = cluster.clients(&tried.checks, READERS, Does::Read)?;
+    readers.tell("three nodes are read", CALM)?;
+    clients.tell("meanwhile", Duration::ZERO)?;
+    cluster.wait_for_readers(2)?;
+    cluster.wait_until_even()?;
+    readers.tell("two readers have come", Duration::ZERO)?;
+    clients.tell("meanwhile", Duration::ZERO)?;
+    readers.end()?;
     cluster.calm_down_quickly()?;
-    cluster.wait_for_nodes(3)?;
-    println!("without load it goes");
-    Ok(())
+    cluster.wait_for_readers(0)?;
+    clients.tell("without reads they go", CALM).map(drop)
 }

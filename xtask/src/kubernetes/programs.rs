@@ -1,11 +1,9 @@
 //! Where the trial's programs come from. Owns: their versions.
 
 use crate::conda::Package;
-use crate::installed;
-use crate::process::{apt_install, find, run};
+use crate::process::{apt_install, find};
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const SERVER: Package = Package {
     folder: "kubernetes/server",
@@ -19,8 +17,6 @@ const CLIENT: Package = Package {
     folder: "kubernetes/client",
     wanted: "kubernetes-client=1.34.3",
 };
-/// Tells how busy pods are. It comes as source.
-const METRICS: &str = "sigs.k8s.io/metrics-server/cmd/metrics-server@v0.8.1";
 const GO: Package = Package {
     folder: "kubernetes/go",
     wanted: "go=1.26",
@@ -45,7 +41,6 @@ pub struct Programs {
     pub server: PathBuf,
     pub node: PathBuf,
     pub client: PathBuf,
-    pub metrics: PathBuf,
 }
 
 impl Programs {
@@ -64,17 +59,14 @@ impl Programs {
             server: installed(&SERVER)?,
             node: installed(&NODE)?,
             client: installed(&CLIENT)?,
-            metrics: install_metrics()?,
         })
     }
 }
 
-fn install_metrics() -> Result<PathBuf> {
-    installed::folder("kubernetes/metrics", METRICS, |folder| {
-        let go = match find("go") {
-            Some(go) => go,
-            None => GO.programs()?.context(MICROMAMBA)?.join("go"),
-        };
-        run(Command::new(go).args(["install", METRICS]).env("GOBIN", folder))
-    })
+/// What builds the programs that come as source.
+pub fn go() -> Result<PathBuf> {
+    match find("go") {
+        Some(go) => Ok(go),
+        None => Ok(GO.programs()?.context(MICROMAMBA)?.join("go")),
+    }
 }

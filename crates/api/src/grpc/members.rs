@@ -95,6 +95,7 @@ impl Members for Service {
             reports: cluster.members.reports_version(),
             lease_left_ms: cluster.members.lease_left().map_or(0, milliseconds),
             can_write: node.can_write(),
+            reads: Some(cluster.sharing.reads()),
         }))
     }
 

@@ -435,6 +435,11 @@ pub(crate) async fn metrics(State(edge): State<Edge>, headers: HeaderMap) -> Res
     let mut text = Exposition::accepted(accept.unwrap_or_default());
     edge.node.write_metrics(&mut text);
     edge.metrics.write(&mut text);
+    if let Some(cluster) = &edge.cluster {
+        cluster
+            .sharing
+            .write(&mut text, &cluster.members.reads_elsewhere());
+    }
     edge.limits.watch.write(&mut text);
     if let Some(tracer) = &edge.watch.tracer {
         tracer.write(&mut text);

@@ -312,10 +312,9 @@ fn render(args: &RenderArgs) -> Result<()> {
         for file in manifests {
             println!("{}", args.out.join(file.path).display());
         }
-        return Ok(());
     }
     let mut tree = Vec::new();
-    let hosts = topology.hosts.iter();
+    let hosts = topology.hosts.iter().filter(|host| !topology.is_pod(host));
     for host in hosts.filter(|host| chosen.as_ref().is_none_or(|name| *name == host.name)) {
         if args.packed {
             PackedHost::make(&args.topology, &topology, host, &secrets, &directory)?.write(&args.out)?;

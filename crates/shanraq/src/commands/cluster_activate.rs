@@ -48,13 +48,16 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
         Err(error) => problems.push(format!("{who} does not say what it knows: {error:#}")),
     };
     let mut nodes = Vec::new();
-    for host in topology.hosts_with(Role::Node) {
-        let address = at(host, topology.ports.node);
-        check(
-            format!("the node of {}", host.name.0),
-            known_by_node(&address, &options),
-        );
-        nodes.push(address);
+    for host in &topology.hosts {
+        if host.has(Role::Node) {
+            let address = at(host, topology.ports.node);
+            let known = known_by_node(&address, &options);
+            // One that is not there starts as the others are.
+            if known.is_ok() || !topology.comes_and_goes(host) {
+                check(format!("the node of {}", host.name.0), known);
+                nodes.push(address);
+            }
+        }
         if topology.projects_at(host) {
             let address = at(host, topology.ports.projection);
             let who = format!("the projection of {}", host.name.0);

@@ -8,6 +8,7 @@ mod members;
 mod migrate;
 mod pgbackrest;
 mod projection;
+mod readers;
 mod released;
 mod rewind;
 mod support;

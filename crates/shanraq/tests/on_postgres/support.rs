@@ -87,10 +87,19 @@ impl World {
 
     /// The same with a lease that does not run out during a test.
     pub fn serve_member_with_long_lease(&self, name: &str, etcd: &[String]) -> Node {
+        self.serve_member_told(name, etcd, "lease_s = 60")
+    }
+
+    /// One that never writes.
+    pub fn serve_reader(&self, name: &str, etcd: &[String]) -> Node {
+        self.serve_member_told(name, etcd, "only_reads = true")
+    }
+
+    fn serve_member_told(&self, name: &str, etcd: &[String], setting: &str) -> Node {
         let mut command = self.member(name, etcd);
         let path = self.path(&format!("{name}.toml"));
         let config = std::fs::read_to_string(&path).unwrap();
-        std::fs::write(&path, format!("{config}lease_s = 60\n")).unwrap();
+        std::fs::write(&path, format!("{config}{setting}\n")).unwrap();
         Node::start(&mut command)
     }
 

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 pub const WITHIN: Duration = Duration::from_secs(600);
 
 /// A cluster's ports, in the order in which they follow one another from [`Cluster::first_port`] on.
-const PORTS: [(&str, Speaks); 20] = [
+const PORTS: [(&str, Speaks); 21] = [
     ("etcd_client", Speaks::Tls),
     ("etcd_peer", Speaks::Tls),
     ("postgres", Speaks::Postgres),
@@ -26,6 +26,7 @@ const PORTS: [(&str, Speaks); 20] = [
     ("node", Speaks::Tls),
     ("members", Speaks::Tls),
     ("balancer_api", Speaks::Tls),
+    ("balancer_readers", Speaks::Tls),
     ("balancer_primary", Speaks::Postgres),
     ("balancer_replicas", Speaks::Postgres),
     ("balancer_health", Speaks::Tls),

@@ -2,7 +2,7 @@
 
 use super::haproxy_tls as encrypted;
 use super::tls::mode;
-use super::{HEADER, haproxy_headers, haproxy_limits, haproxy_log};
+use super::{HEADER, haproxy_headers, haproxy_limits, haproxy_log, haproxy_readers};
 use crate::address::{at, patroni_published};
 use crate::{BalanceAlgorithm, Host, Role, TlsMode, Topology};
 use std::fmt::Write;
@@ -13,6 +13,8 @@ const CONNECTIONS_MAX: usize = 8_000;
 /// Of those, what each port may have, so that nobody is shut out by those who stay at another; with the relays to 18 servers they are
 /// all given away. PostgreSQL takes 200 sessions a server, and says so to whoever is one too many.
 pub(super) const API_CONNECTIONS_MAX: usize = 5_000;
+/// Where clients that read have a port of their own, it has these of the API's.
+pub(super) const READERS_CONNECTIONS_MAX: usize = 2_000;
 const POSTGRES_CONNECTIONS_MAX: usize = 1_000;
 const HEALTH_CONNECTIONS_MAX: usize = 100;
 const RELAY_CONNECTIONS_MAX: usize = 50;
@@ -79,6 +81,7 @@ frontend health
                 TlsMode::On => encrypted::api(topology, host),
                 _ => api(topology, host),
             };
+            text += &haproxy_readers::frontend(topology, host);
             text += &haproxy_limits::table();
         }
         text += &primary(topology, host);
@@ -107,7 +110,7 @@ fn api(topology: &Topology, host: &Host) -> String {
         "
 frontend api
     mode tcp
-{binds}    maxconn {API_CONNECTIONS_MAX}
+{binds}    maxconn {connections}
 {limits}    option httpclose
     timeout http-request {HEAD_WITHIN}
     timeout http-keep-alive 1ms
@@ -132,7 +135,8 @@ frontend api
     default_backend writer
 ",
         binds = binds(topology, host, topology.ports.balancer_api, SILENT_MAX),
-        limits = haproxy_limits::rules(topology),
+        connections = api_connections(topology),
+        limits = haproxy_limits::rules(topology, api_connections(topology)),
         tls = encrypted::passed_on(topology),
         log = haproxy_log::rules(),
         headers = haproxy_headers::rules(),
@@ -153,6 +157,14 @@ frontend api
         );
     }
     text
+}
+
+/// What the API's port may have.
+pub(super) fn api_connections(topology: &Topology) -> usize {
+    match topology.ports.balancer_readers {
+        Some(_) => API_CONNECTIONS_MAX - READERS_CONNECTIONS_MAX,
+        None => API_CONNECTIONS_MAX,
+    }
 }
 
 /// HTTP/2, connection by connection: to the writer while one is known, otherwise to any node, which forwards what needs the writer. The

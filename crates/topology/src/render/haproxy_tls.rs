@@ -1,7 +1,7 @@
 //! HAProxy where connections are encrypted: those to the API and to PostgreSQL pass as they come, so that nobody on the way reads them and
 //! servers see who calls. It speaks TLS itself where it asks servers how they are, and where it is asked.
 
-use super::haproxy::{API_CONNECTIONS_MAX, SILENT_MAX, balance, binds};
+use super::haproxy::{SILENT_MAX, api_connections, balance, binds};
 use super::haproxy_limits;
 use super::tls::{TlsOf, mode};
 use crate::address::at;
@@ -32,7 +32,7 @@ pub fn api(topology: &Topology, host: &Host) -> String {
         "
 frontend api
     mode tcp
-{binds}    maxconn {API_CONNECTIONS_MAX}
+{binds}    maxconn {connections}
 {limits}    default_backend http2
 
 backend http2
@@ -47,7 +47,8 @@ backend http2
     default-server tcp-ut {SILENT_MAX} send-proxy-v2 check check-send-proxy inter 250ms fall 4 rise 1 on-marked-down shutdown-sessions{check}
 ",
         binds = binds(topology, host, topology.ports.balancer_api, SILENT_MAX),
-        limits = haproxy_limits::rules(topology),
+        connections = api_connections(topology),
+        limits = haproxy_limits::rules(topology, api_connections(topology)),
         balance = balance(topology.balance.api),
         source = host.address.bracketed(),
     );

@@ -14,6 +14,7 @@ mod haproxy;
 mod haproxy_headers;
 mod haproxy_limits;
 mod haproxy_log;
+mod haproxy_readers;
 mod haproxy_tls;
 mod keepalived;
 mod kubernetes;
@@ -33,6 +34,7 @@ mod recorded;
 mod rewind;
 mod roles;
 mod shipper;
+mod stop;
 mod sysctl;
 mod systemd;
 mod tls;
@@ -74,6 +76,7 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
                 ));
                 files.push(postgres("bootstrap.sh", 0o700, roles::script(topology, host)));
                 files.push(postgres(rewind::FILE, 0o700, rewind::script(topology)));
+                files.push(postgres(stop::FILE, 0o700, stop::script(topology, host)));
                 files.push(postgres(fence::FILE, 0o644, fence::config(topology, host)));
                 files.push(postgres(fence::PASSWORD, 0o600, format!("{}\n", secrets.fence)));
                 let passwords = fence::standby_passwords(secrets);
@@ -103,6 +106,9 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
             }
             ProcessKind::Projection => {
                 files.push(root(projection::FILE, projection::config(topology, host)));
+                if !host.has(Role::Node) {
+                    files.push(postgres(node::KEYS, 0o600, secrets.ledger_keys.clone()));
+                }
                 let password = format!("{}\n", secrets.projector);
                 files.push(postgres(projection::PASSWORD, 0o600, password));
             }

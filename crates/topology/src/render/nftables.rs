@@ -53,6 +53,12 @@ pub(super) fn services(topology: &Topology, host: &Host, network: &Network) -> V
             None,
             &clients,
         ),
+        (
+            is_balancer && topology.nodes,
+            ports.balancer_readers,
+            None,
+            &clients,
+        ),
         (host.has(Role::Pooler), Some(ports.pooler), None, &clients),
         (is_balancer, Some(ports.balancer_primary), None, administrators),
         (is_balancer, Some(ports.balancer_replicas), None, administrators),

@@ -56,7 +56,7 @@ ledger = \"{LEDGER}\"
 name = \"{name}\"
 etcd = [{etcd}]
 advertise = \"{advertise}\"
-{members}lease_s = 5
+{members}{only_reads}lease_s = 5
 silent_after_ms = 1200
 {sentinel}
 [log]
@@ -75,6 +75,11 @@ format = \"ecs\"
         etcd = quoted(endpoints(topology, host).into_iter()),
         name = host.name,
         members = members.unwrap_or_default(),
+        only_reads = if host.may_write() {
+            ""
+        } else {
+            "only_reads = true\n"
+        },
         sentinel = sentinel(topology, host),
         for_clients = tls
             .as_ref()
@@ -152,6 +157,9 @@ pub(super) fn durability(topology: &Topology) -> String {
     }
 }
 
+/// So many of the first nodes that may write decide whether the primary is lost. One that comes later needs their word, and changes nothing for them.
+const WATCHERS: usize = 3;
+
 /// A server alone has nobody to follow it.
 fn sentinel(topology: &Topology, host: &Host) -> String {
     if !topology.sentinel || topology.durability.mode == DurabilityMode::Local {
@@ -161,10 +169,14 @@ fn sentinel(topology: &Topology, host: &Host) -> String {
         true => format!("local_postgres = \"{}\"\n", host.directories.postgres().display()),
         false => String::new(),
     };
+    let mut watchers: Vec<&Host> = topology.writers().take(WATCHERS).collect();
+    if !watchers.contains(&host) {
+        watchers.push(host);
+    }
     format!(
         "\n[cluster.sentinel]\nscope = \"{}\"\nnodes = [{}]\n{local}",
         topology.name,
-        quoted(topology.hosts_with(Role::Node).map(|host| host.name.to_string())),
+        quoted(watchers.iter().map(|host| host.name.to_string())),
     )
 }
 

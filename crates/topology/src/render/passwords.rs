@@ -1,4 +1,4 @@
-//! The passwords of the roles that the ledger's programs and SQL readers log in with, for a cluster that exists: what was made
+//! The passwords of the roles that programs, servers and SQL readers log in with, for a cluster that exists: what was made
 //! when the cluster was (`roles.sql`) stays as it is otherwise.
 
 use super::HEADER;
@@ -10,8 +10,7 @@ use std::fmt::Write;
 /// The file, for the superuser at the primary.
 pub const FILE: &str = "passwords.sql";
 
-/// Changes those that differ, and nothing where none does. The passwords by which servers reach each other are not among them: there
-/// is no primary without these.
+/// Changes those that differ, and nothing where none does. All in one transaction; sessions that are open stay.
 pub fn sql(topology: &Topology, secrets: &Secrets) -> String {
     let mut wanted = String::new();
     for (role, password) in [
@@ -19,6 +18,9 @@ pub fn sql(topology: &Topology, secrets: &Secrets) -> String {
         ("shanraq_writer", &secrets.writer),
         ("shanraq_reader", &secrets.reader),
         ("shanraq_projector", &secrets.projector),
+        ("shanraq_fence", &secrets.fence),
+        ("shanraq_replication", &secrets.replication),
+        ("shanraq_rewind", &secrets.rewind),
     ] {
         let comma = if wanted.is_empty() { "" } else { "," };
         let _ = write!(

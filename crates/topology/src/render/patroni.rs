@@ -4,7 +4,7 @@ use super::HEADER;
 use super::fence::pre_promote;
 use super::postgres::{cluster_settings, local_settings};
 use super::tls::{ONLY_FOR_RSA, TlsOf, mode};
-use super::{patroni_etcd, rewind};
+use super::{patroni_etcd, rewind, stop};
 use crate::address::{at, listen_at, patroni_published, source_network};
 use crate::sizing::WAL_SEGMENT_MIB;
 use crate::{DurabilityMode, Host, Machine, Secrets, TlsMode, Topology};
@@ -162,10 +162,16 @@ fn postgresql(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
         bin = topology.programs.postgres_directory.display(),
         pgpass = host.directories.run.join("pgpass").display(),
     );
+    if topology.is_pod(host) {
+        // Else it asks its own server for the timeline at `localhost`, which no certificate names, and never finds that it must rewind.
+        text += "  use_unix_socket_repl: true\n";
+    }
+    let config = &host.directories.config;
     let _ = writeln!(
         text,
-        "  bin_name:\n    pg_rewind: {}",
-        host.directories.config.join(rewind::FILE).display()
+        "  bin_name:\n    pg_rewind: {}\n  before_stop: {}",
+        config.join(rewind::FILE).display(),
+        config.join(stop::FILE).display(),
     );
     if let Some(command) = pre_promote(topology, host) {
         let quoted = command.replace('\'', "''");
@@ -195,7 +201,7 @@ fn postgresql(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     text += "  parameters:\n";
     write_settings(&mut text, 4, &local_settings(topology, host, measured));
     text += "  pg_hba:\n";
-    for line in access(topology) {
+    for line in access(topology, host) {
         let _ = writeln!(text, "    - {line}");
     }
     text
@@ -209,7 +215,7 @@ fn write_settings(text: &mut String, indent: usize, settings: &[(&str, String)])
 
 /// Who may log in: the superuser over the local socket only, as the system's user of that name; every other role by
 /// SCRAM from the hosts of the topology, each to its own database only.
-fn access(topology: &Topology) -> Vec<String> {
+fn access(topology: &Topology, host: &Host) -> Vec<String> {
     let networks: BTreeSet<String> = match topology.kubernetes {
         // Pods have no addresses that stay; a network policy tells them apart.
         Some(_) => ["all".to_owned()].into(),
@@ -218,6 +224,9 @@ fn access(topology: &Topology) -> Vec<String> {
     let mut lines = vec!["local all postgres peer".to_owned()];
     if topology.is_monitored() {
         lines.push("local postgres prometheus peer".to_owned());
+    }
+    if topology.is_pod(host) {
+        lines.push("local replication shanraq_replication scram-sha-256".to_owned());
     }
     let roles = [
         ("replication", "shanraq_replication"),

@@ -318,14 +318,17 @@ pub fn questions() -> String {
 }
 
 /// It reads metrics and nothing else, and follows from the ledger's data keys.
-pub fn ledger_key(topology: &Topology, secrets: &Secrets) -> Option<RenderedFile> {
+pub fn monitor_key(secrets: &Secrets) -> String {
     let keys = KeyRing::parse(&secrets.ledger_keys).ok();
-    // Prometheus looks for the file, whether or not a node asks for what is in it.
-    let key = keys.map_or_else(String::new, |keys| storage::monitor_keys(&keys).swap_remove(0));
+    keys.map_or_else(String::new, |keys| storage::monitor_keys(&keys).swap_remove(0))
+}
+
+/// Prometheus looks for the file, whether or not a node asks for what is in it.
+pub fn ledger_key(topology: &Topology, secrets: &Secrets) -> Option<RenderedFile> {
     topology.nodes.then(|| RenderedFile {
         path: LEDGER_KEY.into(),
         owner: FileOwner::Prometheus,
         mode: 0o600,
-        text: key,
+        text: monitor_key(secrets),
     })
 }

@@ -105,7 +105,7 @@ impl Topology {
                 "no host has the role postgres",
             ));
         }
-        if self.nodes && count(Role::Node) == 0 {
+        if self.nodes && self.writers().next().is_none() {
             return Err(TopologyError::field(
                 "nodes",
                 "is true, but no host has the role node",
@@ -115,11 +115,22 @@ impl Topology {
             let problem = "is true, but nodes is false: there is no ledger to project";
             return Err(TopologyError::field("projection", problem));
         }
-        if count(Role::Pooler) > 0 {
-            let lonely = |host: &Host| host.has(Role::Pooler) && !host.has(Role::Balancer);
-            if let Some(index) = self.hosts.iter().position(lonely) {
-                let problem =
-                    "a pooler reaches PostgreSQL through its host's balancer: add the role balancer";
+        for (index, host) in self.hosts.iter().enumerate() {
+            let problems = [
+                (
+                    host.has(Role::Pooler) && !host.has(Role::Balancer),
+                    "a pooler reaches PostgreSQL through its host's balancer: add the role balancer",
+                ),
+                (
+                    host.has(Role::Reader) && host.may_write(),
+                    "a host has one node, which may write (node) or not (reader)",
+                ),
+                (
+                    host.has(Role::Projection) && !self.projection,
+                    "the role projection needs projection = true",
+                ),
+            ];
+            if let Some((_, problem)) = problems.into_iter().find(|(holds, _)| *holds) {
                 return Err(TopologyError::field(format!("hosts[{index}].roles"), problem));
             }
         }
@@ -145,6 +156,10 @@ impl Topology {
                 (
                     host.has(Role::Node) && self.nodes,
                     "a node listens at an address only",
+                ),
+                (
+                    host.has(Role::Projection),
+                    "the projection listens at an address only",
                 ),
                 (
                     host.has(Role::Balancer) && self.nodes,
@@ -294,8 +309,9 @@ impl super::Ports {
             ("pooler", self.pooler),
             ("projection", self.projection),
         ];
+        let readers = self.balancer_readers.map(|port| ("balancer_readers", port));
         let members = self.members.map(|port| ("members", port));
-        always.into_iter().chain(members)
+        always.into_iter().chain(readers).chain(members)
     }
 }
 

@@ -15,9 +15,9 @@ spec:
       port: 7410
       targetPort: 7400
   selector:
-    app.kubernetes.io/component: node
     app.kubernetes.io/instance: shanraq
     app.kubernetes.io/name: shanraq
+    shanraq/serves: ledger
 ---
 apiVersion: v1
 kind: Service
@@ -90,7 +90,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: a12fa8628fef
+        shanraq/files: bc3e2b31c8e1
       labels:
         app.kubernetes.io/component: etcd
         app.kubernetes.io/instance: shanraq
@@ -103,6 +103,12 @@ spec:
             - "-c"
             - "set -a && . /etc/shanraq/etcd.env && exec /usr/bin/etcd"
           image: "localhost/shanraq-postgres:1"
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - /bin/sh
+                  - /etc/shanraq/leave.sh
           name: etcd
           readinessProbe:
             exec:
@@ -380,7 +386,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: "08e22e772c0c"
+        shanraq/files: "00459c738098"
       labels:
         app.kubernetes.io/component: postgres
         app.kubernetes.io/instance: shanraq
@@ -631,8 +637,6 @@ spec:
       port: 7400
     - name: members
       port: 7401
-    - name: projection
-      port: 7480
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: node-0
@@ -652,8 +656,6 @@ spec:
       port: 7400
     - name: members
       port: 7401
-    - name: projection
-      port: 7480
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: node-1
@@ -710,11 +712,12 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: a19ab50888b1
+        shanraq/files: "7dab012507c5"
       labels:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: shanraq
         app.kubernetes.io/name: shanraq
+        shanraq/serves: ledger
     spec:
       automountServiceAccountToken: false
       containers:
@@ -743,37 +746,6 @@ spec:
             requests:
               cpu: "100m"
               memory: "2048Mi"
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          volumeMounts:
-            - mountPath: /var/lib/shanraq/data
-              name: data
-            - mountPath: /etc/shanraq
-              name: config
-            - mountPath: /run/shanraq
-              name: run
-            - mountPath: /dev/shm
-              name: shared-memory
-            - mountPath: /tmp
-              name: tmp
-        - command:
-            - /usr/bin/shanraq
-            - projection
-            - run
-            - "--config"
-            - /etc/shanraq/projection.toml
-          image: "localhost/shanraq:1"
-          name: projection
-          resources:
-            limits:
-              memory: "128Mi"
-            requests:
-              cpu: "10m"
-              memory: "128Mi"
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -915,12 +887,483 @@ spec:
     - from:
         - podSelector:
             matchLabels:
-              app.kubernetes.io/component: node
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+              shanraq/serves: ledger
       ports:
         - port: 7401
           protocol: TCP
+    - ports:
+        - port: 7400
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: node
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+  policyTypes:
+    - Ingress
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: reader
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: reader-0
+spec:
+  clusterIP: "10.96.0.51"
+  ports:
+    - name: api
+      port: 7400
+    - name: members
+      port: 7401
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: reader-0
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: data-reader-0
+spec:
+  accessModes:
+    - ReadWriteOnce
+  resources:
+    requests:
+      storage: "20Gi"
+  storageClassName: fast
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: reader
+spec:
+  podManagementPolicy: Parallel
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: reader
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+  serviceName: reader
+  template:
+    metadata:
+      annotations:
+        shanraq/files: b04c4e06f665
+      labels:
+        app.kubernetes.io/component: reader
+        app.kubernetes.io/instance: shanraq
+        app.kubernetes.io/name: shanraq
+        shanraq/serves: ledger
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - command:
+            - /usr/bin/shanraq
+            - serve
+            - "--config"
+            - /etc/shanraq/node.toml
+          image: "localhost/shanraq:1"
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 2
+          name: node
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: "/readyz?role=reader"
+              port: 7400
+              scheme: HTTPS
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            limits:
+              memory: "2048Mi"
+            requests:
+              cpu: "100m"
+              memory: "2048Mi"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /var/lib/shanraq/data
+              name: data
+            - mountPath: /etc/shanraq
+              name: config
+            - mountPath: /run/shanraq
+              name: run
+            - mountPath: /dev/shm
+              name: shared-memory
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      initContainers:
+        - command:
+            - /usr/bin/shanraq
+            - cluster
+            - place
+            - /files
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+          image: "localhost/shanraq:1"
+          name: place
+          resources:
+            limits:
+              memory: "128Mi"
+            requests:
+              cpu: "10m"
+              memory: "128Mi"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /var/lib/shanraq/data
+              name: data
+            - mountPath: /etc/shanraq
+              name: config
+            - mountPath: /run/shanraq
+              name: run
+            - mountPath: /dev/shm
+              name: shared-memory
+            - mountPath: /tmp
+              name: tmp
+            - mountPath: /files
+              name: files
+              readOnly: true
+      priorityClassName: ledger
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: reader
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+      volumes:
+        - name: files
+          secret:
+            defaultMode: 288
+            secretName: reader
+        - emptyDir:
+            medium: Memory
+          name: config
+        - emptyDir:
+            medium: Memory
+          name: run
+        - emptyDir:
+            medium: Memory
+          name: shared-memory
+        - emptyDir: {}
+          name: tmp
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: "1Gi"
+        storageClassName: fast
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: reader
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: reader
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: reader
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: reader
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+      ports:
+        - port: 7400
+          protocol: TCP
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+              shanraq/serves: ledger
+      ports:
+        - port: 7401
+          protocol: TCP
+    - ports:
+        - port: 7400
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: reader
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+  policyTypes:
+    - Ingress
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: projection
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: projection-0
+spec:
+  clusterIP: "10.96.0.61"
+  ports:
+    - name: projection
+      port: 7480
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: projection-0
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: projection
+spec:
+  podManagementPolicy: Parallel
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: projection
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+  serviceName: projection
+  template:
+    metadata:
+      annotations:
+        shanraq/files: "6d37badaedb0"
+      labels:
+        app.kubernetes.io/component: projection
+        app.kubernetes.io/instance: shanraq
+        app.kubernetes.io/name: shanraq
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - command:
+            - /usr/bin/shanraq
+            - projection
+            - run
+            - "--config"
+            - /etc/shanraq/projection.toml
+          image: "localhost/shanraq:1"
+          name: projection
+          resources:
+            limits:
+              memory: "1024Mi"
+            requests:
+              cpu: "100m"
+              memory: "1024Mi"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /var/lib/shanraq/data
+              name: data
+            - mountPath: /etc/shanraq
+              name: config
+            - mountPath: /run/shanraq
+              name: run
+            - mountPath: /dev/shm
+              name: shared-memory
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      initContainers:
+        - command:
+            - /usr/bin/shanraq
+            - cluster
+            - place
+            - /files
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+          image: "localhost/shanraq:1"
+          name: place
+          resources:
+            limits:
+              memory: "128Mi"
+            requests:
+              cpu: "10m"
+              memory: "128Mi"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /var/lib/shanraq/data
+              name: data
+            - mountPath: /etc/shanraq
+              name: config
+            - mountPath: /run/shanraq
+              name: run
+            - mountPath: /dev/shm
+              name: shared-memory
+            - mountPath: /tmp
+              name: tmp
+            - mountPath: /files
+              name: files
+              readOnly: true
+      priorityClassName: ledger
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: projection
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+      volumes:
+        - name: files
+          secret:
+            defaultMode: 288
+            secretName: projection
+        - emptyDir:
+            medium: Memory
+          name: config
+        - emptyDir:
+            medium: Memory
+          name: run
+        - emptyDir:
+            medium: Memory
+          name: shared-memory
+        - emptyDir: {}
+          name: tmp
+        - emptyDir: {}
+          name: data
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: projection
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: projection
+      app.kubernetes.io/instance: shanraq
+      app.kubernetes.io/name: shanraq
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: projection
+    app.kubernetes.io/instance: shanraq
+    app.kubernetes.io/name: shanraq
+  name: projection
+spec:
+  ingress:
     - from:
         - podSelector:
             matchLabels:
@@ -929,12 +1372,9 @@ spec:
       ports:
         - port: 7480
           protocol: TCP
-    - ports:
-        - port: 7400
-          protocol: TCP
   podSelector:
     matchLabels:
-      app.kubernetes.io/component: node
+      app.kubernetes.io/component: projection
       app.kubernetes.io/instance: shanraq
       app.kubernetes.io/name: shanraq
   policyTypes:

@@ -130,6 +130,19 @@ address = "10.96.0.42"
 roles = ["node"]
 memory_mb = 2048
 disk_gb = 20
+
+[[hosts]]
+name = "reader-0"
+address = "10.96.0.51"
+roles = ["reader"]
+memory_mb = 2048
+disk_gb = 20
+
+[[hosts]]
+name = "projection-0"
+address = "10.96.0.61"
+roles = ["projection"]
+memory_mb = 1024
 "#;
 
 fn read(text: &str) -> Topology {

@@ -1,24 +1,69 @@
-//! etcd's settings as variables: it takes one from nowhere else that pods need.
+//! etcd in a pod: its settings as variables, since it takes one from nowhere else that pods need, and what it does before it goes.
 //!
 //! Members compare where a connection comes from with the other's certificate. A pod's connections come from an address that is new at each
 //! start, and to look up whose it is would leave etcd waiting for DNS. That it has a certificate of the cluster is asked for all the same.
 
+use super::super::tls::{TlsOf, scheme};
 use super::super::{HEADER, etcd};
+use crate::address::at;
 use crate::files::{FileOwner, RenderedFile};
 use crate::{Host, Role, Topology};
 use std::fmt::Write;
 
 /// Below the configuration directory.
 const FILE: &str = "etcd.env";
+const LEAVE: &str = "leave.sh";
 
-/// The same as the file of a host says. etcd reads that or variables, not both.
-pub fn file(topology: &Topology, host: &Host) -> Option<RenderedFile> {
-    host.has(Role::Etcd).then(|| RenderedFile {
-        path: FILE.into(),
+/// The variables say the same as the file of a host. etcd reads that or them, not both.
+pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
+    if !host.has(Role::Etcd) {
+        return Vec::new();
+    }
+    let file = |path: &str, text| RenderedFile {
+        path: path.into(),
         owner: FileOwner::Etcd,
         mode: 0o600,
-        text: variables(&etcd::config(topology, host)),
-    })
+        text,
+    };
+    vec![
+        file(FILE, variables(&etcd::config(topology, host))),
+        file(LEAVE, leave(topology, host)),
+    ]
+}
+
+/// What runs before it is told to end.
+pub fn before_stop(host: &Host) -> [String; 2] {
+    let script = host.directories.config.join(LEAVE);
+    ["/bin/sh".to_owned(), script.display().to_string()]
+}
+
+/// Members ask their leader about leases: while that one ends, Patroni can be refused what holds its primary's place, and gives that up.
+fn leave(topology: &Topology, host: &Host) -> String {
+    let port = topology.ports.etcd_client;
+    let others = topology
+        .hosts_with(Role::Etcd)
+        .filter(|other| other.name != host.name);
+    let others: Vec<String> = others.map(|other| format!("'{}'", at(other, port))).collect();
+    let tls = TlsOf::new(topology, host, pki::Role::Etcd).map(|tls| {
+        let (authorities, certificate, key) = (tls.authorities(), tls.certificate(), tls.key());
+        format!(" --cacert {authorities} --cert {certificate} --key {key}")
+    });
+    format!(
+        r#"# {HEADER}
+ask() {{ curl --silent --fail --max-time 2 --connect-to {name}:{port}:127.0.0.1:{port}{tls} --data "$3" "{scheme}://$1/v3/maintenance/$2"; }}
+for other in {others}; do
+    id=$(ask "$other" status '{{}}' | sed -n 's/.*"member_id":"\([0-9]*\)".*/\1/p')
+    # Who does not lead is refused.
+    if [ -n "$id" ] && ask {name}:{port} transfer-leadership "{{\"targetID\":\"$id\"}}"; then
+        exec sleep 1
+    fi
+done
+"#,
+        name = host.name,
+        scheme = scheme(topology),
+        tls = tls.unwrap_or_default(),
+        others = others.join(" "),
+    )
 }
 
 /// How it is started with them.

@@ -37,7 +37,7 @@ impl PodFiles {
         let is_for_pods = |file: &RenderedFile| !OF_MACHINES.iter().any(|of| file.path.starts_with(of));
         let mut files: Vec<_> = rendered.into_iter().filter(is_for_pods).collect();
         files.extend(question::file(topology, host));
-        files.extend(etcd::file(topology, host));
+        files.extend(etcd::files(topology, host));
         let needed = directories(topology, host).into_iter();
         Self {
             config: host.directories.config.clone(),

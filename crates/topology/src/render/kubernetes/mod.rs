@@ -7,6 +7,7 @@ mod etcd;
 mod files;
 mod policy;
 mod question;
+mod scaling;
 mod workload;
 mod yaml;
 
@@ -26,7 +27,7 @@ const DATA: &str = "/var/lib/shanraq/data";
 const CLAIM_GB: u64 = 1;
 
 /// The manifests, by path: `secrets.yaml`, for its owner alone, and `workloads.yaml`, without a secret, which
-/// comes after it: pods find their new files when they start. None where hosts are machines.
+/// comes after it: pods find their new files when they start. None where all hosts are machines.
 pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
     let Some(kubernetes) = &topology.kubernetes else {
         return Vec::new();
@@ -50,7 +51,9 @@ pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
         let secret = files::secret(&labels(topology, role.into()), set, files);
         open.push(governing(topology, set, role));
         open.extend(hosts.iter().map(|host| of_pod(topology, host, role)));
-        open.extend(hosts.iter().map(|host| claim(topology, kubernetes, host, role)));
+        if keeps_data(role) {
+            open.extend(hosts.iter().map(|host| claim(topology, kubernetes, host, role)));
+        }
         open.push(workload::stateful_set(
             topology,
             kubernetes,
@@ -59,9 +62,15 @@ pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
         ));
         open.push(budget(topology, set, role));
         open.push(policy::of(topology, set, role));
+        if kubernetes.recommend {
+            open.push(scaling::recommendation(topology, set, role));
+        }
         kept.push(secret);
     }
-    open.extend(workload::by_load(topology, kubernetes));
+    if let Some(by_load) = scaling::by_load(topology, kubernetes, secrets) {
+        kept.push(by_load.secret);
+        open.extend(by_load.objects);
+    }
     if topology.nodes {
         let secret = files::schema_secret(topology, &labels(topology, Part::Schema), secrets);
         open.push(workload::schema_job(topology, kubernetes, &files::hash(&secret)));
@@ -98,10 +107,17 @@ impl Part {
         match self {
             Self::Host(Role::Etcd) => "etcd",
             Self::Host(Role::Postgres) => "postgres",
+            Self::Host(Role::Reader) => "reader",
+            Self::Host(Role::Projection) => "projection",
             Self::Host(_) => "node",
             Self::Schema => "schema",
         }
     }
+}
+
+/// The projection has everything in PostgreSQL.
+fn keeps_data(role: Role) -> bool {
+    role != Role::Projection
 }
 
 /// The same with data on the pods' volumes, PostgreSQL's own log with them: other room of a pod is little, and ends it when it is full.
@@ -131,6 +147,16 @@ fn labels(topology: &Topology, part: Part) -> Value {
     labels
 }
 
+/// What the pods that play a role have in common: readers are nodes, too.
+fn playing(topology: &Topology, role: Role) -> Value {
+    if !matches!(role, Role::Node | Role::Reader) {
+        return labels(topology, role.into());
+    }
+    let mut labels = all_labels(topology);
+    labels["shanraq/serves"] = "ledger".into();
+    labels
+}
+
 /// An object of that kind, with the labels of its part.
 fn object(version: &str, kind: &str, name: &str, labels: &Value, spec: Value) -> Value {
     json!({
@@ -144,9 +170,14 @@ fn object(version: &str, kind: &str, name: &str, labels: &Value, spec: Value) ->
 /// Where clients go: any node that serves, which passes on what needs the writer.
 fn clients(topology: &Topology) -> Value {
     let labels = labels(topology, Role::Node.into());
-    let port =
-        json!({ "name": "api", "port": topology.ports.balancer_api, "targetPort": topology.ports.node });
-    let mut spec = json!({ "selector": labels, "ports": [port] });
+    let ports = &topology.ports;
+    let readers = ports.balancer_readers.map(|port| ("readers", port));
+    let ports: Vec<Value> = [("api", ports.balancer_api)]
+        .into_iter()
+        .chain(readers)
+        .map(|(name, port)| json!({ "name": name, "port": port, "targetPort": topology.ports.node }))
+        .collect();
+    let mut spec = json!({ "selector": playing(topology, Role::Node), "ports": ports });
     if let Some(shared) = topology.shared_address {
         spec["clusterIP"] = shared.address.to_string().into();
     }
@@ -163,7 +194,7 @@ fn governing(topology: &Topology, set: &str, role: Role) -> Value {
 /// The address of one pod, which stays when the pod is made anew elsewhere. Members find each other before they are ready.
 fn of_pod(topology: &Topology, host: &Host, role: Role) -> Value {
     let name = &host.name.0;
-    let ports = workload::ports(topology, role);
+    let ports = workload::ports(topology, host, role);
     let ports: Vec<Value> = ports
         .iter()
         .map(|(name, port)| json!({ "name": name, "port": port }))

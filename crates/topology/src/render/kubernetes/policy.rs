@@ -1,7 +1,7 @@
 //! Who reaches which port of a pod: the firewall's table, by what pods are instead of by their addresses.
 
 use super::super::nftables::services;
-use super::{all_labels, labels, object};
+use super::{all_labels, labels, object, playing};
 use crate::{AddressRange, Network, Role, Topology};
 use serde_json::{Value, json};
 
@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 pub fn of(topology: &Topology, set: &str, role: Role) -> Value {
     let nobody = Network::default();
     let network = topology.network.as_ref().unwrap_or(&nobody);
-    let host = topology.hosts_with(role).next();
+    let host = topology.pods(role).map(|(_, hosts)| hosts[0]);
     let services = host.map(|host| services(topology, host, network));
     let mut rules: Vec<Value> = services
         .into_iter()
         .flatten()
         .map(|service| {
             let inside = match service.hosts {
-                Some(role) => labels(topology, role.into()),
+                Some(role) => playing(topology, role),
                 None => all_labels(topology),
             };
             let mut from = vec![json!({ "podSelector": { "matchLabels": inside } })];
@@ -24,7 +24,7 @@ pub fn of(topology: &Topology, set: &str, role: Role) -> Value {
             rule(service.port, Some(from))
         })
         .collect();
-    if role == Role::Node {
+    if matches!(role, Role::Node | Role::Reader) {
         // Clients come to the node itself: no balancer is between.
         let from = topology.network.as_ref().map(|network| {
             let ranges = network.applications.iter().chain(&network.administrators);

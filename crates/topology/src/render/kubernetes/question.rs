@@ -2,7 +2,7 @@
 
 use super::super::tls::{TlsOf, scheme};
 use crate::files::{FileOwner, RenderedFile};
-use crate::{Host, Role, Topology};
+use crate::{DurabilityMode, Host, Role, Topology};
 use std::fmt::Write;
 
 /// Below the configuration directory.
@@ -10,12 +10,16 @@ pub const FILE: &str = "question.curl";
 
 /// The question for the program that the pod is there for; none for a node, which answers everybody.
 ///
-/// Where another pod may go follows from the answer: etcd answers once it has a quorum, and a standby once it streams and is not far behind.
+/// Where another pod may go follows from the answer: etcd answers once it has a quorum, and a standby once commits count on it. Before that, writes
+/// would wait for the primary that has just gone.
 pub fn file(topology: &Topology, host: &Host) -> Option<RenderedFile> {
     let ports = &topology.ports;
     let (port, path, part) = match host.roles[..] {
         [Role::Etcd] => (ports.etcd_client, "health", pki::Role::Etcd),
-        [Role::Postgres] => (ports.patroni, "readiness", pki::Role::Patroni),
+        [Role::Postgres] => match topology.durability.mode {
+            DurabilityMode::Quorum => (ports.patroni, "read-only-quorum", pki::Role::Patroni),
+            DurabilityMode::Local => (ports.patroni, "readiness", pki::Role::Patroni),
+        },
         _ => return None,
     };
     let (scheme, name) = (scheme(topology), &host.name);

@@ -2,7 +2,7 @@
 
 use super::super::tls::mode;
 use super::files::{AUTHORITIES, OWNER_PASSWORD, hash};
-use super::{CLAIM_GB, Part, USER, claim_spec, etcd, labels, object, question};
+use super::{CLAIM_GB, Part, USER, claim_spec, etcd, keeps_data, labels, object, playing, question};
 use crate::address::at;
 use crate::processes::{Manager, ProcessSpec, spec};
 use crate::{Directories, Host, Kubernetes, ProcessKind, Role, TlsMode, Topology};
@@ -14,20 +14,21 @@ const FILES: &str = "/files";
 const BESIDE_MB: u64 = 128;
 /// And this part of the processor at the least, in thousandths of a core.
 const BESIDE_CPU_M: u32 = 10;
-/// Of what a node asks for of the processor: above it, there are too few.
-const BUSY_PERCENT: u32 = 70;
 /// How long a pod is still called after it began to go, in seconds: so long it serves.
 const STILL_CALLED_S: u64 = 2;
 
 /// What a role's pods are reached at, by name.
-pub fn ports(topology: &Topology, role: Role) -> Vec<(&'static str, u16)> {
+pub fn ports(topology: &Topology, host: &Host, role: Role) -> Vec<(&'static str, u16)> {
     let ports = &topology.ports;
     match role {
         Role::Etcd => vec![("client", ports.etcd_client), ("peer", ports.etcd_peer)],
         Role::Postgres => vec![("postgres", ports.postgres), ("patroni", ports.patroni)],
+        Role::Projection => vec![("projection", ports.projection)],
         _ => {
             let members = ports.members.map(|port| ("members", port));
-            let projection = topology.projection.then_some(("projection", ports.projection));
+            let projection = topology
+                .projects_at(host)
+                .then_some(("projection", ports.projection));
             let api = [("api", ports.node)];
             api.into_iter().chain(members).chain(projection).collect()
         }
@@ -40,9 +41,9 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
     let host = hosts[0];
     let of = &host.directories;
     let labels = labels(topology, role.into());
-    let image = match role {
-        Role::Node => &kubernetes.image,
-        _ => &kubernetes.postgres_image,
+    let image = match (role, &kubernetes.postgres_image) {
+        (Role::Etcd | Role::Postgres, Some(image)) => image,
+        _ => &kubernetes.image,
     };
     let mut mounts = vec![json!({ "name": "data", "mountPath": of.data })];
     mounts.extend(volatile(of));
@@ -68,53 +69,29 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         "nodeTaintsPolicy": "Honor",
         "labelSelector": { "matchLabels": labels },
     }]);
-    let spec = json!({
-        "replicas": least(kubernetes, role, hosts.len()),
+    let mut of_pods = playing(topology, role);
+    of_pods["app.kubernetes.io/component"] = Part::from(role).as_str().into();
+    let mut spec = json!({
         "serviceName": set,
         "podManagementPolicy": "Parallel",
         "selector": { "matchLabels": labels },
-        "template": {
-            "metadata": { "labels": labels, "annotations": { "shanraq/files": files } },
-            "spec": pod,
-        },
-        "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": claim_spec(kubernetes, CLAIM_GB) }],
+    });
+    // Where the load says how many there are, a number here would end them at each `kubectl apply`.
+    if role != Role::Reader || kubernetes.reads_per_node.is_none() {
+        spec["replicas"] = hosts.len().into();
+    }
+    if keeps_data(role) {
+        let claim = json!({ "metadata": { "name": "data" }, "spec": claim_spec(kubernetes, CLAIM_GB) });
+        spec["volumeClaimTemplates"] = json!([claim]);
+    } else {
+        let volumes = pod["volumes"].as_array_mut().expect("it has some");
+        volumes.push(json!({ "name": "data", "emptyDir": {} }));
+    }
+    spec["template"] = json!({
+        "metadata": { "labels": of_pods, "annotations": { "shanraq/files": files } },
+        "spec": pod,
     });
     object("apps/v1", "StatefulSet", set, &labels, spec)
-}
-
-/// How many there are always.
-fn least(kubernetes: &Kubernetes, role: Role, all: usize) -> usize {
-    kubernetes.nodes_min.filter(|_| role == Role::Node).unwrap_or(all)
-}
-
-/// Has Kubernetes add nodes while those that are there are busy, and take them away some time later; none where their number is fixed. Each reads
-/// the whole journal before it serves, so they go slowly.
-pub fn by_load(topology: &Topology, kubernetes: &Kubernetes) -> Option<Value> {
-    let (set, hosts) = topology.pods(Role::Node)?;
-    let least = kubernetes.nodes_min.filter(|least| *least < hosts.len())?;
-    let processor = json!({
-        "name": "cpu",
-        "container": ProcessKind::Node.as_str(),
-        "target": { "type": "Utilization", "averageUtilization": BUSY_PERCENT },
-    });
-    let spec = json!({
-        "scaleTargetRef": { "apiVersion": "apps/v1", "kind": "StatefulSet", "name": set },
-        "minReplicas": least,
-        "maxReplicas": hosts.len(),
-        "metrics": [{ "type": "ContainerResource", "containerResource": processor }],
-        "behavior": { "scaleDown": {
-            "stabilizationWindowSeconds": 600,
-            "policies": [{ "type": "Pods", "value": 1, "periodSeconds": 300 }],
-        } },
-    });
-    let labels = labels(topology, Role::Node.into());
-    Some(object(
-        "autoscaling/v2",
-        "HorizontalPodAutoscaler",
-        set,
-        &labels,
-        spec,
-    ))
 }
 
 /// What a pod has that brings schemas into the database, and its Secret.
@@ -266,7 +243,7 @@ fn container(
         program.kind,
         ProcessKind::Etcd | ProcessKind::Patroni | ProcessKind::Node
     );
-    let resources = match is_main {
+    let resources = match is_main || host.has(Role::Projection) {
         true => resources(host.memory_mb.unwrap_or(BESIDE_MB), cpu_m),
         false => resources(BESIDE_MB, BESIDE_CPU_M),
     };
@@ -280,6 +257,9 @@ fn container(
     });
     if is_main {
         container["readinessProbe"] = readiness(topology, host, program.kind);
+    }
+    if program.kind == ProcessKind::Etcd {
+        container["lifecycle"] = json!({ "preStop": { "exec": { "command": etcd::before_stop(host) } } });
     }
     if program.kind == ProcessKind::Node {
         // Then its end has the writer hand over.

@@ -1,8 +1,8 @@
 //! The same losses on a cluster whose hosts are all this machine, to compare with. Owns: its clients and what they waited.
 
-use super::{CALM, CLIENTS, OUTAGE, emptied};
-use crate::process::{capture, run};
-use crate::steady::Steady;
+use crate::process::{capture, run, target_folder};
+use crate::steady::{Does, Door, Steady};
+use crate::trial::{CALM, CLIENTS, OUTAGE, Tried, emptied};
 use anyhow::{Context, Result};
 use serde_json::Value;
 use std::path::Path;
@@ -32,14 +32,15 @@ impl Drop for Cluster<'_> {
     }
 }
 
-/// How long nobody had an answer when the host with each part was lost, in ms.
-pub fn pauses(shanraq: &Path, checks: &Path, directory: &Path, parts: &[&str]) -> Result<Vec<u64>> {
+/// Loses the host of each part here, too, and tells how the pause that it cost elsewhere compares, in ms. Nothing else should run.
+pub fn compare(tried: &Tried, elsewhere: &[(&str, u64)]) -> Result<()> {
+    let (shanraq, checks) = (&tried.shanraq, &tried.checks);
+    let directory = &target_folder().join("one-machine");
     emptied(directory)?;
     let cluster = Cluster { shanraq, directory };
     let said = capture(&mut cluster.does(&["up", "--tls", "--detach"]))?;
     let authorities = directory.join("secrets/pki/issued/client/operator/authorities.pem");
-    let mut found = Vec::new();
-    for part in parts {
+    for (part, pause) in elsewhere {
         let status: Value = serde_json::from_str(&capture(&mut cluster.does(&["status", "--json"]))?)?;
         let host = status[part].as_str().context("nobody has that part")?;
         // There is no address that moves: clients go to a host that stays.
@@ -47,16 +48,22 @@ pub fn pauses(shanraq: &Path, checks: &Path, directory: &Path, parts: &[&str]) -
         let place = others.find_map(|line| line.split_once(" API "));
         let address = place.and_then(|(_, place)| place.split_whitespace().next());
         let address = address.context("another host has an API")?;
-        let mut clients = Steady::start(Command::new(checks), CLIENTS, address, &authorities, None)?;
+        let door = Door {
+            address,
+            authorities: &authorities,
+            key_file: None,
+        };
+        let mut clients = Steady::start(Command::new(checks), CLIENTS, Does::Book, &door)?;
         clients.tell("on one machine nothing is disturbed", CALM)?;
         run(&mut cluster.does(&["kill", host]))?;
         let what = format!("on one machine the {part}'s host {host} is lost");
-        found.push(clients.tell(&what, OUTAGE)?);
+        let times = *pause as f64 / clients.tell(&what, OUTAGE)? as f64;
+        println!("the {part} is lost: {pause} ms, {times:.2} times what it is on one machine");
         run(&mut cluster.does(&["start", host]))?;
         while capture(&mut cluster.does(&["status"])).is_err() {
             std::thread::sleep(CALM / 10);
         }
         clients.end()?;
     }
-    Ok(found)
+    Ok(())
 }

@@ -1,0 +1,125 @@
+//! Nodes that only read, and reads that are shared among all nodes.
+
+use crate::members::{status, writer};
+use crate::support::{Node, World, all, wait_for};
+use client::{Client, Freshness};
+use etcd_servers::Servers;
+use ledger::AccountId;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+
+/// By then it is certain that nothing comes.
+const LONG: Duration = Duration::from_secs(180);
+
+#[test]
+fn a_reader_passes_writes_on_and_never_takes_the_writers_place() {
+    let (world, etcd) = (World::start(0), Servers::start(1));
+    let endpoints = etcd.endpoints();
+    let first = world.serve_member("a", &endpoints);
+    let nodes = [first, world.serve_reader("r", &endpoints)];
+    assert_eq!(writer(&nodes), 0);
+    let [mut first, reader] = nodes;
+    reader.open_accounts();
+    assert!(all(&reader.pay(100..110), "created"));
+
+    let (code, refusal) = first.ask("POST", "/cluster/handover?to=r", "", "").unwrap();
+    assert_eq!(code, 400, "{refusal}");
+    assert!(refusal.to_string().contains("it only reads"), "{refusal}");
+
+    first.signal("TERM");
+    first.child.wait().unwrap();
+    wait_for("the reader knows that nobody writes", || {
+        (reader.ask("GET", "/readyz", "", "")?.0 == 503).then_some(())
+    });
+    let nodes = [reader, world.serve_member("b", &endpoints)];
+    assert_eq!(writer(&nodes), 1);
+    assert!(all(&nodes[0].pay(100..110), "exists"));
+    assert_eq!(status(&nodes[0]).unwrap()["role"], "follower");
+}
+
+#[test]
+fn a_node_with_more_than_its_share_has_clients_connect_anew_and_fails_none() {
+    let (world, etcd) = (World::start(0), Servers::start(1));
+    let endpoints = etcd.endpoints();
+    let first = world.serve_member("a", &endpoints);
+    let nodes = [first, world.serve_reader("r", &endpoints)];
+    nodes[writer(&nodes)].open_accounts();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(async {
+        timeout(LONG, read_until_closed(&nodes[0]))
+            .await
+            .expect("HTTP/1.1 stays");
+        timeout(LONG, read_until_connected_anew(&nodes[0]))
+            .await
+            .expect("gRPC stays");
+        let metrics = get(&nodes[0], "/metrics").await;
+        assert!(!metrics.contains("\nshanraq_readers_sent_away_total 0\n"));
+        assert!(!metrics.contains("\nshanraq_shared_reads_per_second 0\n"));
+        let metrics = get(&nodes[1], "/metrics").await;
+        assert!(metrics.contains("\nshanraq_shared_reads_per_second 0\n"));
+        assert!(!metrics.contains("\nshanraq_cluster_reads_per_second 0\n"));
+    });
+}
+
+async fn get(node: &Node, path: &str) -> String {
+    let mut line = TcpStream::connect(&node.address).await.unwrap();
+    let asked = format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n");
+    line.write_all(asked.as_bytes()).await.unwrap();
+    let mut text = String::new();
+    line.read_to_string(&mut text).await.unwrap();
+    text
+}
+
+/// Over one connection of HTTP/1.1, until an answer says that it is the last.
+async fn read_until_closed(node: &Node) {
+    let mut line = BufReader::new(TcpStream::connect(&node.address).await.unwrap());
+    let asked = b"GET /v1/accounts/1 HTTP/1.1\r\nhost: node\r\nshanraq-consistency: any\r\n\r\n";
+    loop {
+        line.write_all(asked).await.unwrap();
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(
+                line.read_line(&mut head).await.unwrap(),
+                0,
+                "it ended without a word"
+            );
+        }
+        assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: "));
+        let mut body = vec![0; length.unwrap().parse().unwrap()];
+        line.read_exact(&mut body).await.unwrap();
+        if head.contains("\r\nconnection: close\r\n") {
+            return;
+        }
+    }
+}
+
+/// By the client library, through a balancer that counts its connections.
+async fn read_until_connected_anew(node: &Node) {
+    let balancer = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", balancer.local_addr().unwrap());
+    let connections = Arc::new(AtomicUsize::new(0));
+    let (counted, behind) = (connections.clone(), node.address.clone());
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = balancer.accept().await {
+            counted.fetch_add(1, Ordering::Relaxed);
+            let mut node = TcpStream::connect(&behind).await.unwrap();
+            client.set_nodelay(true).and(node.set_nodelay(true)).unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut node).await });
+        }
+    });
+    let client = Client::connect(&address).await.unwrap();
+    let client = client.with_freshness(Freshness::Within(Duration::from_secs(60)));
+    let read = async || assert_eq!(client.lookup_accounts(&[AccountId(1)]).await.unwrap().len(), 1);
+    read().await;
+    let at_first = connections.load(Ordering::Relaxed);
+    while connections.load(Ordering::Relaxed) == at_first {
+        read().await;
+    }
+}

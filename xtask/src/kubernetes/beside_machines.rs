@@ -1,0 +1,67 @@
+//! Nodes in pods whose etcd and PostgreSQL are on three machines. Owns: the trial, and the way from the pods to those.
+
+use super::cluster::{Cluster, End, Part};
+use super::machine::{Machine, PODS};
+use crate::hosts::{self, Site};
+use crate::process::{capture, run as run_command, target_folder};
+use crate::steady::Does;
+use crate::trial::{CALM, CLIENTS, OUTAGE, Tried};
+use anyhow::{Context, Result};
+use std::fmt::Write;
+
+/// The number of Kubernetes' machine in the hosts' network.
+const NUMBER: usize = 5;
+
+/// The other trial's nodes, and hosts in place of its other pods.
+pub fn topology(of_pods: &str) -> Result<String> {
+    let (head, pods) = of_pods.split_once("\n[[hosts]]\n").context("it has hosts")?;
+    let (head, _) = head.split_once("reads_per_node").context("it has readers")?;
+    let mut text = format!("{head}machines = [\"etcd\", \"postgres\"]\n");
+    for (name, address) in hosts::first() {
+        let roles = r#"["etcd", "postgres"]"#;
+        write!(
+            text,
+            "\n[[hosts]]\nname = \"{name}\"\naddress = \"{address}\"\nroles = {roles}\ndisk_gb = 16\n"
+        )?;
+    }
+    for pod in pods
+        .split("\n[[hosts]]\n")
+        .filter(|pod| pod.contains("[\"node\"]"))
+    {
+        write!(text, "\n[[hosts]]\n{pod}")?;
+    }
+    Ok(text)
+}
+
+/// Clients book while a pod and a machine are lost.
+pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
+    let rendered = cluster.render()?;
+    let site = Site::start(tried, cluster.topology(), &target_folder().join("hosts"))?;
+    site.network.plug_in(NUMBER, &machine.inner())?;
+    let rule =
+        format!("--table nat --append POSTROUTING --source {PODS} --out-interface eth0 --jump MASQUERADE");
+    capture(machine.inside("iptables").args(rule.split(' ')))?;
+    let address = format!("{}/24", hosts::address(NUMBER));
+    capture(
+        machine
+            .inside("ip")
+            .args(["address", "add", &address, "dev", "eth0"]),
+    )?;
+    capture(machine.inside("ip").args(["link", "set", "eth0", "up"]))?;
+    for host in &site.hosts {
+        let files = std::fs::read_to_string(rendered.join(format!("{}.host", host.name())))?;
+        host.write("/root/own.host", &files)?;
+        let install = "install -m 755 shanraq.program /usr/bin/shanraq && shanraq cluster install --files own.host --start";
+        run_command(host.inside("sh").args(["-euc", install]))?;
+    }
+    cluster.apply(&rendered)?;
+    let mut clients = cluster.clients(&tried.checks, CLIENTS, Does::Book)?;
+    clients.tell("nothing is disturbed", CALM)?;
+    cluster.end(&cluster.find(Part::Writer)?, End::Killed)?;
+    clients.tell("the writer's pod is killed", OUTAGE)?;
+    cluster.wait_until_well()?;
+    let primary = cluster.find(Part::Primary)?;
+    site.host(&primary)?.lose_power()?;
+    clients.tell(&format!("the primary's host {primary} loses its power"), OUTAGE)?;
+    clients.end()
+}

@@ -61,7 +61,12 @@ impl Operator<'_> {
         let began = Instant::now();
         let mut seen: Vec<Vec<f64>> = Vec::new();
         loop {
-            seen.push(nodes.iter().map(|node| self.reads(node)).collect::<Result<_>>()?);
+            seen.push(
+                nodes
+                    .iter()
+                    .map(|node| self.figure(node, "shanraq_shared_reads_per_second"))
+                    .collect::<Result<_>>()?,
+            );
             let last = &seen[seen.len().saturating_sub(WINDOWS)..];
             let mean_of = |node: usize| last.iter().map(|all| all[node]).sum::<f64>() / last.len() as f64;
             let reads: Vec<f64> = (0..nodes.len()).map(mean_of).collect();
@@ -78,11 +83,18 @@ impl Operator<'_> {
         }
     }
 
-    fn reads(&self, node: &str) -> Result<f64> {
+    /// The term of writing that a node knows. Writes pause only where it changes.
+    pub fn term(&self, node: &str) -> Result<f64> {
+        self.figure(node, "shanraq_epoch")
+    }
+
+    fn figure(&self, node: &str, name: &str) -> Result<f64> {
         let metrics = self.ask(&format!("{node}:7400/metrics"))?;
-        let mut lines = metrics.lines();
-        let reads = lines.find_map(|line| line.strip_prefix("shanraq_shared_reads_per_second "));
-        Ok(reads.context("a node says how much it reads")?.parse()?)
+        let mut lines = metrics.lines().filter_map(|line| line.split_once(' '));
+        let (_, figure) = lines
+            .find(|(of, _)| *of == name)
+            .with_context(|| format!("{node} has no {name}"))?;
+        Ok(figure.parse()?)
     }
 
     fn own(&self, file: &str) -> PathBuf {

@@ -51,6 +51,12 @@ impl Address {
     pub fn port(&self) -> u16 {
         self.port
     }
+
+    /// Another port of the same host.
+    #[must_use]
+    pub fn with_port(&self, port: u16) -> Self {
+        Self { port, ..self.clone() }
+    }
 }
 
 impl FromStr for Address {

@@ -112,10 +112,13 @@ fn place_newer_postgres(base: &Path) -> Result<()> {
     let programs = conda::NEWER_POSTGRES.programs()?;
     let programs = programs.context("micromamba must be installed: it brings a newer PostgreSQL")?;
     let installed = programs.parent().context("its programs are in a folder")?;
+    let there = base.join(installed.strip_prefix("/")?);
+    // Whatever the umask says: its user passes through all of these.
+    run(Command::new("install").arg("--directory").arg(&there))?;
     run(Command::new("cp")
-        .args(["--archive", "--parents"])
-        .arg(installed)
-        .arg(base))?;
+        .arg("--archive")
+        .arg(installed.join("."))
+        .arg(there))?;
     Ok(symlink(installed, link)?)
 }
 

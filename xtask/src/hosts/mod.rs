@@ -15,7 +15,7 @@ use crate::process::{root, run as run_command, target_folder};
 use crate::steady::{Does, Steady};
 use crate::trial::{CALM, CLIENTS, OUTAGE, Options, READERS, Tried};
 use crate::{guide, one_machine};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -156,6 +156,7 @@ impl Trial<'_> {
         let mut readers = self.clients(7412, READERS, Does::Read)?;
         readers.tell("three nodes are read", OUTAGE)?;
         clients.tell("meanwhile", Duration::ZERO)?;
+        let term = self.operator().term(&address(1))?;
         while let Some((name, address)) = self.site.add()? {
             let more =
                 format!("\n[[hosts]]\nname = \"{name}\"\naddress = \"{address}\"\nroles = [\"reader\"]\n");
@@ -165,6 +166,7 @@ impl Trial<'_> {
         self.wait_until_healthy()?;
         let nodes: Vec<String> = (1..=NAMES.len()).map(address).collect();
         self.operator().wait_until_even(&nodes)?;
+        ensure!(self.operator().term(&nodes[0])? == term, "the writer has changed");
         clients.tell("two more hosts have nodes", Duration::ZERO)?;
         readers.tell("meanwhile", Duration::ZERO)?;
         readers.end()

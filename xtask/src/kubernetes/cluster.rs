@@ -243,6 +243,12 @@ impl<'a> Cluster<'a> {
         self.operator.wait_until_even(&addresses)
     }
 
+    /// Of writing.
+    pub fn term(&self) -> Result<f64> {
+        let node = self.hosts_with("node").next().context("it has nodes")?;
+        self.operator.term(&node.address)
+    }
+
     /// Has readers that are not needed any more go at once, where a cluster in use waits for ten minutes.
     pub fn calm_down_quickly(&self) -> Result<()> {
         let soon = json!({

@@ -12,7 +12,7 @@ use crate::one_machine;
 use crate::process::target_folder;
 use crate::steady::{Does, Steady};
 use crate::trial::{self, CALM, CLIENTS, OUTAGE, READERS, Tried};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use autoscalers::Autoscalers;
 use cluster::{Cluster, End, Part};
 use machine::Machine;
@@ -95,6 +95,7 @@ fn disturb(cluster: &Cluster, tried: &Tried) -> Result<Vec<(&'static str, u64)>>
 /// Three nodes become five while many clients read, and three again when those are gone.
 fn scale(cluster: &Cluster, tried: &Tried, clients: &mut Steady) -> Result<()> {
     cluster.wait_for_readers(0)?;
+    let term = cluster.term()?;
     let mut readers = cluster.clients(&tried.checks, READERS, Does::Read)?;
     readers.tell("three nodes are read", CALM)?;
     clients.tell("meanwhile", Duration::ZERO)?;
@@ -105,5 +106,6 @@ fn scale(cluster: &Cluster, tried: &Tried, clients: &mut Steady) -> Result<()> {
     readers.end()?;
     cluster.calm_down_quickly()?;
     cluster.wait_for_readers(0)?;
+    ensure!(cluster.term()? == term, "the writer has changed");
     clients.tell("without reads they go", CALM).map(drop)
 }

@@ -25,7 +25,7 @@ use connect::postgres;
 use etcd::proto::{KeyValue, RequestOp, TxnRequest};
 use etcd::{Client, LeaseId, compare_absent, compare_modified, compare_value, delete, one, put, under};
 use rustix::process::Pid;
-use scene::{Reading, SentinelPaths, Statement};
+use scene::{Addresses, Reading, SentinelPaths, Statement};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -335,6 +335,9 @@ impl Watcher {
             .range("read the sentinel's keys", &under(&self.paths.all))
             .await?;
         let mut reading = Reading::new(&self.paths, began, patroni, own)?;
+        if self.options.local_postgres.is_none() {
+            reading.members.values_mut().for_each(Addresses::leave_relay_out);
+        }
         // Who was known and has lost his member key is looked at all the same.
         if let Some(last) = &self.reading {
             for (name, member) in &last.members {

@@ -5,7 +5,7 @@ use super::probe::authority;
 use super::window::{Condition, Streak, Term};
 use crate::keys::{Paths, Snapshot, parse};
 use crate::{SentinelError, ServerName};
-use connect::Address;
+use connect::{Address, Host};
 use etcd::proto::{KeyValue, RangeResponse};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -79,6 +79,16 @@ impl Statement {
 pub(super) struct Addresses {
     pub(super) postgres: Address,
     pub(super) patroni: Address,
+}
+
+impl Addresses {
+    /// Patroni publishes an address of loopback, which hosts with PostgreSQL relay to it. From any other it is reached where its server is.
+    pub(super) fn leave_relay_out(&mut self) {
+        let is_loopback = |address: &Address| matches!(address.host(), Host::Ip(ip) if ip.is_loopback());
+        if is_loopback(&self.patroni) && !is_loopback(&self.postgres) {
+            self.patroni = self.postgres.with_port(self.patroni.port());
+        }
+    }
 }
 
 /// `/members/<name>`.
@@ -179,6 +189,25 @@ fn is_under_way(order: &[u8], now: Timestamp) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_a_relay_patroni_is_asked_at_the_host_of_its_server() {
+        let asked_at = |postgres: &str, patroni: &str| {
+            let mut member = Addresses {
+                postgres: postgres.parse().unwrap(),
+                patroni: patroni.parse().unwrap(),
+            };
+            member.leave_relay_out();
+            member.patroni.to_string()
+        };
+        assert_eq!(asked_at("192.0.2.1:5432", "127.8.0.1:8008"), "192.0.2.1:8008");
+        assert_eq!(
+            asked_at("[2001:db8::1]:5432", "127.8.0.1:8008"),
+            "[2001:db8::1]:8008"
+        );
+        assert_eq!(asked_at("192.0.2.1:5432", "192.0.2.9:8008"), "192.0.2.9:8008");
+        assert_eq!(asked_at("127.0.0.2:5432", "127.0.0.3:8008"), "127.0.0.3:8008");
+    }
 
     #[test]
     fn an_order_is_under_way_unless_it_is_done_or_scheduled_for_later() {

@@ -30,6 +30,7 @@ projection = true
 
 [ports]
 members = 7401
+balancer_readers = 7412
 
 [shared_address]
 address = "10.130.0.100"
@@ -254,7 +255,7 @@ fn each_port_is_reached_by_those_whom_the_manual_names_and_by_nobody_else() {
     let table = table();
     let mut ports: Vec<u16> = table.keys().copied().collect();
     ports.push(FOREIGN_PORT);
-    assert_eq!(ports.len(), 21, "all ports that a cluster has: {ports:?}");
+    assert_eq!(ports.len(), 22, "all ports that a cluster has: {ports:?}");
     let address = |host: &Host| host.address.to_string().parse::<Ipv4Addr>().unwrap();
     let hosts = topology
         .hosts

@@ -9,7 +9,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Mutex;
 
 /// How many ports a program takes at a time.
-const TOGETHER: u16 = 20;
+const TOGETHER: u16 = 25;
 /// Where they begin. All of them lie below those that the kernel gives to outgoing connections.
 const FIRST: std::ops::Range<u16> = 12_000..32_000;
 
@@ -24,7 +24,7 @@ struct Taken {
 /// The first of so many ports in a row, on which nobody listens at any address. Another call gives others.
 ///
 /// # Panics
-/// More than 20 are wanted at once, or there are none left.
+/// More than 25 are wanted at once, or there are none left.
 #[must_use]
 pub fn reserve(count: u16) -> u16 {
     static TAKEN: Mutex<Vec<Taken>> = Mutex::new(Vec::new());

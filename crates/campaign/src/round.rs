@@ -422,9 +422,10 @@ async fn look_at_all(arena: &Arena, world: World) -> Result<(TimestampNs, Vec<Na
 /// The tables of the SQL projection against the writer's books. They are waited for; that they never agree is a violation.
 async fn projected(arena: &Arena, world: World) -> Result<Vec<Violation>> {
     let deadline = Instant::now() + PROJECTED_WITHIN;
+    let mut height = None;
     loop {
         let last = Instant::now() >= deadline;
-        match look_at_tables(arena, world).await {
+        match look_at_tables(arena, world, &mut height).await {
             Ok(violations) if last || violations.is_empty() => return Ok(violations),
             Err(error) if last => return Err(error.context("looking at the SQL projection")),
             _ => tokio::time::sleep(Duration::from_millis(200)).await,
@@ -432,11 +433,13 @@ async fn projected(arena: &Arena, world: World) -> Result<Vec<Violation>> {
     }
 }
 
-/// The books only once the tables have caught up, and then anew: transfers expire meanwhile, and books are long.
-async fn look_at_tables(arena: &Arena, world: World) -> Result<Vec<Violation>> {
-    let Some((height, answer)) = block_in_place(|| arena.projected(POSITION_QUESTION))? else {
+/// The books only once the tables have caught up, and then anew: transfers expire meanwhile, and books are long. They must reach the
+/// height of the first look: the monitor's probe books without end.
+async fn look_at_tables(arena: &Arena, world: World, first: &mut Option<u64>) -> Result<Vec<Violation>> {
+    let Some((now, answer)) = block_in_place(|| arena.projected(POSITION_QUESTION))? else {
         return Ok(Vec::new());
     };
+    let height = *first.get_or_insert(now);
     let projected = Projected::read(&answer).map_err(anyhow::Error::msg)?;
     if let Some(behind) = projected.behind(height) {
         return Ok(vec![behind]);
@@ -444,7 +447,7 @@ async fn look_at_tables(arena: &Arena, world: World) -> Result<Vec<Violation>> {
     let writer = Looker::new(&arena.addresses()[0], View::Linearizable)?;
     let books = writer.observe(world).await?;
     let answer = block_in_place(|| arena.projected(&projection_question(world.ledger())))?;
-    let (height, answer) = answer.context("the cluster has no projection any more")?;
+    let (_, answer) = answer.context("the cluster has no projection any more")?;
     let projected = Projected::read(&answer).map_err(anyhow::Error::msg)?;
     Ok(check_projected(world.ledger(), height, &books, &projected))
 }

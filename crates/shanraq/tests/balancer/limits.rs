@@ -10,14 +10,18 @@ use tokio::io::AsyncWriteExt;
 
 /// Half of the connections that HAProxy takes at the API's port.
 const CROWDED: usize = 2_500;
+/// All of them.
+const FULL: usize = 5_000;
 /// No flood here is longer, come what may.
 const FLOOD_MAX: usize = 20_000;
 
 const FLOODER: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 1);
+/// Another address: the ports that a flood has used are not free for a minute.
+const HOARDER: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 2);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_connects_too_often_is_turned_away_and_a_neighbour_is_not() {
-    let scene = Arc::new(Scene::start("connections_per_second = 100").await);
+    let scene = Arc::new(Scene::start("limits.connections_per_second = 100").await);
     assert_eq!(scene.turned_away().await, 0);
     let is_over = Arc::new(AtomicBool::new(false));
     let flood = |_| {
@@ -48,13 +52,14 @@ async fn who_connects_too_often_is_turned_away_and_a_neighbour_is_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_takes_most_connections_gets_no_more_and_a_neighbour_does() {
-    let scene = Arc::new(Scene::start("").await);
+    let scene = Arc::new(Scene::patient().await);
     let mut taken = Vec::new();
+    let deadline = Instant::now() + PATIENCE;
     while scene.turned_away().await == 0 {
-        assert!(taken.len() < FLOOD_MAX, "nobody is held back");
-        for _ in 0..100 {
-            // HAProxy waits some seconds for a first word; whom it turns away may hear of it at once.
-            taken.extend(connect(FLOODER, scene.api).await);
+        assert!(Instant::now() < deadline, "nobody is held back");
+        // Whom HAProxy turns away may hear of it at once.
+        for _ in 0..100.min(FULL - taken.len()) {
+            taken.extend(connect(HOARDER, scene.api).await);
         }
     }
     assert!(taken.len() > CROWDED, "{} are no crowd", taken.len());
@@ -65,7 +70,7 @@ async fn who_takes_most_connections_gets_no_more_and_a_neighbour_does() {
     }
     assert_eq!(neighbours.join_all().await, [Some(200); 50]);
     drop(taken);
-    scene.wait_until_served(FLOODER).await;
+    scene.wait_until_served(HOARDER).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

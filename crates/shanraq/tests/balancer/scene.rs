@@ -18,6 +18,7 @@ pub const NEIGHBOUR: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
 
 pub struct Scene {
     node: Node,
+    pub topology: Topology,
     /// The port of the API at HAProxy.
     pub api: SocketAddr,
     /// Where HAProxy tells what it counts.
@@ -36,7 +37,7 @@ impl Drop for Scene {
     }
 }
 
-fn topology(directory: &std::path::Path, limits: &str) -> Topology {
+fn topology(directory: &std::path::Path, fields: &str) -> Topology {
     // A network of this test's own within the loopback network.
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     let [.., high, low] = std::process::id().to_be_bytes();
@@ -47,7 +48,7 @@ fn topology(directory: &std::path::Path, limits: &str) -> Topology {
         r#"
 name = "shanraq"
 durability = {{ mode = "local" }}
-limits = {{ {limits} }}
+{fields}
 
 [[hosts]]
 name = "h1"
@@ -62,11 +63,26 @@ directories = {{ config = "{directory}", data = "{directory}/data", run = "{dire
 }
 
 impl Scene {
-    pub async fn start(limits: &str) -> Self {
+    /// With those fields in its topology.
+    pub async fn start(fields: &str) -> Self {
+        Self::with(fields, str::to_owned).await
+    }
+
+    /// HAProxy waits for a client's first word as long as that likes: so a crowd stays, however slowly it gathers.
+    pub async fn patient() -> Self {
+        let wait = |file: &str| {
+            let within = "tcp-request inspect-delay 5s";
+            assert!(file.contains(within));
+            file.replace(within, "tcp-request inspect-delay 1h")
+        };
+        Self::with("", wait).await
+    }
+
+    async fn with(fields: &str, change: fn(&str) -> String) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let everybody = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(directory.path(), everybody).unwrap();
-        let topology = topology(directory.path(), limits);
+        let topology = topology(directory.path(), fields);
         laboratory::install(&topology, &mut |what| eprintln!("setup: {what}")).unwrap();
         let host = &topology.hosts[0];
         let mut options = NodeOptions::new(directory.path().join("node"));
@@ -85,7 +101,7 @@ impl Scene {
         let files = topology::render(&topology, host, machine, &secrets);
         let file = files.iter().find(|file| file.path.ends_with("haproxy.cfg"));
         let path = directory.path().join("haproxy.cfg");
-        std::fs::write(&path, &file.unwrap().text).unwrap();
+        std::fs::write(&path, change(&file.unwrap().text)).unwrap();
         let haproxy = Command::new(&topology.programs.haproxy)
             .args(["-db", "-f"])
             .arg(&path)
@@ -96,6 +112,7 @@ impl Scene {
             node,
             api: port(topology.ports.balancer_api),
             health: port(topology.ports.balancer_health),
+            topology,
             serving,
             haproxy,
             _directory: directory,
@@ -112,13 +129,8 @@ impl Scene {
         }
     }
 
-    /// What a client asks that comes from an address: the status, or nothing where it is turned away.
     pub async fn ask(&self, source: Ipv4Addr) -> Option<u16> {
-        let mut stream = connect(source, self.api).await.ok()?;
-        let request = b"GET /v1/ledgers HTTP/1.1\r\nhost: node\r\n\r\n";
-        stream.write_all(request).await.ok()?;
-        let answer = read_all(&mut stream).await;
-        answer.split(' ').nth(1)?.parse().ok()
+        ask(source, self.api).await
     }
 
     /// The node takes no connections any more.
@@ -136,6 +148,15 @@ impl Scene {
         let line = metrics.lines().find_map(|line| line.strip_prefix(name));
         line.expect("HAProxy counts them").parse().unwrap()
     }
+}
+
+/// What a client asks that comes from an address: the status, or nothing where it is turned away.
+pub async fn ask(source: Ipv4Addr, to: SocketAddr) -> Option<u16> {
+    let mut stream = connect(source, to).await.ok()?;
+    let request = b"GET /v1/ledgers HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n";
+    stream.write_all(request).await.ok()?;
+    let answer = read_all(&mut stream).await;
+    answer.split(' ').nth(1)?.parse().ok()
 }
 
 pub async fn connect(source: Ipv4Addr, to: SocketAddr) -> std::io::Result<TcpStream> {

@@ -65,6 +65,7 @@ pub fn drain(topology: &Topology, name: &HostName, out: bool) -> Result<(), Clus
             changes.push(("nodes", state));
         }
         changes.push(("writer", state));
+        changes.extend(topology.ports.balancer_readers.map(|_| ("readers", state)));
         // Connections are led to the writer whatever its state is, unless it has no weight.
         changes.push(("http2", if out { "weight 0%" } else { "weight 100%" }));
     }

@@ -1,4 +1,4 @@
-//! Where a host is reached: an address, or a name that whoever reads the rendered files looks up.
+//! Where a host is reached: an address, or a name.
 //!
 //! Owns: which names there may be. Must not: look one up.
 

@@ -3,7 +3,9 @@
 use crate::files::{FileOwner, RenderedFile, write_host};
 use crate::{Host, HostName, Machine, Secrets, TlsMode, Topology, TopologyError, render};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs;
+use std::net::IpAddr;
 use std::path::Path;
 
 /// What an administrator keeps for pgBackRest beside the secrets, and where it looks for that.
@@ -16,6 +18,9 @@ pub struct PackedHost {
     host: HostName,
     /// As people wrote it.
     topology: String,
+    /// As they were found where the files were made: a machine may know its own name as loopback.
+    #[serde(default)]
+    addresses: BTreeMap<HostName, IpAddr>,
     tls: Option<TlsMode>,
     files: Vec<RenderedFile>,
 }
@@ -43,8 +48,10 @@ impl PackedHost {
                 text: fs::read_to_string(&kept).map_err(|e| TopologyError::io("read", &kept, e))?,
             });
         }
+        let address = |host: &Host| Some((host.name.clone(), host.address.ip()?));
         Ok(Self {
             host: host.name.clone(),
+            addresses: topology.hosts.iter().filter_map(address).collect(),
             topology: toml_file::read_to_string(file).map_err(|e| TopologyError::io("read", file, e))?,
             tls: topology.tls,
             files,
@@ -77,7 +84,8 @@ impl PackedHost {
     /// # Errors
     /// What stands there is of another version, and not understood.
     pub fn topology(&self) -> Result<(Topology, HostName), TopologyError> {
-        let mut topology = Topology::parse(&self.topology, Path::new("cluster.toml"))?;
+        let as_found = |host: &Host, _: &str| Ok(Vec::from_iter(self.addresses.get(&host.name).copied()));
+        let mut topology = Topology::parse(&self.topology, Path::new("cluster.toml"), &as_found)?;
         topology.tls = self.tls;
         Ok((topology, self.host.clone()))
     }

@@ -4,6 +4,7 @@
 //! Every refusal names the field, so that the file can be mended without reading code.
 
 mod check;
+mod names;
 
 pub(crate) use check::check_path;
 
@@ -211,7 +212,7 @@ pub struct SharedAddress {
 pub struct Host {
     /// Its name, the same in Patroni, etcd and HAProxy.
     pub name: HostName,
-    /// Where all others reach it: an IPv4 or IPv6 address, or a name where no program of the host needs an address.
+    /// Where all others reach it: an IPv4 or IPv6 address, or a name, which is looked up when the file is read where a program needs an address.
     pub address: HostAddress,
     /// The network interface with that address, for keepalived; `eth0.100` is a VLAN's. Default: `eth0`.
     #[serde(default = "Host::default_interface")]
@@ -501,7 +502,7 @@ impl Topology {
     /// The file cannot be read, or a field is refused; the error names it.
     pub fn read(path: &Path) -> Result<Self, TopologyError> {
         let text = toml_file::read_to_string(path).map_err(|e| TopologyError::io("read", path, e))?;
-        let mut topology = Self::parse(&text, path)?;
+        let mut topology = Self::parse(&text, path, &names::of_system)?;
         // A cluster whose secrets were made with certificates uses them.
         let beside = path.parent().unwrap_or(Path::new(""));
         if topology.tls.is_none() && beside.join("secrets").join(crate::secrets::AUTHORITY).exists() {
@@ -511,11 +512,16 @@ impl Topology {
     }
 
     /// What stands in such a file.
-    pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, TopologyError> {
-        let topology: Self = toml::from_str(text).map_err(|source| TopologyError::Syntax {
+    pub(crate) fn parse(
+        text: &str,
+        path: &Path,
+        directory: names::Directory<'_>,
+    ) -> Result<Self, TopologyError> {
+        let mut topology: Self = toml::from_str(text).map_err(|source| TopologyError::Syntax {
             path: path.to_owned(),
             source: Box::new(source),
         })?;
+        topology.look_up(directory)?;
         topology.check()?;
         Ok(topology)
     }
@@ -553,10 +559,9 @@ impl Topology {
     }
 
     /// Whether each host reaches the others' Patroni through its own HAProxy, so that a dead host is refused at once.
-    /// Not among loopback addresses: there a dead host refuses by itself, and one address cannot mean three relays. Nor in Kubernetes, which
-    /// refuses for a pod that is gone.
+    /// Not among loopback addresses: there a dead host refuses by itself, and one address cannot mean three relays.
     pub fn has_relays(&self) -> bool {
-        !self.is_loopback() && !self.hosts_with(Role::Postgres).any(|host| self.is_pod(host))
+        !self.is_loopback()
     }
 
     /// Whether a host runs the SQL projection.

@@ -137,6 +137,7 @@ impl Trial<'_> {
             self.wait_until_healthy()?;
             clients.tell(&format!("{name} comes back"), CALM)?;
         }
+        self.use_names()?;
         self.site.hosts[1].replace()?;
         self.operate("scp -q /usr/bin/shanraq h2:/usr/bin/ && scp -qr /root/shanraq h2:")?;
         self.operate("ssh h2 'cd shanraq && shanraq cluster install --host h2 --start --replace'")?;
@@ -151,15 +152,23 @@ impl Trial<'_> {
         Ok(pauses)
     }
 
+    /// From now on the topology has names in place of the hosts' addresses, which changes no file.
+    fn use_names(&self) -> Result<()> {
+        for (name, address) in first() {
+            self.operate(&format!("sed -i 's/\"{address}\"/\"{name}\"/' cluster.toml"))?;
+        }
+        self.operate("shanraq cluster apply --topology cluster.toml | grep -x 'nothing has changed'")
+    }
+
     /// By the manual's steps for hosts that come later, while many clients read.
     fn grow(&mut self, clients: &mut Steady) -> Result<()> {
         let mut readers = self.clients(7412, READERS, Does::Read)?;
         readers.tell("three nodes are read", OUTAGE)?;
         clients.tell("meanwhile", Duration::ZERO)?;
         let term = self.operator().term(&address(1))?;
-        while let Some((name, address)) = self.site.add()? {
+        while let Some((name, _)) = self.site.add()? {
             let more =
-                format!("\n[[hosts]]\nname = \"{name}\"\naddress = \"{address}\"\nroles = [\"reader\"]\n");
+                format!("\n[[hosts]]\nname = \"{name}\"\naddress = \"{name}\"\nroles = [\"reader\"]\n");
             self.operate(&format!("printf '%s' '{more}' >> cluster.toml"))?;
         }
         self.follow("More hosts")?;
@@ -206,15 +215,19 @@ impl Trial<'_> {
         run_command(shell.args(["-euc", &format!("cd /root/shanraq && {line}")]))
     }
 
-    /// Asked from outside, where the secrets are the same.
     fn status(&self) -> Result<serde_json::Value> {
-        let program = self.site.hosts[0].path("/usr/bin/shanraq");
-        let topology = self.site.hosts[0].path("/root/shanraq/cluster.toml");
-        let output = Command::new(program)
-            .args(["cluster", "status", "--json", "--topology"])
-            .arg(topology)
+        let mut status = self.site.hosts[0].inside("shanraq");
+        let output = status
+            .args([
+                "cluster",
+                "status",
+                "--json",
+                "--topology",
+                "/root/shanraq/cluster.toml",
+            ])
             .output()?;
-        Ok(serde_json::from_slice(&output.stdout)?)
+        // A host that has just got its power back may not let anybody in yet.
+        Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
 
     fn wait_until_healthy(&self) -> Result<()> {

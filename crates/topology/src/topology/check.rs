@@ -137,40 +137,12 @@ impl Topology {
         Ok(())
     }
 
-    /// A name cannot be looked up while files are rendered, and some of those who read them take none.
+    /// Reading a file has looked these up; a topology that a program made may have them still.
     fn check_names(&self) -> Result<(), TopologyError> {
         for (index, host) in self.hosts.iter().enumerate() {
-            let HostAddress::Name(name) = &host.address else {
-                continue;
-            };
-            let reasons = [
-                // etcd makes this one exception.
-                (
-                    host.has(Role::Etcd) && name != "localhost",
-                    "etcd listens at an address only",
-                ),
-                (
-                    host.has(Role::Postgres),
-                    "the fence looks no name up in the middle of a failover",
-                ),
-                (
-                    host.has(Role::Node) && self.nodes,
-                    "a node listens at an address only",
-                ),
-                (
-                    host.has(Role::Projection),
-                    "the projection listens at an address only",
-                ),
-                (
-                    host.has(Role::Balancer) && self.nodes,
-                    "nodes know the balancers by their addresses",
-                ),
-                (
-                    host.has(Role::Balancer) && self.shared_address.is_some(),
-                    "keepalived takes addresses only",
-                ),
-            ];
-            if let Some((_, reason)) = reasons.iter().find(|(holds, _)| *holds) {
+            if let HostAddress::Name(name) = &host.address
+                && let Some(reason) = self.why_by_address(host)
+            {
                 let problem = format!("{name} is a name, and this host needs an address: {reason}");
                 return Err(TopologyError::field(format!("hosts[{index}].address"), problem));
             }

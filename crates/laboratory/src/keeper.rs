@@ -6,6 +6,7 @@
 
 use crate::control::{self, Order, Verb};
 use crate::process::Identity;
+use crate::schema::psql;
 use crate::table::Table;
 use crate::{ClusterError, Target};
 use std::io::{Read, Write};
@@ -104,12 +105,13 @@ for kind; do
     case "$(readlink "/proc/$pid/exe")" in *" (deleted)") echo "$kind" ;; esac
 done"#;
 
-/// Runs a file of SQL where PostgreSQL is the primary, and says so. `$1` is its programs' directory, `$2` that of its socket, `$3` its port.
+/// Runs a file of SQL where PostgreSQL is the primary, and says so. `$1` is the file, the others are `psql` with its words.
 const AT_PRIMARY: &str = r#"set -eu
 cd /
-ask="runuser --user postgres -- $1/psql -XqAt -v ON_ERROR_STOP=1 --host $2 --port $3 --dbname postgres"
-[ "$($ask --command "select pg_is_in_recovery()" 2> /dev/null)" = f ] || exit 0
-timeout 60 $ask --file "$4"
+file="$1"
+shift
+[ "$(runuser --user postgres -- "$@" --command "select pg_is_in_recovery()" 2> /dev/null)" = f ] || exit 0
+timeout 60 runuser --user postgres -- "$@" --file "$file"
 echo primary"#;
 
 /// Who keeps the programs of a cluster's hosts.
@@ -154,13 +156,8 @@ impl Keeper {
 
     /// Gives the roles the passwords that a host's files have now. False where its PostgreSQL is not the primary.
     pub(crate) fn set_passwords(&self, topology: &Topology, host: &Host) -> Result<bool, ClusterError> {
-        let of = &host.directories;
-        let words = [
-            topology.programs.postgres_directory.display().to_string(),
-            of.run.display().to_string(),
-            topology.ports.postgres.to_string(),
-            of.config.join(PASSWORDS_FILE).display().to_string(),
-        ];
+        let mut words = vec![host.directories.config.join(PASSWORDS_FILE).display().to_string()];
+        words.extend(psql(topology, host));
         Ok(self
             .run(host, AT_PRIMARY, &words, &[])?
             .trim_end()
@@ -317,7 +314,7 @@ fn pack(directory: &Path) -> Result<Vec<u8>, ClusterError> {
 }
 
 /// The scripts say little, and nothing before they have read all: no pipe fills up.
-fn finished(command: &mut Command, name: &str, input: &[u8]) -> Result<String, ClusterError> {
+pub fn finished(command: &mut Command, name: &str, input: &[u8]) -> Result<String, ClusterError> {
     let program = PathBuf::from(command.get_program());
     let wrong = |e| ClusterError::io("run", &program, e);
     let mut child = command

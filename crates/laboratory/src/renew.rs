@@ -49,7 +49,7 @@ pub fn renew(
         return Err(ClusterError::Refused(format!("nothing was changed: {problems}")));
     }
     let (opened, _) = Secrets::open_for(&mut topology.clone(), secrets, SystemTime::now())?;
-    let mut hosts: Vec<&Host> = topology.hosts.iter().collect();
+    let mut hosts: Vec<&Host> = topology.machines().collect();
     hosts.sort_by_key(|host| Some(&host.name) == seen.primary.as_ref());
     let well = || wait_until_healthy(topology, secrets, WELL_WITHIN);
     let mut is_changed = false;

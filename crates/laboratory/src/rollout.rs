@@ -48,21 +48,13 @@ pub fn roll_out(
     keeper: &Keeper,
     tell: &mut dyn FnMut(&str),
 ) -> Result<bool, ClusterError> {
-    if !secrets.join("superuser").exists() {
-        let problem = format!(
-            "{} has no secrets of this cluster, and new ones do not fit it",
-            secrets.display()
-        );
-        return Err(ClusterError::Refused(problem));
-    }
-    let lock = File::open(secrets).map_err(|e| ClusterError::io("open", secrets, e))?;
-    lock.lock().map_err(|e| ClusterError::io("lock", secrets, e))?;
+    let _lock = lock(secrets)?;
     let mut topology = topology.clone();
     let (opened, _) = Secrets::open_for(&mut topology, secrets, SystemTime::now())?;
     let tls = topology.tls.unwrap_or(TlsMode::Off);
     let mut hosts = Vec::new();
     // Pods get their files from Kubernetes.
-    for host in topology.hosts.iter().filter(|host| !topology.is_pod(host)) {
+    for host in topology.machines() {
         let machine = Machine::measure(secrets)?;
         let files = render(&topology, host, machine, &opened);
         hosts.push((host, keeper.lay(host, &files, tls, secrets)?));
@@ -118,6 +110,20 @@ pub fn roll_out(
         EtcdAccess::open(&topology, secrets, opened.etcd.as_ref())?.guard()?;
     }
     Ok(is_changed)
+}
+
+/// One change at a time, and none with secrets that would be made now.
+pub fn lock(secrets: &Path) -> Result<File, ClusterError> {
+    if !secrets.join("superuser").exists() {
+        let problem = format!(
+            "{} has no secrets of this cluster, and new ones do not fit it",
+            secrets.display()
+        );
+        return Err(ClusterError::Refused(problem));
+    }
+    let lock = File::open(secrets).map_err(|e| ClusterError::io("open", secrets, e))?;
+    lock.lock().map_err(|e| ClusterError::io("lock", secrets, e))?;
+    Ok(lock)
 }
 
 impl Rollout<'_> {

@@ -161,26 +161,30 @@ fn start(local: &Local, of: Of) -> Result<Option<Child>, ClusterError> {
 
 type Words = (PathBuf, &'static str, Vec<String>);
 
-/// By a file, over the local socket: nothing of it stands on a command line.
+/// By a file: nothing of it stands on a command line.
 fn set_passwords(topology: &Topology, host: &Host) -> Words {
-    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let mut words = psql(topology, host);
     let file = host.directories.config.join(PASSWORDS_FILE);
-    let arguments = [
-        "-X",
-        "-q",
-        "-v",
-        "ON_ERROR_STOP=1",
-        "-U",
-        "postgres",
-        "-d",
-        "postgres",
-    ];
-    let mut arguments = arguments.map(str::to_owned).to_vec();
-    arguments.extend(["-h".to_owned(), text(&host.directories.run)]);
-    arguments.extend(["-p".to_owned(), topology.ports.postgres.to_string()]);
-    arguments.extend(["-f".to_owned(), text(&file)]);
-    let psql = topology.programs.postgres_directory.join("psql");
-    (psql, "postgres", arguments)
+    words.push(format!("--file={}", file.display()));
+    (words.remove(0).into(), "postgres", words)
+}
+
+/// What takes SQL for a host's PostgreSQL, and stops at an error. The user `postgres` there needs no password for it.
+pub fn psql(topology: &Topology, host: &Host) -> Vec<String> {
+    let program = topology.programs.postgres_directory.join("psql");
+    let mut words = vec![program.display().to_string()];
+    words.extend(
+        [
+            "-XqAt",
+            "--set=ON_ERROR_STOP=1",
+            "--username=postgres",
+            "--dbname=postgres",
+        ]
+        .map(str::to_owned),
+    );
+    words.push(format!("--host={}", host.directories.run.display()));
+    words.push(format!("--port={}", topology.ports.postgres));
+    words
 }
 
 fn migrate(local: &Local, host: &Host, of: Of) -> Words {

@@ -129,14 +129,13 @@ pub(crate) fn scaler() -> Identity {
 /// The parts that a host's programs play.
 pub(crate) fn parts(topology: &Topology, host: &Host) -> Vec<pki::Role> {
     let is_postgres = host.has(Role::Postgres);
+    // The relays of a pod ask nobody.
+    let checks_patroni = is_postgres && topology.has_relays() && !topology.is_pod(host);
     let parts = [
         (pki::Role::Etcd, host.has(Role::Etcd)),
         (pki::Role::Postgres, is_postgres),
         (pki::Role::Patroni, is_postgres),
-        (
-            pki::Role::Balancer,
-            host.has(Role::Balancer) || (is_postgres && topology.has_relays()),
-        ),
+        (pki::Role::Balancer, host.has(Role::Balancer) || checks_patroni),
         (pki::Role::Pooler, host.has(Role::Pooler)),
         (pki::Role::Node, host.has(Role::Node) && topology.nodes),
         (pki::Role::Projection, topology.projects_at(host)),

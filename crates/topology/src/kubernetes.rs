@@ -59,6 +59,11 @@ impl Topology {
         kubernetes.is_some_and(|it| !host.roles.iter().any(|role| it.machines.contains(role)))
     }
 
+    /// The hosts that are no pods.
+    pub fn machines(&self) -> impl Iterator<Item = &Host> {
+        self.hosts.iter().filter(|host| !self.is_pod(host))
+    }
+
     /// Whether a host is there only while there is much to do.
     pub fn comes_and_goes(&self, host: &Host) -> bool {
         let by_load = self.kubernetes.as_ref().filter(|it| it.reads_per_node.is_some());

@@ -2,7 +2,7 @@
 //! stock, and the ledger's own processes.
 //!
 //! Owns: the topology ([`Topology`]) and its checks, sizes that follow from a machine, the cluster's secrets, the rendering of everybody's
-//! configuration ([`render`]), and how programs that run take a new one ([`uptake`]). Must not: start a process, open a socket, know the
+//! configuration ([`render`]), and how programs that run take a new one ([`uptake`]). Must not: start a process, connect to anybody, know the
 //! ledger's rules or formats, or hold anything that the ledger's safety rests on. Whoever runs a cluster leans on this crate: on one machine, on hosts of their own, elsewhere.
 
 mod address;
@@ -47,7 +47,8 @@ pub use network::{AddressRange, Network};
 pub use packed::PackedHost;
 pub use pgbackrest::PgBackRest;
 pub use render::{
-    OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, manifests, probed, render, server_settings,
+    OBJECTIVES, Objective, Objects, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, manifests, objects, probed,
+    render, server_settings,
 };
 pub use secrets::{ETCD_PASSWORD, Secrets};
 pub use sizing::{Disk, Machine, disk};

@@ -6,6 +6,7 @@ use crate::process::{capture, run};
 use crate::steady::{Does, Steady};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -197,6 +198,44 @@ impl<'a> Cluster<'a> {
         capture(self.machine.kubectl().args(["rollout", "restart", &set]))?;
         let status = ["rollout", "status", &set, "--timeout=600s"];
         capture(self.machine.kubectl().args(status)).map(drop)
+    }
+
+    /// `shanraq cluster` with those words, after the operator has written that topology.
+    pub fn operate(&self, topology: &str, words: &str) -> Result<Command> {
+        let file = self.folder.join("cluster.toml");
+        fs::write(&file, topology)?;
+        let mut command = self.machine.with_kubectl(self.shanraq);
+        command
+            .arg("cluster")
+            .args(words.split(' '))
+            .arg("--topology")
+            .arg(file);
+        Ok(command)
+    }
+
+    /// So that new ones are made.
+    pub fn forget_passwords(&self) -> Result<()> {
+        let roles = [
+            "owner",
+            "writer",
+            "projector",
+            "reader",
+            "fence",
+            "replication",
+            "rewind",
+        ];
+        let forget = |role: &&str| fs::remove_file(self.operator.secrets.join(role));
+        Ok(roles.iter().try_for_each(forget)?)
+    }
+
+    /// Those that the pods of all sets run.
+    pub fn images(&self) -> Result<BTreeSet<String>> {
+        let pods = self.list("pods")?;
+        let of_sets = pods
+            .iter()
+            .filter(|pod| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet");
+        let images = of_sets.filter_map(|pod| pod["spec"]["containers"][0]["image"].as_str());
+        Ok(images.map(str::to_owned).collect())
     }
 
     /// Who plays it now.

@@ -319,6 +319,16 @@ conf_dir = \"{folder}/cni\"
         command
     }
 
+    /// A program that finds a `kubectl`, which reaches this machine and no other.
+    pub fn with_kubectl(&self, program: &Path) -> Command {
+        let mut command = self.inside(program);
+        let path = format!("{}:/usr/bin:/bin", self.programs.client.display());
+        command
+            .env("PATH", path)
+            .env("KUBECONFIG", self.folder.join("kubeconfig"));
+        command
+    }
+
     /// Makes objects; they are kept in a file of that name.
     pub fn apply(&self, name: &str, objects: &[Value]) -> Result<()> {
         let file = self.folder.join(format!("{name}.json"));

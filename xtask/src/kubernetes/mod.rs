@@ -3,13 +3,14 @@
 
 mod autoscalers;
 mod beside_machines;
+mod changes;
 mod cluster;
 mod image;
 mod machine;
 mod programs;
 
 use crate::one_machine;
-use crate::process::target_folder;
+use crate::process::{capture, target_folder};
 use crate::steady::{Does, Steady};
 use crate::trial::{self, CALM, CLIENTS, OUTAGE, READERS, Tried};
 use anyhow::{Result, ensure};
@@ -52,6 +53,11 @@ pub fn run(options: &Options) -> Result<()> {
     let topology = TOPOLOGY.replace(image::NAME, image);
     let machine = Machine::start(programs, &folder.join("machine"))?;
     machine.load(image)?;
+    capture(
+        machine
+            .containers()
+            .args(["images", "tag", image, changes::NEXT_IMAGE]),
+    )?;
     let Some(autoscalers) = autoscalers else {
         let cluster = Cluster::new(&machine, &tried.shanraq, beside_machines::topology(&topology)?)?;
         let done = beside_machines::run(&machine, &cluster, &tried);
@@ -81,11 +87,12 @@ fn disturb(cluster: &Cluster, tried: &Tried) -> Result<Vec<(&'static str, u64)>>
             clients.tell(&format!("{pod} is back"), Duration::ZERO)?;
         }
     }
-    for set in ["etcd", "postgres", "node", "projection"] {
+    for set in ["etcd", "postgres", "node"] {
         cluster.renew(set)?;
         cluster.wait_until_well()?;
-        clients.tell(&format!("all pods of {set} are new"), Duration::ZERO)?;
+        clients.tell(&format!("Kubernetes replaces all pods of {set}"), Duration::ZERO)?;
     }
+    changes::run(cluster, &mut clients)?;
     scale(cluster, tried, &mut clients)?;
     clients.end()?;
     cluster.tell_recommendations()?;

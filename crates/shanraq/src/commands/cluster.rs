@@ -314,7 +314,7 @@ fn render(args: &RenderArgs) -> Result<()> {
         }
     }
     let mut tree = Vec::new();
-    let hosts = topology.hosts.iter().filter(|host| !topology.is_pod(host));
+    let hosts = topology.machines();
     for host in hosts.filter(|host| chosen.as_ref().is_none_or(|name| *name == host.name)) {
         if args.packed {
             PackedHost::make(&args.topology, &topology, host, &secrets, &directory)?.write(&args.out)?;

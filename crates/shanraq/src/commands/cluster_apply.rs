@@ -2,14 +2,18 @@
 
 use anyhow::Result;
 use clap::Args;
-use laboratory::{Keeper, Local};
+use laboratory::{Keeper, Local, PodChange};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use topology::Topology;
 
 /// Bring what has changed in `cluster.toml`, `secrets/` and its certificates into the running cluster, without a stop.
 ///
 /// Renders all files, gives each host its own, and has programs read them or start again, one after the other, each when the others of its
 /// kind are well. Does nothing where nothing has changed. What was cut short is done again.
+///
+/// Pods are replaced one after the other by `kubectl`. When the cluster is not healthy afterwards, or requests fail or take longer than before, all
+/// get their former images, files and passwords again.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
     /// The directory of a cluster that `up` runs on this machine.
@@ -18,24 +22,63 @@ pub struct ApplyArgs {
     /// The topology of a cluster on hosts of its own, `cluster.toml`, instead of a directory. Each host is reached by `ssh` as root.
     #[arg(long, conflicts_with = "dir")]
     topology: Option<PathBuf>,
+    #[command(flatten)]
+    care: CareArgs,
+}
+
+/// How a change is looked after.
+#[derive(Debug, Args)]
+pub struct CareArgs {
+    /// For how many seconds requests are looked at before the first pod, or host with another program, and after each.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    watch: u64,
+    /// So many seconds after its programs started anew the cluster must be healthy again.
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    within_seconds: u64,
+    /// Where the pods are. Default: the namespace of `kubectl`'s context.
+    #[arg(long, requires = "topology")]
+    namespace: Option<String>,
+}
+
+impl CareArgs {
+    pub fn watch(&self) -> Duration {
+        Duration::from_secs(self.watch)
+    }
+
+    pub fn well_within(&self) -> Duration {
+        Duration::from_secs(self.within_seconds)
+    }
 }
 
 /// Runs the command.
 pub fn run(args: &ApplyArgs) -> Result<()> {
-    let mut tell = |step: &str| println!("{step}");
-    let is_changed = match &args.topology {
+    match &args.topology {
         Some(path) => {
-            let beside = path.parent().unwrap_or(Path::new(""));
-            let secrets = beside.join("secrets");
-            laboratory::roll_out(&Topology::read(path)?, &secrets, &Keeper::Systemd, &mut tell)?
+            let secrets = path.parent().unwrap_or(Path::new("")).join("secrets");
+            apply(&Topology::read(path)?, &secrets, &Keeper::Systemd, &args.care)
         }
         None => {
             let local = Local::open(&args.dir)?;
             let keeper = Keeper::Supervisor(local.directory().to_owned());
-            let secrets = local.directory().join("secrets");
-            laboratory::roll_out(local.topology(), &secrets, &keeper, &mut tell)?
+            apply(local.topology(), &local.secrets(), &keeper, &args.care)
         }
-    };
+    }
+}
+
+/// Machines first: pods log in to them.
+pub fn apply(topology: &Topology, secrets: &Path, keeper: &Keeper, care: &CareArgs) -> Result<()> {
+    let mut tell = |step: &str| println!("{step}");
+    let mut is_changed = laboratory::roll_out(topology, secrets, keeper, &mut tell)?;
+    if topology.kubernetes.is_some() {
+        let pods = PodChange {
+            topology,
+            secrets,
+            namespace: care.namespace.as_deref(),
+            watch: care.watch(),
+            well_within: care.well_within(),
+        };
+        is_changed |= pods.run(&mut tell)?;
+    }
     println!("{}", if is_changed { "done" } else { "nothing has changed" });
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! `shanraq cluster upgrade`: another program for a cluster that runs. Owns: its command line and what it prints; the work is in the crate
 //! `laboratory`.
 
+use super::cluster_apply::{CareArgs, apply};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use laboratory::{Keeper, Local, Upgrade};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 use topology::Topology;
 
 /// Give a running cluster another program of this name, host by host, without a stop.
@@ -17,24 +17,24 @@ use topology::Topology;
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     /// The new program.
-    #[arg(long, required_unless_present = "packages")]
+    #[arg(long, required_unless_present_any = ["packages", "pods"])]
     program: Option<PathBuf>,
     /// Instead, or before it: have PostgreSQL, etcd, HAProxy and all others that `apt-get upgrade` replaced at the hosts start again, one after the
     /// other, the primary last.
     #[arg(long)]
     packages: bool,
+    /// Instead, or after it: replace pods by those with the images that the topology names now, as `cluster apply` does. Run it by the program
+    /// that is in them.
+    #[arg(long, requires = "topology")]
+    pods: bool,
     /// The directory of a cluster that `up` runs on this machine.
     #[arg(long, default_value = "/var/lib/shanraq/cluster")]
     dir: PathBuf,
     /// The topology of a cluster on hosts of its own, `cluster.toml`, instead of a directory. Each host is reached by `ssh` as root.
     #[arg(long, conflicts_with = "dir")]
     topology: Option<PathBuf>,
-    /// For how many seconds requests are looked at before the first host and after each.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    watch: u64,
-    /// So many seconds after a host's programs started anew the cluster must be healthy again.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    within_seconds: u64,
+    #[command(flatten)]
+    care: CareArgs,
     /// Leave the ledger at the rules that it follows: `cluster activate` changes that later.
     #[arg(long)]
     keep_rules: bool,
@@ -68,26 +68,43 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
             )
         }
     };
+    ensure!(
+        !args.pods || topology.kubernetes.is_some(),
+        "--pods: the topology has no [kubernetes]"
+    );
+    ensure!(
+        topology.machines().next().is_some() || program.is_none() && !args.packages,
+        "all hosts are pods, which have their programs from images: name those in the topology, and say --pods"
+    );
     if args.packages && !laboratory::renew(&topology, &secrets, &keeper, &mut |step| println!("{step}"))? {
         println!("every program of a package runs as it is on the disk");
     }
-    let Some(program) = program else {
-        return Ok(());
-    };
-    let upgrade = Upgrade {
-        topology: &topology,
-        secrets: &secrets,
-        keeper: &keeper,
-        program: &program,
-        watch: Duration::from_secs(args.watch),
-        well_within: Duration::from_secs(args.within_seconds),
-    };
-    upgrade.run(&mut |step| println!("{step}"))?;
-    if args.keep_rules {
-        return Ok(());
+    if let Some(program) = &program {
+        let upgrade = Upgrade {
+            topology: &topology,
+            secrets: &secrets,
+            keeper: &keeper,
+            program,
+            watch: args.care.watch(),
+            well_within: args.care.well_within(),
+        };
+        upgrade.run(&mut |step| println!("{step}"))?;
     }
-    // The new program knows them, this one may not.
-    let mut activate = Command::new(&program);
+    if args.pods {
+        apply(&topology, &secrets, &keeper, &args.care)?;
+    }
+    match program {
+        _ if args.keep_rules => Ok(()),
+        // Nodes in pods know what their image knows.
+        _ if args.pods => activate(&std::env::current_exe()?, place),
+        Some(program) if topology.kubernetes.is_none() => activate(&program, place),
+        _ => Ok(()),
+    }
+}
+
+/// By the new program: it knows the rules, and this one may not.
+fn activate(program: &Path, place: (&str, &PathBuf)) -> Result<()> {
+    let mut activate = Command::new(program);
     activate.args(["cluster", "activate", place.0]).arg(place.1);
     let status = activate.status().context("cannot run the new program")?;
     ensure!(

@@ -17,7 +17,7 @@ pub(super) const API_CONNECTIONS_MAX: usize = 5_000;
 pub(super) const READERS_CONNECTIONS_MAX: usize = 2_000;
 const POSTGRES_CONNECTIONS_MAX: usize = 1_000;
 const HEALTH_CONNECTIONS_MAX: usize = 100;
-const RELAY_CONNECTIONS_MAX: usize = 50;
+pub(super) const RELAY_CONNECTIONS_MAX: usize = 50;
 
 /// What a client has to say which protocol it speaks, and then for the head of its request.
 const HEAD_WITHIN: &str = "5s";

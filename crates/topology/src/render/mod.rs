@@ -14,6 +14,7 @@ mod haproxy;
 mod haproxy_headers;
 mod haproxy_limits;
 mod haproxy_log;
+mod haproxy_pod;
 mod haproxy_readers;
 mod haproxy_tls;
 mod keepalived;
@@ -43,7 +44,7 @@ use crate::files::{FileOwner, RenderedFile};
 use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 
 pub(crate) use alertmanager::FILE as ALERTMANAGER_FILE;
-pub use kubernetes::{PodFiles, manifests};
+pub use kubernetes::{Objects, PodFiles, manifests, objects};
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub(crate) use node::{FILE as NODE_FILE, LEDGER};
 /// What brings the roles' passwords up to date, for the superuser at the primary.
@@ -64,6 +65,9 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     for kind in topology.processes(host) {
         match kind {
             ProcessKind::Etcd => files.push(root("etcd.yml", etcd::config(topology, host))),
+            ProcessKind::Haproxy if topology.is_pod(host) => {
+                files.push(root("haproxy.cfg", haproxy_pod::config(topology)))
+            }
             ProcessKind::Haproxy => files.push(root("haproxy.cfg", haproxy::config(topology, host))),
             ProcessKind::Patroni => {
                 let patroni = patroni::config(topology, host, measured, secrets);

@@ -81,7 +81,7 @@ pub(super) fn services(topology: &Topology, host: &Host, network: &Network) -> V
             prometheus,
         ),
         (
-            processes.contains(&ProcessKind::Haproxy),
+            processes.contains(&ProcessKind::Haproxy) && !topology.is_pod(host),
             Some(ports.balancer_health),
             None,
             prometheus,

@@ -90,7 +90,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: bc3e2b31c8e1
+        shanraq/files: "7eec86c35e93"
       labels:
         app.kubernetes.io/component: etcd
         app.kubernetes.io/instance: shanraq
@@ -386,7 +386,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: "00459c738098"
+        shanraq/files: "1b604e42242a"
       labels:
         app.kubernetes.io/component: postgres
         app.kubernetes.io/instance: shanraq
@@ -394,6 +394,36 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
+        - command:
+            - /usr/sbin/haproxy
+            - "-db"
+            - "-f"
+            - /etc/shanraq/haproxy.cfg
+          image: "localhost/shanraq-postgres:1"
+          name: haproxy
+          resources:
+            limits:
+              memory: "128Mi"
+            requests:
+              cpu: "10m"
+              memory: "128Mi"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /var/lib/shanraq/data
+              name: data
+            - mountPath: /etc/shanraq
+              name: config
+            - mountPath: /run/shanraq
+              name: run
+            - mountPath: /dev/shm
+              name: shared-memory
+            - mountPath: /tmp
+              name: tmp
         - command:
             - /var/lib/shanraq/tools/patroni/bin/patroni
             - /etc/shanraq/patroni.yml

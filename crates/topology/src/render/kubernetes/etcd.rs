@@ -38,6 +38,7 @@ pub fn before_stop(host: &Host) -> [String; 2] {
 }
 
 /// Members ask their leader about leases: while that one ends, Patroni can be refused what holds its primary's place, and gives that up.
+/// It asks by `etcdctl`: once etcd asks who comes, its gateway turns a member's certificate away.
 fn leave(topology: &Topology, host: &Host) -> String {
     let port = topology.ports.etcd_client;
     let others = topology
@@ -50,11 +51,11 @@ fn leave(topology: &Topology, host: &Host) -> String {
     });
     format!(
         r#"# {HEADER}
-ask() {{ curl --silent --fail --max-time 2 --connect-to {name}:{port}:127.0.0.1:{port}{tls} --data "$3" "{scheme}://$1/v3/maintenance/$2"; }}
+ask() {{ ETCDCTL_API=3 etcdctl --dial-timeout 2s --command-timeout 2s{tls} "$@"; }}
 for other in {others}; do
-    id=$(ask "$other" status '{{}}' | sed -n 's/.*"member_id":"\([0-9]*\)".*/\1/p')
+    id=$(ask --endpoints "{scheme}://$other" endpoint status | cut -d , -f 2)
     # Who does not lead is refused.
-    if [ -n "$id" ] && ask {name}:{port} transfer-leadership "{{\"targetID\":\"$id\"}}"; then
+    if [ -n "$id" ] && ask --endpoints {scheme}://{name}:{port} move-leader $id; then
         exec sleep 1
     fi
 done

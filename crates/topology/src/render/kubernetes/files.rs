@@ -46,6 +46,12 @@ impl PodFiles {
         }
     }
 
+    /// Those of a pod, where that Secret has them.
+    pub fn in_secret(secret: &Value, pod: &str) -> Option<Self> {
+        let text = STANDARD.decode(secret["data"][pod].as_str()?).ok()?;
+        serde_json::from_slice(&text).ok()
+    }
+
     /// Writes them; what is there already is replaced.
     ///
     /// # Errors

@@ -26,12 +26,34 @@ const DATA: &str = "/var/lib/shanraq/data";
 /// Nobody's data fits; the claims of the pods are made before, with the size that the topology says.
 const CLAIM_GB: u64 = 1;
 
-/// The manifests, by path: `secrets.yaml`, for its owner alone, and `workloads.yaml`, without a secret, which
-/// comes after it: pods find their new files when they start. None where all hosts are machines.
+/// All that Kubernetes is to have.
+pub struct Objects {
+    /// They come first: pods find their new files when they start.
+    pub secrets: Vec<Value>,
+    /// Nothing in these is secret.
+    pub workloads: Vec<Value>,
+}
+
+/// The manifests, by path: `secrets.yaml`, for its owner alone, and `workloads.yaml`. None where all hosts are machines.
 pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
-    let Some(kubernetes) = &topology.kubernetes else {
+    let Some(objects) = objects(topology, secrets) else {
         return Vec::new();
     };
+    let file = |path: &str, mode, objects: &[Value]| RenderedFile {
+        path: path.into(),
+        owner: FileOwner::Root,
+        mode,
+        text: yaml::documents(HEADER, objects),
+    };
+    vec![
+        file("secrets.yaml", 0o600, &objects.secrets),
+        file("workloads.yaml", 0o644, &objects.workloads),
+    ]
+}
+
+/// What stands in the manifests.
+pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<Objects> {
+    let kubernetes = topology.kubernetes.as_ref()?;
     let topology = &as_pods(topology);
     let mut kept = Vec::new();
     let mut open = vec![clients(topology)];
@@ -76,16 +98,10 @@ pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
         open.push(workload::schema_job(topology, kubernetes, &files::hash(&secret)));
         kept.push(secret);
     }
-    let file = |path: &str, mode, objects: &[Value]| RenderedFile {
-        path: path.into(),
-        owner: FileOwner::Root,
-        mode,
-        text: yaml::documents(HEADER, objects),
-    };
-    vec![
-        file("secrets.yaml", 0o600, &kept),
-        file("workloads.yaml", 0o644, &open),
-    ]
+    Some(Objects {
+        secrets: kept,
+        workloads: open,
+    })
 }
 
 /// What a pod is for.

@@ -1,0 +1,127 @@
+//! Kubernetes, by the `kubectl` that the operator has, with its context and its rights. Owns: the words for it.
+//! Must not: have a secret on a command line or in an error.
+
+use super::objects::Objects;
+use super::sets::Sets;
+use crate::ClusterError;
+use crate::keeper::finished;
+use serde_json::{Value, json};
+use std::process::Command;
+use topology::{HostName, ProcessKind};
+
+pub struct Kubectl<'a> {
+    pub namespace: Option<&'a str>,
+}
+
+impl Kubectl<'_> {
+    /// The sets of the cluster with that name, and their pods.
+    pub fn sets(&self, cluster: &str) -> Result<Sets, ClusterError> {
+        let selector =
+            format!("--selector=app.kubernetes.io/name=shanraq,app.kubernetes.io/instance={cluster}");
+        Ok(Sets::read(&self.get(&["statefulsets,pods", &selector], "")?))
+    }
+
+    /// Those of these objects that are there, as they were applied last.
+    pub fn applied(&self, objects: &Objects) -> Result<Objects, ClusterError> {
+        let found = self.get(&["--filename=-"], &list(&objects.let_go()))?;
+        Ok(Objects::as_applied(&found))
+    }
+
+    pub fn apply(&self, objects: &[Value]) -> Result<(), ClusterError> {
+        self.run(&["apply", "--filename=-"], &list(objects)).map(drop)
+    }
+
+    /// Waits until it is gone.
+    pub fn delete(&self, kind: &str, name: &str) -> Result<(), ClusterError> {
+        let words = ["delete", kind, name, "--ignore-not-found", "--timeout=300s"];
+        self.run(&words, "").map(drop)
+    }
+
+    pub fn is_done(&self, job: &str) -> Result<bool, ClusterError> {
+        let found = self.get(&["job", job], "")?;
+        Ok(found.iter().any(|job| job["status"]["succeeded"] == 1))
+    }
+
+    /// What its programs have printed; nothing where none has begun.
+    pub fn said_by_job(&self, job: &str) -> String {
+        let selector = format!("--selector=job-name={job}");
+        let words = ["logs", &selector, "--all-containers", "--ignore-errors"];
+        self.run(&words, "").unwrap_or_default()
+    }
+
+    /// Runs a program where a pod's PostgreSQL runs.
+    pub fn run_beside_patroni(
+        &self,
+        pod: &HostName,
+        program: &[String],
+        input: &str,
+    ) -> Result<(), ClusterError> {
+        let container = format!("--container={}", ProcessKind::Patroni);
+        let mut words = vec!["exec", "--stdin", &container, &pod.0, "--", "timeout", "60"];
+        words.extend(program.iter().map(String::as_str));
+        self.run(&words, input).map(drop)
+    }
+
+    fn get(&self, what: &[&str], input: &str) -> Result<Vec<Value>, ClusterError> {
+        let how = [
+            "get",
+            "--output=json",
+            "--ignore-not-found",
+            "--request-timeout=30s",
+        ];
+        let said = self.run(&[&how, what].concat(), input)?;
+        if said.trim().is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut found: Value = serde_json::from_str(&said).map_err(|error| ClusterError::Endpoint {
+            endpoint: "kubectl".to_owned(),
+            problem: format!("it gives no JSON: {error}"),
+        })?;
+        Ok(match found.get_mut("items").map(Value::take) {
+            Some(Value::Array(items)) => items,
+            _ => vec![found],
+        })
+    }
+
+    fn run(&self, words: &[&str], input: &str) -> Result<String, ClusterError> {
+        let mut command = Command::new("kubectl");
+        command.args(self.namespace.map(|namespace| format!("--namespace={namespace}")));
+        let said = finished(
+            command.args(words),
+            &format!("kubectl {}", words[0]),
+            input.as_bytes(),
+        );
+        said.map_err(|mut error| {
+            if let ClusterError::Program { output, .. } = &mut error {
+                *output = without_objects(output);
+            }
+            error
+        })
+    }
+}
+
+fn list(objects: &[Value]) -> String {
+    json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string()
+}
+
+/// `kubectl` repeats what it could not apply, and that may be a Secret.
+fn without_objects(said: &str) -> String {
+    let lines = said.lines().filter(|line| !line.contains('{'));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_told_without_the_secret_that_was_refused() {
+        let said = "Error from server (Forbidden): error when applying patch:\n{\"data\":{\"node-0\":\"c2VjcmV0\"}}\nto:\n\
+                    for: \"STDIN\": secrets \"node\" is forbidden";
+        let told = without_objects(said);
+        assert!(
+            told.ends_with("is forbidden") && !told.contains("c2VjcmV0"),
+            "{told}"
+        );
+    }
+}

@@ -1,0 +1,189 @@
+//! A cluster's objects, as they are wanted or as they were (pure). Owns: which of them are applied when, and how Kubernetes is held.
+
+use serde_json::{Value, json};
+use std::path::Path;
+use topology::{HostName, PASSWORDS_FILE, PodFiles};
+
+/// Where `kubectl apply` keeps what it was given.
+const APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// Secrets first.
+pub struct Objects {
+    all: Vec<Value>,
+    /// False where one is there of which nobody knows how it was applied.
+    is_whole: bool,
+}
+
+impl From<topology::Objects> for Objects {
+    fn from(objects: topology::Objects) -> Self {
+        Self {
+            all: [objects.secrets, objects.workloads].concat(),
+            is_whole: true,
+        }
+    }
+}
+
+impl Objects {
+    /// From what Kubernetes has.
+    pub fn as_applied(found: &[Value]) -> Self {
+        let applied =
+            |object: &Value| serde_json::from_str(object["metadata"]["annotations"][APPLIED].as_str()?).ok();
+        let all: Vec<Value> = found.iter().filter_map(applied).collect();
+        Self {
+            is_whole: all.len() == found.len(),
+            all,
+        }
+    }
+
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
+    }
+
+    /// Whether applying those would change nothing.
+    pub fn has(&self, others: &Self) -> bool {
+        others.let_go().iter().all(|other| {
+            let own = self.like(other);
+            own.is_some_and(|own| ["spec", "data"].iter().all(|part| own[part] == other[part]))
+        })
+    }
+
+    /// For a way back: no volume shrinks again.
+    pub fn without_claims(mut self) -> Self {
+        self.all
+            .retain(|object| object["kind"] != "PersistentVolumeClaim");
+        self
+    }
+
+    /// All but the job, with sets whose pods stay as they are until they are deleted.
+    pub fn held(&self) -> Vec<Value> {
+        let mut all = self.let_go();
+        for set in all.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
+            set["spec"]["updateStrategy"] = json!({ "type": "OnDelete", "rollingUpdate": null });
+        }
+        all
+    }
+
+    /// All but the job, with sets whose pods Kubernetes replaces by itself again.
+    pub fn let_go(&self) -> Vec<Value> {
+        let mut all = self.all.clone();
+        all.retain(|object| object["kind"] != "Job");
+        for spec in all
+            .iter_mut()
+            .filter_map(|object| object.get_mut("spec")?.as_object_mut())
+        {
+            spec.remove("updateStrategy");
+        }
+        all
+    }
+
+    /// The name of what brings the schemas up to date.
+    pub fn job(&self) -> Option<&str> {
+        let job = self.all.iter().find(|object| object["kind"] == "Job")?;
+        job["metadata"]["name"].as_str()
+    }
+
+    /// That job, and its Secret.
+    pub fn of_schemas(&self) -> Vec<Value> {
+        let is_of_them =
+            |object: &&Value| object["metadata"]["labels"]["app.kubernetes.io/component"] == "schema";
+        self.all.iter().filter(is_of_them).cloned().collect()
+    }
+
+    /// The SQL that gives roles their passwords, where that host is a pod with PostgreSQL.
+    pub fn passwords(&self, host: &HostName) -> Option<String> {
+        let mut files = self.files(&host.0)?.files.into_iter();
+        Some(files.find(|file| file.path == Path::new(PASSWORDS_FILE))?.text)
+    }
+
+    /// Whether pods that are in both log in alike.
+    pub fn has_passwords_of(&self, others: &Self) -> bool {
+        let secrets = self.all.iter().filter_map(|object| object["data"].as_object());
+        secrets.flat_map(|data| data.keys()).all(|pod| {
+            let passwords = |of: &Self| {
+                let mut files = of.files(pod)?.files;
+                files.retain(|file| file.path.extension().is_some_and(|it| it == "password"));
+                Some(files)
+            };
+            passwords(others).is_none_or(|theirs| Some(theirs) == passwords(self))
+        })
+    }
+
+    fn files(&self, pod: &str) -> Option<PodFiles> {
+        self.all
+            .iter()
+            .find_map(|object| PodFiles::in_secret(object, pod))
+    }
+
+    fn like(&self, other: &Value) -> Option<&Value> {
+        let is_it = |own: &&Value| {
+            own["kind"] == other["kind"] && own["metadata"]["name"] == other["metadata"]["name"]
+        };
+        self.all.iter().find(is_it)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::SystemTime;
+    use topology::{Secrets, Topology};
+
+    fn rendered(secrets: &Path, image: &str) -> Objects {
+        let mut text = format!(
+            "name = \"shanraq\"\ndurability = {{ mode = \"local\" }}\nkubernetes = {{ image = \"{image}\" }}\n"
+        );
+        for (number, role) in ["etcd", "postgres", "node"].into_iter().enumerate() {
+            text += &format!(
+                "[[hosts]]\nname = \"{role}-0\"\naddress = \"192.0.2.1{number}\"\nroles = [\"{role}\"]\nmemory_mb = 512\ndisk_gb = 8\n"
+            );
+        }
+        let mut topology: Topology = toml::from_str(&text).unwrap();
+        topology.check().unwrap();
+        let (secrets, _) = Secrets::open_for(&mut topology, secrets, SystemTime::now()).unwrap();
+        topology::objects(&topology, &secrets).unwrap().into()
+    }
+
+    /// As Kubernetes has them after `kubectl apply`.
+    fn applied(objects: &[Value]) -> Objects {
+        let kept = |object: &Value| json!({ "metadata": { "annotations": { APPLIED: object.to_string() } } });
+        Objects::as_applied(&objects.iter().map(kept).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_change_is_over_when_all_is_applied_and_kubernetes_is_held_no_more() {
+        let secrets = tempfile::tempdir().unwrap();
+        let wanted = rendered(secrets.path(), "localhost/shanraq:1");
+        assert!(applied(&wanted.let_go()).has(&wanted));
+        assert!(!applied(&wanted.let_go()).has(&rendered(secrets.path(), "localhost/shanraq:2")));
+        let cut_short = applied(&wanted.held());
+        assert!(!cut_short.has(&wanted));
+        assert_eq!(cut_short.let_go(), wanted.let_go());
+        assert!(cut_short.is_whole());
+        assert!(!Objects::as_applied(&wanted.let_go()).is_whole());
+    }
+
+    #[test]
+    fn the_former_passwords_are_found_in_what_was_applied() {
+        let secrets = tempfile::tempdir().unwrap();
+        let former = applied(&rendered(secrets.path(), "localhost/shanraq:1").let_go());
+        assert!(former.has_passwords_of(&rendered(secrets.path(), "localhost/shanraq:2")));
+        std::fs::remove_file(secrets.path().join("writer")).unwrap();
+        let wanted = rendered(secrets.path(), "localhost/shanraq:1");
+        assert!(!former.has_passwords_of(&wanted));
+        let sql = |of: &Objects, pod: &str| of.passwords(&HostName(pod.to_owned()));
+        assert_ne!(
+            sql(&former, "postgres-0").unwrap(),
+            sql(&wanted, "postgres-0").unwrap()
+        );
+        assert_eq!(sql(&wanted, "node-0"), None);
+    }
+
+    #[test]
+    fn the_schemas_job_goes_with_its_secret_and_with_nothing_else() {
+        let secrets = tempfile::tempdir().unwrap();
+        let wanted = rendered(secrets.path(), "localhost/shanraq:1");
+        let kinds: Vec<Value> = wanted.of_schemas().iter().map(|it| it["kind"].clone()).collect();
+        assert_eq!(kinds, ["Secret", "Job"]);
+        assert!(wanted.held().iter().all(|object| object["kind"] != "Job"));
+    }
+}

@@ -1,0 +1,188 @@
+//! A cluster's StatefulSets and their pods at one moment (pure). Owns: what is not as it should be, and whose turn it is.
+
+use serde_json::Value;
+use topology::HostName;
+
+/// Readers first, as least is lost with one. PostgreSQL after all who log in to it: a server that is new ends their sessions, and with a
+/// former password they would get no other.
+const ORDER: [&str; 5] = ["reader", "node", "projection", "postgres", "etcd"];
+
+pub struct Sets(Vec<Set>);
+
+struct Set {
+    name: String,
+    /// Whether Kubernetes has looked at it since it was changed.
+    is_seen: bool,
+    wanted: usize,
+    pods: Vec<Pod>,
+}
+
+pub struct Pod {
+    pub name: String,
+    pub is_ready: bool,
+    /// Whether it is as its set describes it now.
+    is_current: bool,
+    /// What Kubernetes says holds it up.
+    reason: Option<String>,
+}
+
+impl Sets {
+    /// From sets and pods in any order; pods of a job are left out.
+    pub fn read(objects: &[Value]) -> Self {
+        let of_kind = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
+        let mut sets: Vec<&Value> = of_kind("StatefulSet").collect();
+        sets.sort_by_key(|set| ORDER.iter().position(|role| component(set) == role));
+        let read = |set: &Value| {
+            let pods = of_kind("Pod").filter(|pod| component(pod) == component(set));
+            Set {
+                name: name(set),
+                is_seen: set["status"]["observedGeneration"] == set["metadata"]["generation"],
+                wanted: set["spec"]["replicas"].as_u64().unwrap_or(0) as usize,
+                pods: pods.map(|pod| Pod::read(pod, set)).collect(),
+            }
+        };
+        Self(sets.into_iter().map(read).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn has(&self, host: &HostName) -> bool {
+        self.0
+            .iter()
+            .flat_map(|set| &set.pods)
+            .any(|pod| pod.name == host.0)
+    }
+
+    /// The pods that are to be replaced.
+    pub fn outdated(&self) -> impl Iterator<Item = &Pod> {
+        self.0.iter().flat_map(Set::outdated)
+    }
+
+    /// The one whose turn it is. Those that lead are the last of their sets: so another one takes their place once.
+    pub fn next(&self, leading: &[Option<HostName>]) -> Option<&Pod> {
+        let leads = |pod: &&Pod| leading.iter().flatten().any(|host| host.0 == pod.name);
+        self.0.iter().find_map(|set| set.outdated().min_by_key(leads))
+    }
+
+    /// Sets of which it is not known yet which pods are outdated, a sentence each.
+    pub fn unseen(&self) -> Vec<String> {
+        let unseen = self.0.iter().filter(|set| !set.is_seen);
+        let told = unseen.map(|set| format!("Kubernetes has not looked at {} yet", set.name));
+        told.collect()
+    }
+
+    /// Why no further pod may go now, a sentence each.
+    pub fn problems(&self) -> Vec<String> {
+        let mut problems = self.unseen();
+        for set in &self.0 {
+            if set.pods.len() != set.wanted {
+                problems.push(format!(
+                    "{} has {} of {} pods",
+                    set.name,
+                    set.pods.len(),
+                    set.wanted
+                ));
+            }
+            for pod in set.pods.iter().filter(|pod| !pod.is_ready) {
+                let reason = pod.reason.as_ref().map(|reason| format!(" ({reason})"));
+                problems.push(format!("{} is not ready{}", pod.name, reason.unwrap_or_default()));
+            }
+        }
+        problems
+    }
+}
+
+impl Set {
+    fn outdated(&self) -> impl Iterator<Item = &Pod> {
+        self.pods.iter().filter(|pod| !pod.is_current)
+    }
+}
+
+impl Pod {
+    fn read(pod: &Value, set: &Value) -> Self {
+        let (about, status) = (&pod["metadata"], &pod["status"]);
+        let all = |name: &str| status[name].as_array().into_iter().flatten();
+        let is_ready = all("conditions").any(|it| it["type"] == "Ready" && it["status"] == "True");
+        let mut containers = all("initContainerStatuses").chain(all("containerStatuses"));
+        let waits = containers.find_map(|it| it["state"]["waiting"]["reason"].as_str());
+        let reason = waits.or_else(|| all("conditions").find_map(|it| it["reason"].as_str()));
+        Self {
+            name: name(pod),
+            // One that goes is ready to the last.
+            is_ready: is_ready && about["deletionTimestamp"].is_null(),
+            is_current: about["labels"]["controller-revision-hash"] == set["status"]["updateRevision"],
+            reason: reason.map(str::to_owned),
+        }
+    }
+}
+
+fn name(object: &Value) -> String {
+    object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
+}
+
+fn component(object: &Value) -> &Value {
+    &object["metadata"]["labels"]["app.kubernetes.io/component"]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// A set that was changed, and pods from before that.
+    fn changed(role: &str, pods: usize) -> Vec<Value> {
+        let labels = json!({ "app.kubernetes.io/component": role, "controller-revision-hash": "before" });
+        let pod = |number| {
+            json!({
+                "kind": "Pod",
+                "metadata": { "name": format!("{role}-{number}"), "labels": labels },
+                "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
+            })
+        };
+        let set = json!({
+            "kind": "StatefulSet",
+            "metadata": { "name": role, "labels": labels, "generation": 2 },
+            "spec": { "replicas": pods },
+            "status": { "observedGeneration": 2, "updateRevision": "after" },
+        });
+        (0..pods).map(pod).chain([set]).collect()
+    }
+
+    #[test]
+    fn who_logs_in_goes_before_postgresql_and_writer_and_primary_last_of_their_kind() {
+        let mut all = [("etcd", 1), ("postgres", 2), ("node", 3), ("reader", 1)]
+            .map(|(role, pods)| changed(role, pods))
+            .concat();
+        let leading = ["node-0", "postgres-0"].map(|name| Some(HostName(name.to_owned())));
+        let mut order = Vec::new();
+        while let Some(next) = Sets::read(&all).next(&leading) {
+            let pod = all.iter_mut().find(|pod| name(pod) == next.name).unwrap();
+            pod["metadata"]["labels"]["controller-revision-hash"] = "after".into();
+            order.push(next.name.clone());
+        }
+        assert_eq!(
+            order.join(" "),
+            "reader-0 node-1 node-2 node-0 postgres-1 postgres-0 etcd-0"
+        );
+    }
+
+    #[test]
+    fn no_pod_goes_while_another_is_missing_goes_or_does_not_start() {
+        let mut all = changed("node", 3);
+        assert!(Sets::read(&all).problems().is_empty());
+        all[0]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+        all[1]["status"] =
+            json!({ "initContainerStatuses": [{ "state": { "waiting": { "reason": "ErrImagePull" } } }] });
+        all[3]["metadata"]["generation"] = 3.into();
+        all.remove(2);
+        let told = [
+            "Kubernetes has not looked at node yet",
+            "node has 2 of 3 pods",
+            "node-0 is not ready",
+            "node-1 is not ready (ErrImagePull)",
+        ];
+        assert_eq!(Sets::read(&all).problems(), told);
+    }
+}

@@ -8,24 +8,22 @@ mod kubectl;
 mod objects;
 mod sets;
 
-use crate::ClusterError;
 use crate::afar::{look, wait_until_healthy};
 use crate::requests::Requests;
-use crate::rollout::lock;
+use crate::rollout::{Tell, roll_out_with};
 use crate::schema::psql;
+use crate::{ClusterError, Keeper};
 use kubectl::Kubectl;
 use objects::Objects;
 use sets::Sets;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use topology::{Role, Secrets, Topology};
 
 /// On the way back nothing is given up early.
 const BACK_WITHIN: Duration = Duration::from_secs(300);
 /// Each look is a process and a question to Kubernetes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-type Tell<'a> = &'a mut dyn FnMut(&str);
 
 /// Which pods are changed, and how patiently.
 pub struct PodChange<'a> {
@@ -50,16 +48,20 @@ struct Former {
 type WayBack = Result<Former, &'static str>;
 
 impl PodChange<'_> {
-    /// Gives pods the images, files and passwords that the topology and the secrets have now; `tell` hears of each step. False where they had them.
+    /// Gives machines, then pods, the images, files and passwords that the topology and the secrets have now; `tell` hears of each step. False
+    /// where they had them.
     ///
     /// # Errors
     /// Nothing was changed, as the cluster is not there or not healthy; or something got worse, and all is as it was; or that, and there was
     /// no way back.
     pub fn run(&self, tell: Tell<'_>) -> Result<bool, ClusterError> {
-        let _lock = lock(self.secrets)?;
-        let mut topology = self.topology.clone();
-        let (secrets, _) = Secrets::open_for(&mut topology, self.secrets, SystemTime::now())?;
-        let Some(wanted) = topology::objects(&topology, &secrets).map(Objects::from) else {
+        let pods =
+            |topology: &Topology, secrets: &Secrets, tell: Tell<'_>| self.change(topology, secrets, tell);
+        roll_out_with(self.topology, self.secrets, &Keeper::Systemd, &pods, tell)
+    }
+
+    fn change(&self, topology: &Topology, secrets: &Secrets, tell: Tell<'_>) -> Result<bool, ClusterError> {
+        let Some(wanted) = topology::objects(topology, secrets).map(Objects::from) else {
             return Ok(false);
         };
         let sets = self.kubectl().sets(&topology.name)?;

@@ -20,6 +20,9 @@ use topology::{
 /// A program that started again reads what it missed before it serves.
 const WELL_WITHIN: Duration = Duration::from_secs(120);
 
+/// Hears of each step.
+pub type Tell<'a> = &'a mut dyn FnMut(&str);
+
 /// A running cluster, and who reaches its programs.
 struct Rollout<'a> {
     topology: &'a Topology,
@@ -46,14 +49,24 @@ pub fn roll_out(
     topology: &Topology,
     secrets: &Path,
     keeper: &Keeper,
-    tell: &mut dyn FnMut(&str),
+    tell: Tell<'_>,
+) -> Result<bool, ClusterError> {
+    roll_out_with(topology, secrets, keeper, &|_, _, _| Ok(false), tell)
+}
+
+/// The same where there are pods. Their turn is after the machines', to which they log in, and before etcd forgets who they were.
+pub fn roll_out_with(
+    topology: &Topology,
+    secrets: &Path,
+    keeper: &Keeper,
+    pods: &dyn Fn(&Topology, &Secrets, Tell<'_>) -> Result<bool, ClusterError>,
+    tell: Tell<'_>,
 ) -> Result<bool, ClusterError> {
     let _lock = lock(secrets)?;
     let mut topology = topology.clone();
     let (opened, _) = Secrets::open_for(&mut topology, secrets, SystemTime::now())?;
     let tls = topology.tls.unwrap_or(TlsMode::Off);
     let mut hosts = Vec::new();
-    // Pods get their files from Kubernetes.
     for host in topology.machines() {
         let machine = Machine::measure(secrets)?;
         let files = render(&topology, host, machine, &opened);
@@ -103,6 +116,7 @@ pub fn roll_out(
     for (host, _) in &rollout.hosts {
         keeper.finish(host)?;
     }
+    let is_changed = pods(&topology, &opened, tell)? || is_changed;
     if is_to_ask(&topology) {
         if begins_to_ask {
             tell("etcd asks who comes");
@@ -113,7 +127,7 @@ pub fn roll_out(
 }
 
 /// One change at a time, and none with secrets that would be made now.
-pub fn lock(secrets: &Path) -> Result<File, ClusterError> {
+fn lock(secrets: &Path) -> Result<File, ClusterError> {
     if !secrets.join("superuser").exists() {
         let problem = format!(
             "{} has no secrets of this cluster, and new ones do not fit it",

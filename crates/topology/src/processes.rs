@@ -64,8 +64,14 @@ pub fn spec(topology: &Topology, host: &Host, kind: ProcessKind, manager: Manage
         ProcessKind::Patroni => (&programs.patroni, vec![config("patroni.yml")], "postgres"),
         ProcessKind::Haproxy => {
             // HAProxy gives up root itself, after it has bound the address that is shared.
-            let mode = if manager == Manager::Systemd { "-Ws" } else { "-db" };
-            let arguments = vec![mode.to_owned(), "-f".to_owned(), config("haproxy.cfg")];
+            let mode: &[&str] = match manager {
+                Manager::Systemd => &["-Ws"],
+                // The first process of a container ends only at a signal that it asks for, as a master does.
+                Manager::Kubelet => &["-W", "-db"],
+                _ => &["-db"],
+            };
+            let mut arguments: Vec<String> = mode.iter().copied().map(str::to_owned).collect();
+            arguments.extend(["-f".to_owned(), config("haproxy.cfg")]);
             (&programs.haproxy, arguments, "root")
         }
         ProcessKind::Pgbouncer => (&programs.pgbouncer, vec![config("pgbouncer.ini")], "postgres"),

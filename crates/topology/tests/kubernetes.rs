@@ -91,12 +91,12 @@ fn a_pod_listens_wherever_it_is_and_is_called_by_the_address_of_its_service() {
     );
     let patroni = of("postgres-1", "patroni.yml");
     assert!(
-        patroni.contains("  listen: 0.0.0.0:8008\n  connect_address: 127.8.0.5:8008\n"),
+        patroni.contains("  listen: postgres-1:8008\n  connect_address: 127.8.0.3:8008\n"),
         "{patroni}"
     );
     let relays = of("postgres-0", "haproxy.cfg");
     assert!(
-        relays.contains("    bind 127.8.0.5:8008\n    server postgres-1 10.96.0.32:8008\n"),
+        relays.contains("    bind 127.8.0.3:8008\n    server postgres-1 10.96.0.32:8008\n"),
         "{relays}"
     );
     assert!(

@@ -47,6 +47,11 @@ impl Site {
         Ok(Some((name, address(number))))
     }
 
+    /// By which root is let in at all of them.
+    pub fn key(&self) -> PathBuf {
+        self.base.path().join("root/.ssh/id_ed25519")
+    }
+
     pub fn host(&self, name: &str) -> Result<&Host> {
         let found = self.hosts.iter().find(|host| host.name() == name);
         found.with_context(|| format!("{name} is no host"))

@@ -3,11 +3,13 @@
 use super::cluster::{Cluster, End, Part};
 use super::machine::{Machine, PODS};
 use crate::hosts::{self, Site};
-use crate::process::{capture, run as run_command, target_folder};
+use crate::process::{apt_install, capture, find, run as run_command, target_folder};
 use crate::steady::Does;
 use crate::trial::{CALM, CLIENTS, OUTAGE, Tried};
 use anyhow::{Context, Result};
 use std::fmt::Write;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 /// The number of Kubernetes' machine in the hosts' network.
 const NUMBER: usize = 5;
@@ -33,7 +35,7 @@ pub fn topology(of_pods: &str) -> Result<String> {
     Ok(text)
 }
 
-/// Clients book while a pod and a machine are lost.
+/// Clients book while passwords change, and a pod and a machine are lost.
 pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
     let rendered = cluster.render()?;
     let site = Site::start(tried, cluster.topology(), &target_folder().join("hosts"))?;
@@ -49,14 +51,18 @@ pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
     )?;
     capture(machine.inside("ip").args(["link", "set", "eth0", "up"]))?;
     for host in &site.hosts {
-        let files = std::fs::read_to_string(rendered.join(format!("{}.host", host.name())))?;
+        let files = fs::read_to_string(rendered.join(format!("{}.host", host.name())))?;
         host.write("/root/own.host", &files)?;
         let install = "install -m 755 shanraq.program /usr/bin/shanraq && shanraq cluster install --files own.host --start";
         run_command(host.inside("sh").args(["-euc", install]))?;
     }
+    reach_by_ssh(machine, &site)?;
     cluster.apply(&rendered)?;
     let mut clients = cluster.clients(&tried.checks, CLIENTS, Does::Book)?;
     clients.tell("nothing is disturbed", CALM)?;
+    cluster.forget_passwords()?;
+    run_command(&mut cluster.operate(cluster.topology(), "apply --watch 3")?)?;
+    clients.tell("machines and pods get new passwords", CALM)?;
     cluster.end(&cluster.find(Part::Writer)?, End::Killed)?;
     clients.tell("the writer's pod is killed", OUTAGE)?;
     cluster.wait_until_well()?;
@@ -64,4 +70,28 @@ pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
     site.host(&primary)?.lose_power()?;
     clients.tell(&format!("the primary's host {primary} loses its power"), OUTAGE)?;
     clients.end()
+}
+
+/// The operator is at Kubernetes' machine, and has an `ssh` that knows the hosts' names and their key.
+fn reach_by_ssh(machine: &Machine, site: &Site) -> Result<()> {
+    if find("ssh").is_none() {
+        apt_install(&["openssh-client"])?;
+    }
+    let folder = machine.own_programs();
+    fs::create_dir_all(&folder)?;
+    let (program, config) = (folder.join("ssh"), folder.join("ssh.config"));
+    let mut text = format!(
+        "IdentityFile {}\nUserKnownHostsFile {}\nStrictHostKeyChecking accept-new\n",
+        site.key().display(),
+        folder.join("known_hosts").display()
+    );
+    for (name, address) in hosts::first() {
+        writeln!(text, "Host {name}\n    HostName {address}")?;
+    }
+    fs::write(&config, text)?;
+    fs::write(
+        &program,
+        format!("#!/bin/sh\nexec /usr/bin/ssh -F {} \"$@\"\n", config.display()),
+    )?;
+    Ok(fs::set_permissions(program, fs::Permissions::from_mode(0o755))?)
 }

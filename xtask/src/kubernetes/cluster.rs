@@ -99,7 +99,7 @@ impl<'a> Cluster<'a> {
         Ok(self.folder.join("rendered"))
     }
 
-    /// Makes it, and waits until it is healthy.
+    /// Makes it, waits until it is healthy, and has etcd ask who comes.
     pub fn apply(&self, rendered: &Path) -> Result<()> {
         self.make_volumes()?;
         let began = Instant::now();
@@ -109,7 +109,7 @@ impl<'a> Cluster<'a> {
             "the cluster is healthy after {:.0} s",
             began.elapsed().as_secs_f64()
         );
-        Ok(())
+        run(&mut self.operate(&self.topology, "apply")?)
     }
 
     /// Nothing makes volumes on this machine by itself.
@@ -223,6 +223,7 @@ impl<'a> Cluster<'a> {
             "fence",
             "replication",
             "rewind",
+            "etcd-patroni",
         ];
         let forget = |role: &&str| fs::remove_file(self.operator.secrets.join(role));
         Ok(roles.iter().try_for_each(forget)?)

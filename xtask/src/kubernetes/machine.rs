@@ -322,11 +322,17 @@ conf_dir = \"{folder}/cni\"
     /// A program that finds a `kubectl`, which reaches this machine and no other.
     pub fn with_kubectl(&self, program: &Path) -> Command {
         let mut command = self.inside(program);
-        let path = format!("{}:/usr/bin:/bin", self.programs.client.display());
+        let (own, client) = (self.own_programs(), &self.programs.client);
+        let path = format!("{}:{}:/usr/bin:/bin", own.display(), client.display());
         command
             .env("PATH", path)
             .env("KUBECONFIG", self.folder.join("kubeconfig"));
         command
+    }
+
+    /// Where such a program looks for others first.
+    pub fn own_programs(&self) -> PathBuf {
+        self.folder.join("bin")
     }
 
     /// Makes objects; they are kept in a file of that name.

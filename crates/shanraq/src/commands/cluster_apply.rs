@@ -65,20 +65,20 @@ pub fn run(args: &ApplyArgs) -> Result<()> {
     }
 }
 
-/// Machines first: pods log in to them.
+/// Changes the cluster, and says what is done.
 pub fn apply(topology: &Topology, secrets: &Path, keeper: &Keeper, care: &CareArgs) -> Result<()> {
     let mut tell = |step: &str| println!("{step}");
-    let mut is_changed = laboratory::roll_out(topology, secrets, keeper, &mut tell)?;
-    if topology.kubernetes.is_some() {
-        let pods = PodChange {
-            topology,
-            secrets,
-            namespace: care.namespace.as_deref(),
-            watch: care.watch(),
-            well_within: care.well_within(),
-        };
-        is_changed |= pods.run(&mut tell)?;
-    }
+    let pods = PodChange {
+        topology,
+        secrets,
+        namespace: care.namespace.as_deref(),
+        watch: care.watch(),
+        well_within: care.well_within(),
+    };
+    let is_changed = match topology.kubernetes {
+        Some(_) => pods.run(&mut tell)?,
+        None => laboratory::roll_out(topology, secrets, keeper, &mut tell)?,
+    };
     println!("{}", if is_changed { "done" } else { "nothing has changed" });
     Ok(())
 }

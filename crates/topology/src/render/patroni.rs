@@ -32,7 +32,7 @@ name: {name}
         scope = topology.name,
         name = host.name,
         etcd = patroni_etcd::section(topology, host, secrets.etcd.as_ref()),
-        listen = scalar(listen_at(topology, host, topology.ports.patroni)),
+        listen = scalar(rest_listen(topology, host)),
         published = scalar(patroni_published(topology, host)),
         rest = secrets.rest,
         rest_tls = rest_encryption(topology, host),
@@ -41,6 +41,14 @@ name: {name}
     text += &postgresql(topology, host, measured, secrets);
     text += "watchdog:\n  mode: \"off\"\n";
     text
+}
+
+/// A pod's name leads to its own address there. At all of them it would take the relays' place on the loopback network.
+fn rest_listen(topology: &Topology, host: &Host) -> String {
+    match topology.is_pod(host) {
+        true => format!("{}:{}", host.name, topology.ports.patroni),
+        false => at(host, topology.ports.patroni),
+    }
 }
 
 /// Its interface speaks one or the other. What it publishes in etcd says which, so that those who look there follow.

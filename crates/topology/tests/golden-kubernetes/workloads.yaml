@@ -90,7 +90,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: "7eec86c35e93"
+        shanraq/files: c6b775e4a206
       labels:
         app.kubernetes.io/component: etcd
         app.kubernetes.io/instance: shanraq
@@ -386,7 +386,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: "1b604e42242a"
+        shanraq/files: "046181bf33aa"
       labels:
         app.kubernetes.io/component: postgres
         app.kubernetes.io/instance: shanraq
@@ -394,36 +394,6 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - command:
-            - /usr/sbin/haproxy
-            - "-db"
-            - "-f"
-            - /etc/shanraq/haproxy.cfg
-          image: "localhost/shanraq-postgres:1"
-          name: haproxy
-          resources:
-            limits:
-              memory: "128Mi"
-            requests:
-              cpu: "10m"
-              memory: "128Mi"
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          volumeMounts:
-            - mountPath: /var/lib/shanraq/data
-              name: data
-            - mountPath: /etc/shanraq
-              name: config
-            - mountPath: /run/shanraq
-              name: run
-            - mountPath: /dev/shm
-              name: shared-memory
-            - mountPath: /tmp
-              name: tmp
         - command:
             - /var/lib/shanraq/tools/patroni/bin/patroni
             - /etc/shanraq/patroni.yml
@@ -538,6 +508,31 @@ spec:
               name: tmp
             - mountPath: /files
               name: files
+              readOnly: true
+        - command:
+            - /usr/sbin/haproxy
+            - "-W"
+            - "-db"
+            - "-f"
+            - /etc/shanraq/haproxy.cfg
+          image: "localhost/shanraq-postgres:1"
+          name: haproxy
+          resources:
+            limits:
+              memory: "128Mi"
+            requests:
+              cpu: "10m"
+              memory: "128Mi"
+          restartPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /etc/shanraq
+              name: config
               readOnly: true
       priorityClassName: ledger
       securityContext:

@@ -22,10 +22,10 @@ pub fn file(topology: &Topology, host: &Host) -> Option<RenderedFile> {
         },
         _ => return None,
     };
+    // Kubernetes writes a pod's own name into its `/etc/hosts`.
     let (scheme, name) = (scheme(topology), &host.name);
     let mut text = format!(
         "url = \"{scheme}://{name}:{port}/{path}\"
-connect-to = \"{name}:{port}:127.0.0.1:{port}\"
 output = /dev/null
 fail
 silent

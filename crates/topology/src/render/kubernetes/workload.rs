@@ -49,12 +49,14 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
     mounts.extend(volatile(of));
     let kinds = topology.processes(host).into_iter();
     let programs = kinds.filter_map(|kind| spec(topology, host, kind, Manager::Kubelet));
-    let containers: Vec<Value> = programs
-        .map(|program| container(topology, host, (image, kubernetes.cpu_m), &program, &mounts))
-        .collect();
+    let containers =
+        programs.map(|program| container(topology, host, (image, kubernetes.cpu_m), &program, &mounts));
     let own_name = json!({ "valueFrom": { "fieldRef": { "fieldPath": "metadata.name" } } });
     let mut pod = pod(kubernetes, set, place(topology, image, &mounts, own_name));
-    pod["containers"] = containers.into();
+    let (around, own): (Vec<Value>, Vec<Value>) = containers.partition(|it| it["restartPolicy"] == "Always");
+    pod["containers"] = own.into();
+    let first = pod["initContainers"].as_array_mut().expect("it has one");
+    first.extend(around);
     pod["terminationGracePeriodSeconds"] = match role {
         // As long as systemd waits.
         Role::Postgres => 120,
@@ -257,6 +259,12 @@ fn container(
     });
     if is_main {
         container["readinessProbe"] = readiness(topology, host, program.kind);
+    }
+    if program.kind == ProcessKind::Haproxy {
+        // It begins before Patroni and ends after it, which asks the others as it goes.
+        container["restartPolicy"] = "Always".into();
+        container["volumeMounts"] =
+            json!([{ "name": "config", "mountPath": host.directories.config, "readOnly": true }]);
     }
     if program.kind == ProcessKind::Etcd {
         container["lifecycle"] = json!({ "preStop": { "exec": { "command": etcd::before_stop(host) } } });

@@ -2,11 +2,14 @@
 
 use crate::process::{capture, run, target_folder};
 use crate::steady::{Does, Door, Steady};
-use crate::trial::{CALM, CLIENTS, OUTAGE, Tried, emptied};
+use crate::trial::{CALM, CLIENTS, OUTAGE, Tried, emptied, writes_beside_primary};
 use anyhow::{Context, Result};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Ended when this is dropped.
 struct Cluster<'a> {
@@ -23,6 +26,17 @@ impl Cluster<'_> {
             .arg("--dir")
             .arg(self.directory);
         command
+    }
+
+    /// What it says of itself then.
+    fn once_healthy(&self) -> Result<Value> {
+        let began = Instant::now();
+        loop {
+            match capture(&mut self.does(&["status", "--json"])) {
+                Err(_) if began.elapsed() < PATIENCE => std::thread::sleep(CALM / 10),
+                said => return Ok(serde_json::from_str(&said?)?),
+            }
+        }
     }
 }
 
@@ -41,7 +55,10 @@ pub fn compare(tried: &Tried, elsewhere: &[(&str, u64)]) -> Result<()> {
     let said = capture(&mut cluster.does(&["up", "--tls", "--detach"]))?;
     let authorities = directory.join("secrets/pki/issued/client/operator/authorities.pem");
     for (part, pause) in elsewhere {
-        let status: Value = serde_json::from_str(&capture(&mut cluster.does(&["status", "--json"]))?)?;
+        if writes_beside_primary(&cluster.once_healthy()?) {
+            run(&mut cluster.does(&["handover"]))?;
+        }
+        let status = cluster.once_healthy()?;
         let host = status[part].as_str().context("nobody has that part")?;
         // There is no address that moves: clients go to a host that stays.
         let mut others = said.lines().filter(|line| !line.starts_with(host));
@@ -60,9 +77,7 @@ pub fn compare(tried: &Tried, elsewhere: &[(&str, u64)]) -> Result<()> {
         let times = *pause as f64 / clients.tell(&what, OUTAGE)? as f64;
         println!("the {part} is lost: {pause} ms, {times:.2} times what it is on one machine");
         run(&mut cluster.does(&["start", host]))?;
-        while capture(&mut cluster.does(&["status"])).is_err() {
-            std::thread::sleep(CALM / 10);
-        }
+        cluster.once_healthy()?;
         clients.end()?;
     }
     Ok(())

@@ -16,6 +16,8 @@ pub const READERS: u16 = 150;
 pub const CALM: Duration = Duration::from_secs(5);
 /// After something that the cluster has to get over.
 pub const OUTAGE: Duration = Duration::from_secs(15);
+/// After the outage of a primary: sentinels act once in half a minute, and etcd counts that anew when it has another leader.
+pub const REST: Duration = Duration::from_secs(25);
 
 /// How a trial is run.
 #[derive(clap::Args)]
@@ -67,6 +69,11 @@ impl Options {
         std::io::stdin().read_line(&mut String::new())?;
         Ok(())
     }
+}
+
+/// Whether one host has both parts, by what `cluster status` says: its loss would be no measure of either.
+pub fn writes_beside_primary(status: &serde_json::Value) -> bool {
+    status["writer"] == status["primary"]
 }
 
 /// A directory of its own for each run; what a run before left is gone.

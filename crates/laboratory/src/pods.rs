@@ -88,7 +88,7 @@ impl PodChange<'_> {
             .and_then(|()| self.replace_all(&wanted, &before, tell));
         match changed {
             Ok(()) => Ok(true),
-            Err(error) => Err(self.give_up(&error, way_back, tell)),
+            Err(error) => Err(self.give_up(&wanted, &error, way_back, tell)),
         }
     }
 
@@ -210,18 +210,27 @@ impl PodChange<'_> {
     }
 
     /// Goes back where it can; says what has come of it.
-    fn give_up(&self, error: &ClusterError, way_back: WayBack, tell: Tell<'_>) -> ClusterError {
+    fn give_up(
+        &self,
+        wanted: &Objects,
+        error: &ClusterError,
+        way_back: WayBack,
+        tell: Tell<'_>,
+    ) -> ClusterError {
         tell(&error.to_string());
         let again = "mend that, and run this again";
-        ClusterError::Refused(match way_back.map(|former| self.go_back(&former, tell)) {
+        ClusterError::Refused(match way_back.map(|former| self.go_back(wanted, &former, tell)) {
             Ok(Ok(())) => format!("all pods are as they were, as {error}"),
             Ok(Err(then)) => format!("stopped, as {error}. On the way back: {then}; {again}"),
             Err(why) => format!("stopped, as {error}. There is no way back, as {why}: {again}"),
         })
     }
 
-    fn go_back(&self, former: &Former, tell: Tell<'_>) -> Result<(), ClusterError> {
+    fn go_back(&self, wanted: &Objects, former: &Former, tell: Tell<'_>) -> Result<(), ClusterError> {
         self.set_passwords(&former.objects)?;
+        for set in wanted.sets_beyond(&former.objects) {
+            self.kubectl().delete("statefulset", set)?;
+        }
         self.replace(&former.objects, BACK_WITHIN, &mut |pod| {
             tell(&format!("{pod} is as it was"));
             Ok(())

@@ -13,7 +13,7 @@ pub use site::{Site, address, first};
 use crate::operator::Operator;
 use crate::process::{root, run as run_command, target_folder};
 use crate::steady::{Does, Steady};
-use crate::trial::{CALM, CLIENTS, OUTAGE, Options, READERS, Tried};
+use crate::trial::{CALM, CLIENTS, OUTAGE, Options, READERS, REST, Tried, writes_beside_primary};
 use crate::{guide, one_machine};
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
@@ -26,6 +26,7 @@ const NAMES: [&str; 5] = ["h1", "h2", "h3", "h4", "h5"];
 const FIRST: usize = 3;
 /// Whose host is lost.
 const PARTS: [&str; 2] = ["writer", "primary"];
+const HAND_OVER: &str = "shanraq cluster handover --topology cluster.toml";
 const PATIENCE: Duration = Duration::from_secs(300);
 /// As a package's upgrade does: another file takes the place of the one that runs.
 const UPGRADE_PACKAGES: &str =
@@ -111,7 +112,7 @@ impl Trial<'_> {
     fn disturb(&mut self) -> Result<Vec<(&'static str, u64)>> {
         let mut clients = self.clients(7410, CLIENTS, Does::Book)?;
         clients.tell("nothing is disturbed", CALM)?;
-        self.operate("shanraq cluster handover --topology cluster.toml")?;
+        self.operate(HAND_OVER)?;
         clients.tell("the writer hands over", CALM)?;
         // Another program of the same version: what is replaced and in which order is the same.
         self.operate("cp /usr/bin/shanraq new && printf ' ' >> new")?;
@@ -127,6 +128,10 @@ impl Trial<'_> {
         clients.tell("all passwords are new", CALM)?;
         let mut pauses = Vec::new();
         for part in PARTS {
+            if writes_beside_primary(&self.status()?) {
+                self.operate(HAND_OVER)?;
+                clients.tell("the writer leaves the primary's host", CALM)?;
+            }
             let status = self.status()?;
             let name = status[part].as_str().context("nobody has that part")?;
             let host = self.site.host(name)?;
@@ -138,6 +143,7 @@ impl Trial<'_> {
             clients.tell(&format!("{name} comes back"), CALM)?;
         }
         self.use_names()?;
+        clients.tell("hosts are called by names", REST)?;
         self.site.hosts[1].replace()?;
         self.operate("scp -q /usr/bin/shanraq h2:/usr/bin/ && scp -qr /root/shanraq h2:")?;
         self.operate("ssh h2 'cd shanraq && shanraq cluster install --host h2 --start --replace'")?;

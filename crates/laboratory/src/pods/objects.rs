@@ -76,6 +76,13 @@ impl Objects {
         all
     }
 
+    /// The names of the sets that those have not.
+    pub fn sets_beyond(&self, others: &Self) -> Vec<&str> {
+        let is_new = |object: &&Value| object["kind"] == "StatefulSet" && others.like(object).is_none();
+        let new = self.all.iter().filter(is_new);
+        new.filter_map(|set| set["metadata"]["name"].as_str()).collect()
+    }
+
     /// The name of what brings the schemas up to date.
     pub fn job(&self) -> Option<&str> {
         let job = self.all.iter().find(|object| object["kind"] == "Job")?;
@@ -160,6 +167,22 @@ mod tests {
         assert_eq!(cut_short.let_go(), wanted.let_go());
         assert!(cut_short.is_whole());
         assert!(!Objects::as_applied(&wanted.let_go()).is_whole());
+    }
+
+    #[test]
+    fn the_way_back_ends_sets_that_were_not_there_and_leaves_volumes_alone() {
+        let secrets = tempfile::tempdir().unwrap();
+        let wanted = rendered(secrets.path(), "localhost/shanraq:1");
+        let mut former = wanted.let_go();
+        former.retain(|object| object["metadata"]["name"] != "node");
+        let former = applied(&former).without_claims();
+        assert_eq!(wanted.sets_beyond(&former), ["node"]);
+        assert!(
+            former
+                .held()
+                .iter()
+                .all(|it| it["kind"] != "PersistentVolumeClaim")
+        );
     }
 
     #[test]

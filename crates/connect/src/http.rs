@@ -76,6 +76,22 @@ impl HttpError {
         matches!(self.0, ureq::Error::Timeout(_))
     }
 
+    /// Whether it is certain that the server has not got the question.
+    #[must_use]
+    pub fn is_unheard(&self) -> bool {
+        use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
+        match &self.0 {
+            ureq::Error::HostNotFound | ureq::Error::ConnectionFailed => true,
+            ureq::Error::Io(error) => {
+                matches!(
+                    error.kind(),
+                    ConnectionRefused | HostUnreachable | NetworkUnreachable
+                ) || self.peer_fault().is_some()
+            }
+            _ => false,
+        }
+    }
+
     /// Whether the server answered in clear before it was asked anything.
     fn is_no_tls(&self) -> bool {
         self.peer_fault() == Some(PeerFault::SpeaksNoTls)

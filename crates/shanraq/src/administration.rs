@@ -1,14 +1,21 @@
-//! The command line's way to what administrators change, over REST. Owns: asking, and telling why not.
+//! The command line's way to what administrators change, over REST. Owns: asking, waiting for a writer, and telling why not.
+//! Must not: repeat a change that may have been made; these have no ids by which a ledger would know them again.
 
 use crate::key_file;
 use crate::remote::{RemoteArgs, place};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Error, Result, anyhow};
 use connect::http::{self, Options, Question};
 use connect::{Address, Tls, Token};
 use serde_json::Value;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The code of an answer by which nothing was done, and which passes.
+const NOBODY_WRITES: &str = "API-0010";
+/// Between two questions while nobody writes.
+const PAUSE: Duration = Duration::from_millis(100);
+/// What is said of a change whose outcome nobody told.
+const DOUBT: &str = "the change may have been made: look before you repeat it";
 /// A list of every key of a large bank.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 
@@ -77,21 +84,43 @@ impl Administration {
     }
 
     fn ask(&self, path: &str, question: Question<'_>) -> Result<Value> {
-        let answer = http::ask(&self.address, path, question, &self.options)
-            .with_context(|| format!("no node answers at {}", self.address))?;
-        let value: Value = serde_json::from_slice(&answer.body)
-            .with_context(|| format!("{} answers {} and no JSON", self.address, answer.status))?;
-        if answer.status == 200 {
-            return Ok(value);
+        let began = Instant::now();
+        let is_change = !matches!(question, Question::Get);
+        loop {
+            let answer = http::ask(&self.address, path, question, &self.options).map_err(|error| {
+                let is_doubtful = is_change && !error.is_unheard();
+                let nobody = Error::from(error).context(format!("no node answers at {}", self.address));
+                if is_doubtful {
+                    nobody.context(DOUBT)
+                } else {
+                    nobody
+                }
+            })?;
+            let value: Value = serde_json::from_slice(&answer.body)
+                .with_context(|| format!("{} answers {} and no JSON", self.address, answer.status))?;
+            if answer.status == 200 {
+                return Ok(value);
+            }
+            if is_change && value["outcome"] == "unknown" {
+                return Err(anyhow!("{} can't tell the outcome", self.address).context(DOUBT));
+            }
+            if value["code"] != NOBODY_WRITES || began.elapsed() >= PATIENCE {
+                return Err(refusal(&value));
+            }
+            std::thread::sleep(PAUSE);
         }
-        let field = ["pointer", "parameter"]
-            .iter()
-            .find_map(|name| value[name].as_str());
-        let detail = value["detail"].as_str().unwrap_or("no reason is given");
-        match field.filter(|field| !detail.starts_with(field)) {
-            Some(field) => bail!("{}: {detail}", field.trim_start_matches('/')),
-            None => bail!("{detail}"),
-        }
+    }
+}
+
+/// What a node says against a request, with the field that it is about.
+fn refusal(problem: &Value) -> Error {
+    let field = ["pointer", "parameter"]
+        .iter()
+        .find_map(|name| problem[name].as_str());
+    let detail = problem["detail"].as_str().unwrap_or("no reason is given");
+    match field.filter(|field| !detail.starts_with(field)) {
+        Some(field) => anyhow!("{}: {detail}", field.trim_start_matches('/')),
+        None => anyhow!("{detail}"),
     }
 }
 

@@ -1,14 +1,14 @@
 //! A new cluster on hosts of its own is encrypted and closed from its first second: only the administrator whose key was rendered gets in.
 
+#[path = "support/told.rs"]
+mod told;
+
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
-
-/// Generous: the machine is shared.
-const WITHIN: Duration = Duration::from_secs(600);
+use std::process::{Child, Command, Stdio};
+use told::Told;
 
 /// A cluster with a network namespace a host; it ends with its standard input.
 struct Running<'a> {
@@ -29,19 +29,6 @@ fn shanraq(words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
     command.args(words);
     command
-}
-
-/// Asks until somebody is reached.
-fn ask(command: &mut Command) -> Output {
-    let began = Instant::now();
-    loop {
-        let output = command.output().unwrap();
-        let is_unreached = String::from_utf8_lossy(&output.stderr).contains("no node answers");
-        if !is_unreached {
-            return output;
-        }
-        assert!(began.elapsed() < WITHIN, "{output:?}");
-    }
 }
 
 #[test]
@@ -71,20 +58,26 @@ fn a_new_cluster_is_open_to_the_administrator_whose_key_was_rendered_and_to_nobo
     std::thread::spawn(move || lines.for_each(drop));
 
     let authorities = directory.join("secrets/pki/authorities.pem");
-    let add = |key: Option<&Path>| {
-        let mut add = shanraq(&["user", "add", "anna", "--role", "teller"]);
-        add.env("SHANRAQ_ADDRESS", &api)
+    let ask = |key: Option<&Path>, words: &[&str]| {
+        let mut command = shanraq(words);
+        command
+            .env("SHANRAQ_ADDRESS", &api)
             .env("SHANRAQ_AUTHORITIES", &authorities)
             // Whoever runs this test may have a key of his own.
             .env("XDG_CONFIG_HOME", directory)
             .env_remove("SHANRAQ_KEY_FILE");
         if let Some(key) = key {
-            add.env("SHANRAQ_KEY_FILE", key);
+            command.env("SHANRAQ_KEY_FILE", key);
         }
-        ask(&mut add)
+        Told::by(&mut command)
     };
-    let stranger = add(None);
-    assert!(!stranger.status.success(), "{stranger:?}");
-    let administrator = add(Some(&directory.join("secrets/administrator")));
-    assert!(administrator.status.success(), "{administrator:?}");
+    let stranger = ask(None, &["user", "add", "stranger", "--role", "teller"]);
+    assert!(stranger.refuses("a key is needed"), "{stranger:?}");
+    let key = directory.join("secrets/administrator");
+    ask(Some(&key), &["user", "add", "anna", "--role", "teller"]).done_or("has that name");
+    let everybody = ask(Some(&key), &["user", "list"]).done();
+    assert!(
+        everybody.contains("anna") && !everybody.contains("stranger"),
+        "{everybody}"
+    );
 }

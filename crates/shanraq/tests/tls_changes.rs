@@ -10,6 +10,7 @@ use client::ledger::{
 };
 use client::tls::{Credentials, TlsPaths};
 use client::{Client, Options, Secret, Tls};
+use encrypted::told::Told;
 use encrypted::{Cluster, WITHIN};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
@@ -219,7 +220,12 @@ impl<'a> Administrator<'a> {
     fn first(cluster: &'a Cluster, address: &str) -> Self {
         let administrator = Self { cluster };
         let data_keys = format!("{}/secrets/ledger-keys", cluster.path());
-        let key = administrator.say(address, &["access", "init", "--print", "--key-file", &data_keys]);
+        let key_by =
+            |action| administrator.say(address, &["access", action, "--print", "--key-file", &data_keys]);
+        let key = match key_by("init") {
+            told if told.was_doubtful => key_by("recover").done(),
+            told => told.done(),
+        };
         let file = administrator.key_file();
         std::fs::write(&file, key).unwrap();
         std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
@@ -230,24 +236,14 @@ impl<'a> Administrator<'a> {
         Path::new(self.cluster.path()).join("administrator")
     }
 
-    /// Says it again where nobody was reached.
-    fn say(&self, address: &str, words: &[&str]) -> String {
+    fn say(&self, address: &str, words: &[&str]) -> Told {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
         command.args(words).env("SHANRAQ_ADDRESS", address);
         if address.starts_with("https:") {
             command.env("SHANRAQ_AUTHORITIES", self.cluster.operator("authorities.pem"));
         }
         command.env("SHANRAQ_KEY_FILE", self.key_file());
-        let began = Instant::now();
-        loop {
-            let output = command.output().unwrap();
-            if output.status.success() {
-                return String::from_utf8(output.stdout).unwrap().trim().to_owned();
-            }
-            let is_unreached = String::from_utf8_lossy(&output.stderr).contains("no node answers");
-            let goes_on = is_unreached && began.elapsed() < WITHIN;
-            assert!(goes_on, "{words:?}: {output:?}");
-        }
+        Told::by(&mut command)
     }
 }
 
@@ -297,11 +293,13 @@ fn a_cluster_moves_to_tls_and_changes_keys_certificates_and_authority_while_clie
     let cluster = Cluster::start("off");
     let in_clear = format!("http://{}", cluster.at(1, "balancer_api"));
     let administrator = Administrator::first(&cluster, &in_clear);
-    administrator.say(
-        &in_clear,
-        &["user", "add", "shop", "--program", "--role", "accountant"],
-    );
-    let key = administrator.say(&in_clear, &["key", "add", "shop"]);
+    administrator
+        .say(
+            &in_clear,
+            &["user", "add", "shop", "--program", "--role", "accountant"],
+        )
+        .done_or("has that name");
+    let key = administrator.say(&in_clear, &["key", "add", "shop"]).done();
     let load = Load::start(&in_clear, options(&key, Tls::Off));
 
     let manual = Manual::open(&cluster, &load, "## Encryption");
@@ -319,9 +317,11 @@ fn a_cluster_moves_to_tls_and_changes_keys_certificates_and_authority_while_clie
     assert!(!lets_node_put("/service/books/test"));
 
     let id = key.split('_').nth(1).unwrap();
-    let next = administrator.say(&address, &["key", "rotate", id]);
+    let next = administrator.say(&address, &["key", "rotate", id]).done();
     load.move_to(&address, options(&next, tls.clone()));
-    administrator.say(&address, &["key", "end", id]);
+    administrator
+        .say(&address, &["key", "end", id])
+        .done_or("no such key");
     assert!(load.is_refused(&address, options(&key, tls)));
 
     // Nodes serve only with a password that PostgreSQL takes, and each is waited for.

@@ -15,6 +15,7 @@ mod health;
 mod left_out;
 mod lists;
 mod login;
+mod lost_answers;
 mod points;
 #[allow(dead_code, reason = "not every test needs all of it")]
 #[path = "../../../identity/tests/issuer/provider.rs"]

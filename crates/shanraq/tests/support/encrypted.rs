@@ -1,6 +1,9 @@
 //! A whole cluster of three hosts on one machine, on free ports, and what its ports say to strangers.
 #![allow(dead_code, reason = "each test program uses a part")]
 
+#[path = "told.rs"]
+pub mod told;
+
 use connect::Tls;
 use connect::tls::{Credentials, KeyPairPaths, TlsPaths};
 use etcd::EtcdError;
@@ -208,18 +211,6 @@ impl Cluster {
                 return String::from_utf8(output.stdout).unwrap();
             }
             assert!(began.elapsed() < WITHIN, "{command:?}: {output:?}{}", self.logs());
-        }
-    }
-
-    /// What a command comes to once a node answers.
-    pub fn answered(&self, words: &[&str]) -> Output {
-        let began = Instant::now();
-        loop {
-            let output = self.shanraq(words);
-            let is_unreached = String::from_utf8_lossy(&output.stderr).contains("no node answers");
-            if !is_unreached || began.elapsed() > WITHIN {
-                return output;
-            }
         }
     }
 

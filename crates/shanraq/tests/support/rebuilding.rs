@@ -1,5 +1,6 @@
 //! A bank that lost every host gets its cluster back by the runbook's commands, from the object store and the recovery key alone.
 
+use crate::encrypted::told::Told;
 use crate::encrypted::{Cluster, WITHIN};
 use serde_json::{Value, json};
 use std::fs;
@@ -227,7 +228,8 @@ pub fn rebuild(cluster: &mut Cluster, archive: &Archive, booked: &[&str], book: 
         old_etcd,
         "members of the old cluster are none of this one"
     );
-    let left_out = cluster.answered(&["transfer", "get", "1000", "--address", &cluster.address()]);
+    let left_out =
+        Told::by(&mut cluster.command(&["transfer", "get", "1000", "--address", &cluster.address()])).output;
     assert_eq!(left_out.status.code(), Some(2), "{left_out:?}");
     let again = jiff::Timestamp::try_from(SystemTime::now()).unwrap();
     book(cluster, 1_000);

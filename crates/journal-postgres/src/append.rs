@@ -11,9 +11,9 @@ use futures::future::{join, try_join3};
 use journal::{Head, ShardId, Term, WriterId};
 use ledger::Height;
 use std::time::Duration;
-use tokio_postgres::Statement;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Statement};
 
 /// Prepared for blocks whose predecessors lie in one partition.
 pub(crate) struct Statements {
@@ -26,16 +26,35 @@ pub(crate) struct Statements {
     observe: Statement,
 }
 
-/// A block in the form in which it is sent.
+/// Where blocks go, and on what condition.
 pub(crate) struct Parcel<'a> {
     pub(crate) shard: ShardId,
-    /// The block that it must follow.
+    /// The block that they must follow.
     pub(crate) before: &'a Head,
-    pub(crate) term: Term,
     /// Whose claim must stand.
     pub(crate) claimant: WriterId,
-    /// Prefix and sealed block.
-    pub(crate) bytes: &'a [u8],
+}
+
+/// The rows of several blocks, by columns.
+#[derive(Default)]
+pub(crate) struct Rows {
+    heights: Vec<i64>,
+    chunks: Vec<i16>,
+    epochs: Vec<i64>,
+    writers: Vec<Uuid>,
+    bytes: Vec<Vec<u8>>,
+}
+
+impl Rows {
+    pub(crate) fn push<'a>(&mut self, block: &Head, chunks: impl Iterator<Item = &'a [u8]>) {
+        for (number, bytes) in chunks.enumerate() {
+            self.heights.push(block.height.0 as i64);
+            self.chunks.push(number as i16);
+            self.epochs.push(block.epoch as i64);
+            self.writers.push(Uuid(block.writer));
+            self.bytes.push(bytes.to_vec());
+        }
+    }
 }
 
 const ACTION: &str = "append a block";
@@ -94,18 +113,20 @@ impl Statements {
         self.predecessors == predecessors(before, partition_heights)
     }
 
-    /// Commits a block and returns when it is final, with how long it waited for copies.
+    /// Commits a block, prefix and all, and returns when it is final, with how long it waited for copies.
     pub(crate) fn append(
         &self,
         link: &mut Link,
         durability: &Durability,
         parcel: &Parcel<'_>,
+        term: Term,
+        sealed: &[u8],
     ) -> Result<Duration, PostgresError> {
-        let chunks: Vec<&[u8]> = parcel.bytes.chunks(CHUNK_BYTES).collect();
+        let chunks: Vec<&[u8]> = sealed.chunks(CHUNK_BYTES).collect();
         let shard = parcel.shard.0 as i32;
         let height = parcel.before.height.0 as i64 + 1;
-        let epoch = parcel.term.epoch as i64;
-        let (writer, claimant) = (Uuid(parcel.term.writer), Uuid(parcel.claimant));
+        let epoch = term.epoch as i64;
+        let (writer, claimant) = (Uuid(term.writer), Uuid(parcel.claimant));
         let (epoch_before, writer_before) = (parcel.before.epoch as i64, Uuid(parcel.before.writer));
         let (statement, bytes): (_, &(dyn ToSql + Sync)) = match &chunks[..] {
             [chunk] => (&self.one, chunk),
@@ -122,21 +143,61 @@ impl Statements {
             &writer_before,
         ];
         let parameters = &parameters[..if self.predecessors.is_some() { 8 } else { 6 }];
+        self.commit(link, durability, chunks.len(), async |client| {
+            client.execute(statement, parameters).await
+        })
+    }
+
+    /// Commits the blocks of an import, under the same condition as the first of them alone, and returns when they are final.
+    pub(crate) fn import(
+        &self,
+        link: &mut Link,
+        durability: &Durability,
+        parcel: &Parcel<'_>,
+        rows: &Rows,
+    ) -> Result<Duration, PostgresError> {
+        let sql = format!(
+            "insert into shanraq.journal (shard, height, chunk, epoch, writer, bytes) \
+             select $1, * from unnest($9, $10, $3, $4, $5) where {}",
+            guard(durability, self.predecessors.as_deref())
+        );
+        let before = parcel.before;
+        let parameters: [(&(dyn ToSql + Sync), Type); 10] = [
+            (&(parcel.shard.0 as i32), Type::INT4),
+            (&(before.height.0 as i64 + 1), Type::INT8),
+            (&rows.epochs, Type::INT8_ARRAY),
+            (&rows.writers, Type::UUID_ARRAY),
+            (&rows.bytes, Type::BYTEA_ARRAY),
+            (&Uuid(parcel.claimant), Type::UUID),
+            (&(before.epoch as i64), Type::INT8),
+            (&Uuid(before.writer), Type::UUID),
+            (&rows.heights, Type::INT8_ARRAY),
+            (&rows.chunks, Type::INT2_ARRAY),
+        ];
+        self.commit(link, durability, rows.bytes.len(), async |client| {
+            client.execute_typed(&sql, &parameters).await
+        })
+    }
+
+    /// Sends an insert of so many rows and, in the same flight, the first look at the standbys.
+    fn commit(
+        &self,
+        link: &mut Link,
+        durability: &Durability,
+        rows: usize,
+        insert: impl AsyncFnOnce(&Client) -> Result<u64, tokio_postgres::Error>,
+    ) -> Result<Duration, PostgresError> {
         let (inserted, observed) = link.commit(ACTION, async |client| {
-            join(
-                client.execute(statement, parameters),
-                observe(client, &self.observe),
-            )
-            .await
+            join(insert(client), observe(client, &self.observe)).await
         })?;
         let inserted = inserted.map_err(|error| conflict(failed(ACTION, error)))?;
         if inserted == 0 {
             return Err(self.why_nothing(durability, observed));
         }
-        if inserted != chunks.len() as u64 {
+        if inserted != rows as u64 {
             return Err(PostgresError::Answer {
                 action: ACTION,
-                reason: format!("{} rows were sent, {inserted} inserted", chunks.len()),
+                reason: format!("{rows} rows were sent, {inserted} inserted"),
             });
         }
         self.confirm(link, durability, observed)

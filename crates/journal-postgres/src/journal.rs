@@ -1,6 +1,8 @@
 //! The writer's side: terms, appends, and what an error leaves behind.
 //! Invariant: a block is sent only when the one before it is final, and an answer is given only when its block is.
 
+mod import;
+
 use crate::append::{Parcel, Statements};
 use crate::chunks::{PREFIX_BYTES, complete, fits};
 use crate::link::{AbortHandle, Link, Purpose, scalar};
@@ -142,25 +144,6 @@ impl PostgresJournal {
         })
     }
 
-    /// Takes blocks of other terms from now on, one by one in their order, to fill an empty journal from another one:
-    /// [`Journal::append`] then wants each block's own term. `claimant` must be fresh and random. Ends with the next
-    /// term; the last block is final for other readers only with that.
-    ///
-    /// # Errors
-    /// [`PostgresError::Superseded`] when the journal is not empty; others as they come.
-    pub fn begin_import(&mut self, claimant: WriterId) -> Result<(), PostgresError> {
-        self.connect_again()?;
-        let shard = self.options.shard;
-        let session = self.session.as_mut().expect("it was just opened");
-        if visible(&mut session.link, shard)?.is_some() {
-            return Err(PostgresError::Superseded("the journal is not empty"));
-        }
-        session.claim(shard, 0, claimant)?;
-        self.head = Head::default();
-        self.claim = Some(Claim::Import(claimant));
-        Ok(())
-    }
-
     /// The server with which there is a session.
     #[must_use]
     pub fn server(&self) -> Option<&WritableServer> {
@@ -226,33 +209,41 @@ impl PostgresJournal {
             .as_mut()
             .expect("there is a session while not stopped");
         session.make_ready(&self.options, &self.head)?;
-        self.buffer.clear();
-        self.buffer.resize(PREFIX_BYTES, 0);
-        let header = self.sealer.seal(&self.head, term, draft, &mut self.buffer);
-        complete(&mut self.buffer, header.hash);
+        let head = self.seal(&self.head.clone(), term, draft);
         let parcel = Parcel {
             shard: self.options.shard,
             before: &self.head,
-            term,
             claimant: self.claim.expect("the journal was claimed").claimant(),
-            bytes: &self.buffer,
         };
+        let session = self.session.as_mut().expect("it was just made ready");
         let statements = session.statements.as_ref().expect("they were just made ready");
-        self.sent = Some((header.height, header.hash));
-        let appended = statements.append(&mut session.link, &self.options.durability, &parcel);
+        self.sent = Some((head.height, head.hash));
+        let durability = &self.options.durability;
+        let appended = statements.append(&mut session.link, durability, &parcel, term, &self.buffer);
         if !appended.as_ref().is_err_and(PostgresError::is_unknown) {
             self.sent = None;
         }
         self.copied_for = appended?;
-        self.head = Head {
-            height: header.height,
-            hash: header.hash,
-            epoch: term.epoch,
-            writer: term.writer,
-            timestamp: draft.last_timestamp(),
-        };
-        self.final_head.advance(Mark::of_head(&self.head));
-        Ok(self.head)
+        self.head = head;
+        self.final_head.advance(Mark::of_head(&head));
+        Ok(head)
+    }
+
+    /// Has the buffer hold the block after `before` as it is sent.
+    fn seal(&mut self, before: &Head, term: Term, draft: &Draft) -> Head {
+        self.buffer.clear();
+        self.buffer.resize(PREFIX_BYTES, 0);
+        let header = self.sealer.seal(before, term, draft, &mut self.buffer);
+        complete(&mut self.buffer, header.hash);
+        Head::behind(&header, draft)
+    }
+
+    fn refuse_if_stopped(&self) -> Result<(), AppendError> {
+        match &self.stopped {
+            None => Ok(()),
+            Some(Stopped { unsettled: None, .. }) => Err(AppendError::SteppedDown),
+            Some(_) => Err(AppendError::Unknown),
+        }
     }
 
     /// After a stop nothing goes on over the connection that it happened on.
@@ -524,12 +515,7 @@ impl Journal for PostgresJournal {
     }
 
     fn append(&mut self, term: Term, draft: &mut Draft) -> Result<Head, AppendError> {
-        if let Some(stopped) = &self.stopped {
-            return Err(match stopped.unsettled {
-                Some(_) => AppendError::Unknown,
-                None => AppendError::SteppedDown,
-            });
-        }
+        self.refuse_if_stopped()?;
         self.check(term, draft)?;
         match self.commit(term, draft) {
             Ok(head) => {

@@ -1,6 +1,7 @@
 //! A block: what one group commit makes durable.
 
 use crate::Header;
+use crate::Term;
 use ledger::{Height, TimestampNs};
 use state::{Command, Results};
 
@@ -49,6 +50,15 @@ pub struct SealedBlock {
 }
 
 impl Block {
+    /// Under which it was written.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        Term {
+            epoch: self.epoch,
+            writer: self.writer,
+        }
+    }
+
     /// Timestamp of its last event; the next block's first must be above it, since replay gives it none below.
     #[must_use]
     pub fn last_event_timestamp(&self) -> TimestampNs {

@@ -6,7 +6,7 @@ use crate::codec::{
     put_account, put_code, put_transfer,
 };
 use crate::merkle::Leaves;
-use crate::{Entry, Results};
+use crate::{Block, Entry, Results};
 use ledger::{
     ACCESS_SINCE, Account, AccountReply, ActorId, CancelTransferResult, CommandBody, EVENTS_PER_REQUEST_MAX,
     EventMetadata, Events, LedgerDescription, Outcome, RULES_VERSION, RULES_VERSION_FIRST, Sealed,
@@ -45,6 +45,17 @@ impl Draft {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// One that holds the entries of a block, or the first of them.
+    #[must_use]
+    pub fn of(block: &Block, entries: &[Entry]) -> Self {
+        let mut draft = Self::new();
+        draft.set_rules_version(block.rules_version);
+        for entry in entries {
+            draft.push_entry(entry);
+        }
+        draft
     }
 
     /// Says under which rules its commands are applied. It stays so when the draft is emptied.

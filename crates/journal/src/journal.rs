@@ -1,6 +1,6 @@
 //! The seam between the node and its journal. Owns: the traits. Nothing above knows which journal is behind them.
 
-use crate::{AppendError, Block, BlockHash, Draft, JournalError, SealedBlock, WriterId};
+use crate::{AppendError, Block, BlockHash, Draft, Header, JournalError, SealedBlock, WriterId};
 use ledger::{Height, Outcome, TimestampNs};
 use state::Command;
 use std::sync::Arc;
@@ -19,6 +19,32 @@ pub struct Head {
     pub writer: WriterId,
     /// Timestamp of its last entry; 0 when there is none.
     pub timestamp: TimestampNs,
+}
+
+impl Head {
+    /// The head that a block makes.
+    #[must_use]
+    pub fn of(block: &Block) -> Self {
+        Self {
+            height: block.height,
+            hash: block.hash,
+            epoch: block.epoch,
+            writer: block.writer,
+            timestamp: block
+                .entries
+                .last()
+                .map_or(block.timestamp, |entry| entry.timestamp),
+        }
+    }
+
+    /// Of a draft that was sealed under that header.
+    #[must_use]
+    pub fn behind(header: &Header, draft: &Draft) -> Self {
+        Self {
+            timestamp: draft.last_timestamp(),
+            ..header.as_head()
+        }
+    }
 }
 
 /// Under which term a block is written. The node chooses an epoch above the head's and a fresh random writer.

@@ -1,10 +1,10 @@
 //! An archive's blocks on their way into a journal. Owns: where the old chain ends, and that every block before that comes out as it was.
 
-use crate::filling::{fill, same};
+use crate::filling::fill;
 use anyhow::{Context, Result, bail};
 use archive::Chain;
 use indicatif::{ProgressBar, ProgressStyle};
-use journal::{Block, BlockReader as _, Draft, Entry, Head, Journal, Term};
+use journal::{Block, BlockReader as _, Draft, Entry, Head, Import};
 use ledger::Height;
 
 /// Where the old chain ends: how many entries of which block are the last.
@@ -62,27 +62,23 @@ pub fn room_for(chain: &Chain) -> u64 {
 }
 
 /// Copies the blocks that are not there yet, up to the cut, and gives the last.
-pub fn copy(chain: &Chain, cut: &Cut, journal: &mut dyn Journal) -> Result<Head> {
+pub fn copy(chain: &Chain, cut: &Cut, journal: &mut dyn Import) -> Result<Head> {
+    const SIDE: &str = "the new journal";
     let there = journal.head().height;
     let bar = progress("restoring", cut.height);
-    let mut draft = Draft::new();
-    for block in chain.scan(Height(there.0 + 1)) {
-        let block = block.context("the archive")?;
-        if block.height > cut.height {
-            break;
-        }
-        let entries = cut.before(&block);
-        fill(&mut draft, &block, entries);
-        let term = Term {
-            epoch: block.epoch,
-            writer: block.writer,
-        };
-        let written = journal.append(term, &mut draft);
-        let head = written.with_context(|| format!("the new journal: block {}", block.height))?;
-        if entries.len() == block.entries.len() {
-            same(block.hash, head.hash, block.height)?;
-        }
-        bar.set_position(block.height.0);
+    let last_whole = cut.height.0 - u64::from(!cut.is_whole);
+    let blocks = chain.scan(Height(there.0 + 1));
+    let blocks = blocks.take(last_whole.saturating_sub(there.0) as usize);
+    fill(
+        journal,
+        SIDE,
+        blocks.map(|block| block.context("the archive")),
+        &bar,
+    )?;
+    if !cut.is_whole && journal.head().height.0 == last_whole {
+        let block = chain.read(cut.height).context("the archive")?;
+        let written = journal.append(block.term(), &mut Draft::of(&block, cut.before(&block)));
+        written.with_context(|| format!("{SIDE}: block {}", block.height))?;
     }
     bar.finish_and_clear();
     let head = journal.head();

@@ -4,8 +4,10 @@ use crate::commands::verify::hex;
 use crate::config::server;
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
+use indicatif::ProgressBar;
 use journal::{
-    Block, BlockHash, BlockReader, Draft, Entry, Journal, LocalJournal, LocalOptions, ShardId, WriterId,
+    Block, BlockCopy, BlockHash, BlockReader, Import, Journal as _, LocalJournal, LocalOptions, ShardId,
+    WriterId,
 };
 use journal_postgres::{Durability, PostgresError, PostgresJournal, PostgresOptions};
 use ledger::Height;
@@ -49,6 +51,9 @@ pub enum JournalPlace {
 /// Beside the target directory, with this behind its name, stands what is being filled. It takes the target's name when
 /// all of it is there and proved, so that no node can be started on a part.
 const UNFINISHED: &str = ".migrating";
+/// One flush takes so many blocks, or the first that have so many bytes.
+const BLOCKS_AT_ONCE: usize = 1_024;
+const BYTES_AT_ONCE: usize = 4 << 20;
 
 impl DurabilityArgs {
     /// Where a journal is.
@@ -92,7 +97,7 @@ pub fn read_keys(path: &Path) -> Result<KeyRing> {
 
 /// A journal that is filled.
 pub struct Target {
-    pub journal: Box<dyn Journal>,
+    pub journal: Box<dyn Import>,
     directory: Option<Filled>,
 }
 
@@ -154,8 +159,12 @@ impl Target {
         let layout = Layout::new(&NodeOptions::new(&filled));
         copy_keys(key_file, to_key_file.unwrap_or(&layout.keys))?;
         FileSystem.create_directory(&layout.journal)?;
+        let journal = open_local(&filled, keys).with_context(|| {
+            let left = filled.display();
+            format!("what an interrupted command left is of no use: remove {left}, and repeat")
+        })?;
         Ok(Self {
-            journal: Box::new(open_local(&filled, keys)?),
+            journal: Box::new(journal),
             directory: Some(Filled {
                 filled,
                 directory: directory.to_owned(),
@@ -238,13 +247,29 @@ fn copy_keys(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Has the draft hold the entries of a block, or the first of them.
-pub fn fill(draft: &mut Draft, block: &Block, entries: &[Entry]) {
-    draft.clear();
-    draft.set_rules_version(block.rules_version);
-    for entry in entries {
-        draft.push_entry(entry);
+/// Copies blocks that follow the journal's head, many with one flush. `side` names the journal in errors.
+pub fn fill(
+    journal: &mut dyn Import,
+    side: &str,
+    blocks: impl Iterator<Item = Result<Block>>,
+    bar: &ProgressBar,
+) -> Result<()> {
+    let mut blocks = blocks.peekable();
+    let (mut gathered, mut bytes) = (Vec::new(), 0);
+    while let Some(block) = blocks.next() {
+        let copy = BlockCopy::of(&block?);
+        bytes += copy.draft.bytes();
+        gathered.push(copy);
+        if gathered.len() == BLOCKS_AT_ONCE || bytes >= BYTES_AT_ONCE || blocks.peek().is_none() {
+            let imported = journal.import(&gathered);
+            let height = journal.head().height;
+            imported.with_context(|| format!("{side}: after block {height}"))?;
+            bar.set_position(height.0);
+            gathered.clear();
+            bytes = 0;
+        }
     }
+    Ok(())
 }
 
 /// That a block is on both sides the same.

@@ -1,7 +1,8 @@
 //! The journal on local segment files. Owns: the append. Must not: spawn threads or read clocks.
 //!
 //! Only one write is ever in flight: a block is written and synced before the next one is begun. What opening
-//! may repair ([`recover`]) rests on that.
+//! may repair ([`recover`]) rests on that. An import's one write has many blocks: where the machine does not survive
+//! it, opening may find damage in place of a torn tail.
 
 mod index;
 mod prepare;
@@ -11,7 +12,8 @@ mod segment;
 mod watermark;
 
 use crate::{
-    AppendError, BODY_BYTES_MAX, BlockReader, Draft, Head, Journal, JournalError, Sealer, ShardId, Term,
+    AppendError, BODY_BYTES_MAX, BlockCopy, BlockReader, Draft, Head, Import, Journal, JournalError, Sealer,
+    ShardId, Term,
 };
 use index::Index;
 use ledger::Height;
@@ -79,7 +81,7 @@ pub struct LocalJournal {
     head: Head,
     /// The segment that takes blocks; none before the first append.
     active: Option<Active>,
-    /// The sealed block with its padding; reused.
+    /// What is written next, sealed and padded; reused.
     buffer: Vec<u8>,
     /// After a failure that nothing may follow.
     stopped: bool,
@@ -208,15 +210,48 @@ impl LocalJournal {
         let extent = extent(draft.bytes());
         self.make_room(extent)?;
         self.buffer.clear();
-        let header = self.sealer.seal(&self.head, term, draft, &mut self.buffer);
-        self.buffer.resize(extent as usize, PADDING);
+        let head = self.seal(&self.head.clone(), term, draft);
+        self.write(&[(head, extent)])?;
+        Ok(head)
+    }
 
+    /// Writes the first of the blocks, and as many more as its segment has room for, and gives how many.
+    fn import_some(&mut self, blocks: &[BlockCopy]) -> Result<usize, AppendError> {
+        self.check(blocks[0].term, &blocks[0].draft)?;
+        self.make_room(extent(blocks[0].draft.bytes()))?;
+        let active = self.active.as_ref().expect("room was made");
+        let room = active.length - active.offset;
+        self.buffer.clear();
+        let (mut head, mut sealed) = (self.head, Vec::new());
+        for block in blocks {
+            let extent = extent(block.draft.bytes());
+            if self.buffer.len() as u64 + extent > room {
+                break;
+            }
+            head = self.seal(&head, block.term, &block.draft);
+            block.check(&head).map_err(AppendError::Fatal)?;
+            sealed.push((head, extent));
+        }
+        self.write(&sealed)?;
+        Ok(sealed.len())
+    }
+
+    /// Adds the block after `before` to the buffer, with its padding.
+    fn seal(&mut self, before: &Head, term: Term, draft: &Draft) -> Head {
+        let end = self.buffer.len() + extent(draft.bytes()) as usize;
+        let header = self.sealer.seal(before, term, draft, &mut self.buffer);
+        self.buffer.resize(end, PADDING);
+        Head::behind(&header, draft)
+    }
+
+    /// Makes the buffer durable in the active segment. It has these blocks, each of that extent.
+    fn write(&mut self, blocks: &[(Head, u64)]) -> Result<(), AppendError> {
         let active = self.active.as_mut().expect("room was made");
         if let Err(error) = active.file.write_all_at(&self.buffer, active.offset) {
             let error = full_or_fatal("write", &active.path, error);
             if matches!(error, AppendError::Full(_)) {
                 // At once if it can be done, otherwise before the next append.
-                active.dirty = extent;
+                active.dirty = self.buffer.len() as u64;
                 if let Err(fatal @ AppendError::Fatal(_)) = active.clean() {
                     return Err(fatal);
                 }
@@ -225,23 +260,19 @@ impl LocalJournal {
         }
         active.sync()?;
 
-        self.head = Head {
-            height: header.height,
-            hash: header.hash,
-            epoch: term.epoch,
-            writer: term.writer,
-            timestamp: draft.last_timestamp(),
-        };
-        if let Err(error) = self.watermark.write(header.height) {
+        (self.head, _) = *blocks.last().expect("a block was sealed");
+        if let Err(error) = self.watermark.write(self.head.height) {
             // The block is durable all the same; a watermark that is behind only makes recovery less sure.
             tracing::warn!(%error, file = %self.watermark.path.display(), "the watermark cannot be written");
         }
-        let segment = active.fresh.then(|| active.path.clone());
-        self.index.advance(header.height, active.offset, segment);
-        active.offset += extent;
-        active.fresh = false;
+        for (head, extent) in blocks {
+            let segment = active.fresh.then(|| active.path.clone());
+            self.index.advance(head.height, active.offset, segment);
+            active.offset += extent;
+            active.fresh = false;
+        }
         self.preparer.filled(active.offset);
-        Ok(self.head)
+        Ok(())
     }
 }
 
@@ -286,6 +317,17 @@ impl Journal for LocalJournal {
             keys: self.keys.clone(),
             shard: self.options.shard,
         })
+    }
+}
+
+impl Import for LocalJournal {
+    fn import(&mut self, mut blocks: &[BlockCopy]) -> Result<Head, AppendError> {
+        while !blocks.is_empty() {
+            let imported = self.import_some(blocks);
+            self.stopped |= matches!(imported, Err(AppendError::Fatal(_)));
+            blocks = &blocks[imported?..];
+        }
+        Ok(self.head)
     }
 }
 

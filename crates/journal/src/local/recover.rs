@@ -9,7 +9,7 @@ use super::index::SegmentIndex;
 use super::segment::{Found, PAGE_BYTES, SECTOR_BYTES, Segment, erase, extent, io_error, list, open_bytes};
 use super::{Active, TornTail, watermark};
 use crate::header::Header;
-use crate::{Block, Damage, Head, JournalError, Opener, ShardId};
+use crate::{Damage, Head, JournalError, Opener, ShardId};
 use ledger::Height;
 use std::path::Path;
 use storage::{KeyError, KeyRing, Storage};
@@ -341,21 +341,4 @@ fn zero(segment: &Segment, torn: &TornTail) -> Result<(), JournalError> {
     erase(&*segment.file, torn.offset, length)
         .and_then(|()| segment.file.sync_data())
         .map_err(|source| io_error("zero", &segment.path, source))
-}
-
-impl Head {
-    /// The head that a block makes.
-    #[must_use]
-    pub fn of(block: &Block) -> Self {
-        Self {
-            height: block.height,
-            hash: block.hash,
-            epoch: block.epoch,
-            writer: block.writer,
-            timestamp: block
-                .entries
-                .last()
-                .map_or(block.timestamp, |entry| entry.timestamp),
-        }
-    }
 }

@@ -3,12 +3,13 @@
 //! holds anything else, or leave a half-filled one that could be taken for a whole one.
 
 use super::verify::hex;
+use crate::copying::progress;
 use crate::data_directory::require_ledger;
 use crate::filling::{DurabilityArgs, JournalPlace, Target, fill, fresh, lock, open_local, read_keys, same};
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use indicatif::{ProgressBar, ProgressStyle};
-use journal::{BlockReader, Draft, Head, Journal, Term};
+use indicatif::ProgressBar;
+use journal::{BlockReader, Head, Journal};
 use journal_postgres::PostgresJournal;
 use ledger::{Height, TimestampNs};
 use node::{Layout, NodeOptions};
@@ -70,9 +71,7 @@ pub fn run(args: &MigrateArgs) -> Result<()> {
     let keys = read_keys(&key_file)?;
     let source = Source::open(&from, &keys).context("--from")?;
     let mut target = Target::open(&to, &key_file, &keys, args.to_key_file.as_deref()).context("--to")?;
-    let style = ProgressStyle::with_template("{msg:<9} {bar:40} {human_pos}/{human_len} blocks {eta}")?;
-    let bar = ProgressBar::new(source.head.height.0).with_style(style);
-    bar.set_message("copying");
+    let bar = progress("copying", source.head.height);
     copy(&source, &mut target, &bar)?;
     bar.set_message("comparing");
     compare(&source, &*target.reader(), &bar)?;
@@ -162,22 +161,9 @@ fn copy(source: &Source, target: &mut Target, bar: &ProgressBar) -> Result<()> {
     if there.height > Height(0) {
         same(source.reader.read(there.height)?.hash, there.hash, there.height)?;
     }
-    let mut draft = Draft::new();
-    for block in source.reader.scan(Height(there.height.0 + 1)) {
-        let block = block.context("--from")?;
-        fill(&mut draft, &block, &block.entries);
-        let term = Term {
-            epoch: block.epoch,
-            writer: block.writer,
-        };
-        let head = target
-            .journal
-            .append(term, &mut draft)
-            .with_context(|| format!("--to: block {}", block.height))?;
-        same(block.hash, head.hash, block.height)?;
-        bar.set_position(block.height.0);
-    }
-    Ok(())
+    let blocks = source.reader.scan(Height(there.height.0 + 1));
+    let blocks = blocks.map(|block| block.context("--from"));
+    fill(&mut *target.journal, "--to", blocks, bar)
 }
 
 /// Reads both again from the first block to the last.

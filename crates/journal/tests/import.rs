@@ -1,0 +1,96 @@
+//! A local journal is filled from another one, many blocks with one sync.
+
+mod common;
+
+use common::{TERM, draft, memory, open};
+use journal::{AppendError, Block, BlockCopy, Import, Journal, JournalError, LocalJournal, Term};
+use ledger::Height;
+
+/// Of several terms, from one sector's worth to more than a segment.
+fn source() -> Vec<Block> {
+    let (mut journal, _) = open(&memory(0)).unwrap();
+    for height in 1..=24 {
+        let count = [1, 20, 3, 150, 1, 1, 400, 1][height as usize % 8];
+        let epoch = 1 + height / 10;
+        journal
+            .append(Term { epoch, ..TERM }, &mut draft(height, count))
+            .unwrap();
+    }
+    blocks(&journal)
+}
+
+fn blocks(journal: &LocalJournal) -> Vec<Block> {
+    journal.reader().scan(Height(1)).map(Result::unwrap).collect()
+}
+
+fn copies(blocks: &[Block]) -> Vec<BlockCopy> {
+    blocks.iter().map(BlockCopy::of).collect()
+}
+
+#[test]
+fn blocks_stand_as_they_were_however_many_go_at_once_and_more_at_once_is_less_work() {
+    let source = source();
+    let operations = [1, 5, 24].map(|at_once| {
+        let storage = memory(1);
+        let (mut journal, _) = open(&storage).unwrap();
+        for some in copies(&source).chunks(at_once) {
+            journal.import(some).unwrap();
+        }
+        let operations = storage.operations();
+        assert_eq!(blocks(&journal), source);
+        assert_eq!(journal.reader().read(Height(13)).unwrap(), source[12]);
+        storage.crash();
+        storage.restart();
+        assert_eq!(blocks(&open(&storage).unwrap().0), source);
+        operations
+    });
+    assert!(
+        operations.is_sorted_by(|more, less| more > less),
+        "{operations:?}"
+    );
+}
+
+#[test]
+fn a_block_that_does_not_follow_is_not_written() {
+    let mut source = source();
+    source.remove(1);
+    let storage = memory(1);
+    let refused = open(&storage).unwrap().0.import(&copies(&source));
+    assert!(
+        matches!(refused, Err(AppendError::Fatal(JournalError::Draft(_)))),
+        "{refused:?}"
+    );
+    assert!(source[..1].starts_with(&blocks(&open(&storage).unwrap().0)));
+}
+
+/// A process that ends leaves its writes whole or cut; a machine may leave later blocks of a write without earlier ones.
+#[test]
+fn an_import_that_is_cut_short_goes_on_or_is_found_damaged_and_is_never_wrong() {
+    let source = source();
+    let copies = copies(&source);
+    for is_machine in [false, true] {
+        for operation in 0.. {
+            let storage = memory(operation);
+            let (mut journal, _) = open(&storage).unwrap();
+            storage.crash_at(storage.operations() + operation);
+            let imported = journal.import(&copies);
+            if !storage.has_crashed() {
+                assert!(imported.is_ok() && operation > 24, "{imported:?}");
+                break;
+            }
+            let durable = journal.head().height;
+            match is_machine {
+                true => storage.restart(),
+                false => storage.restart_process(),
+            }
+            let mut journal = match open(&storage) {
+                Err(JournalError::Damaged { .. }) if is_machine => continue,
+                opened => opened.unwrap().0,
+            };
+            let there = journal.head().height;
+            assert!(there >= durable, "operation {operation}");
+            journal.import(&copies[there.0 as usize..]).unwrap();
+            assert_eq!(blocks(&journal), source, "operation {operation}");
+        }
+    }
+}

@@ -10,20 +10,30 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
 
-/// How many run at once, each with threads for all cores; true for those that run [`LONG`] ones as long as there are any. Three whole
-/// clusters at once leave none of them the time to keep its own limits.
-const SIDE_BY_SIDE: [bool; 3] = [true, true, false];
-/// Those that take a minute or more, most of them a whole cluster. They begin first, so that nothing waits for one of them alone at the end.
+/// What a program asks of the machine. One of each kind runs at a time, with threads for all cores; short ones fill the places of kinds that
+/// are done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// A cluster whose every health check is a handshake. Two of them at once leave neither the time to pass its own checks.
+    Encrypted,
+    /// A minute or more, mostly a whole cluster.
+    Long,
+    Short,
+}
+
+const ENCRYPTED: &[&str] = &[
+    "shanraq/encrypted_cluster",
+    "shanraq/tls_changes",
+    "shanraq/first_administrator",
+];
 const LONG: &[&str] = &[
     "shanraq/cluster",
-    "shanraq/encrypted_cluster",
     "shanraq/on_postgres",
     "laboratory/loopback",
     "laboratory/netns",
     "shanraq/failover",
-    "shanraq/tls_changes",
-    "shanraq/first_administrator",
 ];
+
 /// A program with tests.
 #[derive(Debug, PartialEq, Eq)]
 struct Program {
@@ -98,7 +108,7 @@ fn build() -> Result<Vec<Program>> {
     Ok(programs)
 }
 
-/// Those that take long come first, the others as they were built.
+/// As they were built.
 fn programs(said: &str) -> Result<Vec<Program>> {
     let mut programs = Vec::new();
     for line in said.lines() {
@@ -122,20 +132,20 @@ fn programs(said: &str) -> Result<Vec<Program>> {
             });
         }
     }
-    programs.sort_by_key(|program| !program.is_long());
     Ok(programs)
 }
 
 /// Runs them all, however many fail.
 fn run_all(programs: &[Program], path: Option<&OsStr>) -> Result<()> {
-    let (long, others): (Vec<_>, Vec<_>) = programs.iter().partition(|program| program.is_long());
-    let waiting = Mutex::new([others.into_iter(), long.into_iter()]);
-    let next = |long: bool| {
+    let kinds = [Kind::Encrypted, Kind::Long, Kind::Short];
+    let of = |kind| programs.iter().filter(move |program| program.kind() == kind);
+    let waiting = Mutex::new(kinds.map(of));
+    let next = |kind: Kind| {
         let mut waiting = waiting.lock().expect("no program panics with it");
-        let first = waiting[usize::from(long)].next();
-        first.or_else(|| waiting[usize::from(!long)].next())
+        let own = waiting[kind as usize].next();
+        own.or_else(|| waiting[Kind::Short as usize].next())
     };
-    let done = side_by_side(SIDE_BY_SIDE.len(), &SIDE_BY_SIDE, |long| {
+    let done = side_by_side(kinds.len(), &kinds, |kind| {
         let run = |program: &'_ Program| {
             let result = program.run(path);
             if let Err(error) = &result {
@@ -143,7 +153,7 @@ fn run_all(programs: &[Program], path: Option<&OsStr>) -> Result<()> {
             }
             (program.name.clone(), result.is_ok())
         };
-        std::iter::from_fn(|| next(*long)).map(run).collect::<Vec<_>>()
+        std::iter::from_fn(|| next(*kind)).map(run).collect::<Vec<_>>()
     });
     let failed = done.iter().flatten().filter(|(_, passed)| !passed);
     let failed: Vec<&str> = failed.map(|(name, _)| name.as_str()).collect();
@@ -158,8 +168,12 @@ fn run_all(programs: &[Program], path: Option<&OsStr>) -> Result<()> {
 }
 
 impl Program {
-    fn is_long(&self) -> bool {
-        LONG.contains(&self.name.as_str())
+    fn kind(&self) -> Kind {
+        match self.name.as_str() {
+            name if ENCRYPTED.contains(&name) => Kind::Encrypted,
+            name if LONG.contains(&name) => Kind::Long,
+            _ => Kind::Short,
+        }
     }
 
     /// As cargo would run it.
@@ -180,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn test_programs_are_found_those_that_take_long_first_and_nothing_else() {
+    fn test_programs_are_found_with_their_kinds_and_nothing_else() {
         let said = r#"{"reason":"compiler-artifact","manifest_path":"/w/ledger/Cargo.toml","target":{"name":"rules"},"profile":{"test":true},"executable":"/t/rules-1"}
 {"reason":"compiler-artifact","manifest_path":"/w/ledger/Cargo.toml","target":{"name":"ledger"},"profile":{"test":false},"executable":null}
 {"reason":"compiler-artifact","manifest_path":"/w/bank/Cargo.toml","target":{"name":"bank"},"profile":{"test":false},"executable":"/t/bank"}
@@ -188,9 +202,12 @@ mod tests {
 {"reason":"compiler-artifact","manifest_path":"/w/shanraq/Cargo.toml","target":{"name":"cluster"},"profile":{"test":true},"executable":"/t/cluster-2"}
 {"reason":"build-finished","success":true}"#;
         let found = programs(said).unwrap();
-        let names: Vec<&str> = found.iter().map(|program| program.name.as_str()).collect();
-        assert_eq!(names, ["shanraq/cluster", "ledger/rules"]);
-        assert_eq!(found[0].package, PathBuf::from("/w/shanraq"));
+        let names: Vec<_> = found.iter().map(|it| (it.name.as_str(), it.kind())).collect();
+        assert_eq!(
+            names,
+            [("ledger/rules", Kind::Short), ("shanraq/cluster", Kind::Long)]
+        );
+        assert_eq!(found[1].package, PathBuf::from("/w/shanraq"));
         assert!(programs("no JSON").is_err());
     }
 

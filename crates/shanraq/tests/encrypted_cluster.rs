@@ -137,28 +137,16 @@ fn an_encrypted_cluster_books_has_no_open_port_survives_its_primary_and_is_rebui
     let first = status["primary"].as_str().unwrap().to_owned();
     let accounts =
         json!({ "accounts": [{ "id": 1, "ledger": 1, "code": 1 }, { "id": 2, "ledger": 1, "code": 1 }] });
-    let made = Command::new("curl")
-        .args([
-            "-sS",
-            "--fail",
-            "--cacert",
-            &cluster.operator("authorities.pem"),
-            "--json",
-            &accounts.to_string(),
-        ])
-        .arg(format!("{}/v1/accounts", cluster.address()))
-        .output()
-        .unwrap();
-    assert!(made.status.success(), "{made:?}{}", cluster.logs());
+    let mut make = Command::new("curl");
+    make.args(["-sS", "--fail", "--cacert", &cluster.operator("authorities.pem")]);
+    make.args(["--json", &accounts.to_string()]);
+    cluster.until_done(make.arg(format!("{}/v1/accounts", cluster.address())));
     pay(&cluster, 1);
     let by_name = cluster.address().replace("127.0.0.1", PUBLIC_NAME);
-    let called = Command::new("curl")
-        .args(["-sS", "--fail", "--cacert"])
-        .arg(format!("{}/secrets/public/authorities.pem", cluster.path()))
-        .arg(format!("{by_name}/readyz"))
-        .output()
-        .unwrap();
-    assert!(called.status.success(), "{called:?}");
+    let mut call = Command::new("curl");
+    call.args(["-sS", "--fail", "--cacert"]);
+    call.arg(format!("{}/secrets/public/authorities.pem", cluster.path()));
+    cluster.until_done(call.arg(format!("{by_name}/readyz")));
     cluster.has_no_port_in_clear_or_with_anything_old();
     cluster.wait_until_all_is_watched();
     each_program_changes_its_own_keys_in_etcd_alone(&cluster);

@@ -11,7 +11,7 @@ use client::ledger::{
 use client::tls::{Credentials, TlsPaths};
 use client::{Client, Options, Secret, Tls};
 use encrypted::told::Told;
-use encrypted::{Cluster, WITHIN};
+use encrypted::{Cluster, WITHIN, from_a_server};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -108,7 +108,7 @@ struct Load {
 impl Load {
     fn start(address: &str, options: Options) -> Self {
         let runtime = Runtime::new().unwrap();
-        let client = runtime.block_on(Client::connect_with(address, options)).unwrap();
+        let client = connect(&runtime, address, &options);
         let account = |id| Account {
             id,
             ledger: LedgerId(1),
@@ -146,8 +146,8 @@ impl Load {
 
     /// Has all clients go another way, and waits until the last of them has left the former one.
     fn move_to(&self, address: &str, options: Options) {
-        let next = self.runtime.block_on(Client::connect_with(address, options));
-        let former = std::mem::replace(&mut *self.client.lock().unwrap(), Arc::new(next.unwrap()));
+        let next = connect(&self.runtime, address, &options);
+        let former = std::mem::replace(&mut *self.client.lock().unwrap(), Arc::new(next));
         let began = Instant::now();
         while Arc::strong_count(&former) > 1 {
             assert!(began.elapsed() < WITHIN, "a client is not answered");
@@ -157,10 +157,8 @@ impl Load {
 
     /// Whether somebody gets no answer but that he may not ask.
     fn is_refused(&self, address: &str, options: Options) -> bool {
-        let asked = self.runtime.block_on(async {
-            let client = Client::connect_with(address, options).await.unwrap();
-            client.lookup_accounts(&[TO]).await
-        });
+        let client = connect(&self.runtime, address, &options);
+        let asked = self.runtime.block_on(client.lookup_accounts(&[TO]));
         matches!(asked, Err(client::Error::Invalid(_)))
     }
 
@@ -188,6 +186,11 @@ impl Load {
         let credits = account[0].account.balances.credits_posted;
         assert_eq!(credits, Amount(AMOUNT * heard.booked.len() as u128));
     }
+}
+
+fn connect(runtime: &Runtime, address: &str, options: &Options) -> Client {
+    let connect = || runtime.block_on(Client::connect_with(address, options.clone()));
+    from_a_server(connect, Result::is_err).unwrap()
 }
 
 async fn book(client: &Client, id: TransferId, heard: &Mutex<Heard>) {

@@ -174,14 +174,16 @@ impl Cluster {
         let tls = Tls::On(credentials.unwrap());
         let members = [1, 2, 3].map(|host| format!("https://{}", self.at(host, "etcd_client")));
         let runtime = tokio::runtime::Runtime::new().unwrap();
-        let answer = runtime.block_on(async {
+        let put = async || {
             let request = TxnRequest {
                 compare: Vec::new(),
                 success: vec![etcd::put(key, b"a test".to_vec(), None)],
             };
             let etcd = etcd::Client::with_tls(&members, Duration::from_secs(30), &tls).unwrap();
             etcd.txn("put a key", request).await
-        });
+        };
+        let is_undecided = |answer: &_| !matches!(answer, Ok(_) | Err(EtcdError::Refused { .. }));
+        let answer = from_a_server(|| runtime.block_on(put()), is_undecided);
         match answer {
             Ok(_) => true,
             Err(EtcdError::Refused { reason, .. }) if reason.contains("permission denied") => false,
@@ -326,15 +328,15 @@ impl Cluster {
         text.trim().trim_start_matches("serial=").to_lowercase()
     }
 
-    /// What somebody gets who speaks TLS 1.3, once there is a server behind a balancer's port.
+    /// What somebody gets who speaks TLS 1.3.
     fn first_answer(&self, address: &str, speaks: Speaks) -> String {
-        let began = Instant::now();
-        loop {
-            let answer = self.handshake(address, speaks, &["-tls1_3", "-brief"]);
-            if !answer.trim().is_empty() || began.elapsed() > WITHIN {
-                return answer;
-            }
-        }
+        let is_cut = |said: &String| {
+            let ended = ["unexpected eof", "errno="]
+                .iter()
+                .any(|words| said.contains(words));
+            said.trim().is_empty() || ended && !said.contains("Protocol version")
+        };
+        from_a_server(|| self.handshake(address, speaks, &["-tls1_3", "-brief"]), is_cut)
     }
 
     /// Every port of every host speaks TLS 1.3 with a certificate that the operator believes, and nothing else.
@@ -350,7 +352,8 @@ impl Cluster {
                 assert!(modern.contains("Verification: OK"), "{name} {address}: {modern}");
                 let old = self.handshake(&address, speaks, &["-tls1_2", "-brief"]);
                 assert!(!old.contains("Protocol version"), "{name} {address}: {old}");
-                let said = said_in_clear(&address, speaks);
+                let is_cut = |said: &Vec<u8>| speaks == Speaks::Postgres && said.is_empty();
+                let said = from_a_server(|| said_in_clear(&address, speaks), is_cut);
                 let said = String::from_utf8_lossy(&said);
                 let refuses = match speaks {
                     Speaks::Tls => {
@@ -363,6 +366,18 @@ impl Cluster {
                 assert!(refuses, "{name} {address}: {said}");
             }
         }
+    }
+}
+
+/// Asks until the answer is a server's. A balancer ends connections without a word while those behind it are too busy for its checks.
+pub fn from_a_server<T>(ask: impl Fn() -> T, is_cut: impl Fn(&T) -> bool) -> T {
+    let began = Instant::now();
+    loop {
+        let answer = ask();
+        if !is_cut(&answer) || began.elapsed() > WITHIN {
+            return answer;
+        }
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
 

@@ -34,7 +34,7 @@ impl<'a> Asker<'a> {
             // It reads through the quorum.
             ProcessKind::Etcd => answers(ports.etcd_client, "/health"),
             // It listens at its pod's loopback alone.
-            ProcessKind::Haproxy if self.topology.is_pod(host) => return None,
+            ProcessKind::Haproxy if self.topology.only_relays(host) => return None,
             ProcessKind::Haproxy => answers(ports.balancer_health, "/healthz"),
             ProcessKind::Patroni => answers(ports.patroni, "/health"),
             ProcessKind::Node => answers(ports.node, "/readyz?role=reader"),

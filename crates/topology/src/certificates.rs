@@ -129,8 +129,7 @@ pub(crate) fn scaler() -> Identity {
 /// The parts that a host's programs play.
 pub(crate) fn parts(topology: &Topology, host: &Host) -> Vec<pki::Role> {
     let is_postgres = host.has(Role::Postgres);
-    // The relays of a pod ask nobody.
-    let checks_patroni = is_postgres && topology.has_relays() && !topology.is_pod(host);
+    let checks_patroni = is_postgres && topology.has_relays() && !topology.only_relays(host);
     let parts = [
         (pki::Role::Etcd, host.has(Role::Etcd)),
         (pki::Role::Postgres, is_postgres),

@@ -59,6 +59,11 @@ impl Topology {
         kubernetes.is_some_and(|it| !host.roles.iter().any(|role| it.machines.contains(role)))
     }
 
+    /// Whether a host's HAProxy is a relay and nothing else, as in a pod: it asks nobody how they are, and nobody asks it.
+    pub fn only_relays(&self, host: &Host) -> bool {
+        self.is_pod(host)
+    }
+
     /// The hosts that are no pods.
     pub fn machines(&self) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(|host| !self.is_pod(host))

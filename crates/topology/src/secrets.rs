@@ -8,7 +8,7 @@ use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use storage::{FileSystem, KeyRing, access_key_parts, make_access_key};
 
@@ -60,6 +60,12 @@ impl fmt::Debug for Secrets {
 }
 
 impl Secrets {
+    /// Where they are kept for the topology in that file.
+    #[must_use]
+    pub fn beside(topology: &Path) -> PathBuf {
+        topology.with_file_name("secrets")
+    }
+
     /// The secrets in a directory, and the names of those that were missing and are made now: a cluster that exists knows others.
     ///
     /// # Errors

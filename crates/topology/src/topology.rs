@@ -504,8 +504,11 @@ impl Topology {
         let text = toml_file::read_to_string(path).map_err(|e| TopologyError::io("read", path, e))?;
         let mut topology = Self::parse(&text, path, &names::of_system)?;
         // A cluster whose secrets were made with certificates uses them.
-        let beside = path.parent().unwrap_or(Path::new(""));
-        if topology.tls.is_none() && beside.join("secrets").join(crate::secrets::AUTHORITY).exists() {
+        if topology.tls.is_none()
+            && crate::Secrets::beside(path)
+                .join(crate::secrets::AUTHORITY)
+                .exists()
+        {
             topology.tls = Some(TlsMode::On);
         }
         Ok(topology)

@@ -250,7 +250,7 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
             host,
         } => {
             let (topology, secrets) = match topology {
-                Some(file) => (Topology::read(file)?, secrets_beside(file)),
+                Some(file) => (Topology::read(file)?, Secrets::beside(file)),
                 None => {
                     let local = Local::open(&place.dir)?;
                     (local.topology().clone(), local.secrets())
@@ -279,12 +279,14 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
 
 fn render(args: &RenderArgs) -> Result<()> {
     let mut topology = Topology::read(&args.topology)?;
-    let beside = args.topology.parent().unwrap_or(Path::new("."));
     let chosen = args.host.clone().map(HostName);
     if let Some(name) = &chosen {
         topology.host(name)?;
     }
-    let directory = args.secrets.clone().unwrap_or_else(|| beside.join("secrets"));
+    let directory = args
+        .secrets
+        .clone()
+        .unwrap_or_else(|| Secrets::beside(&args.topology));
     let (secrets, made) = Secrets::open_for(&mut topology, &directory, SystemTime::now())?;
     if made == ["pki"] {
         let authority = directory.join("pki");
@@ -400,12 +402,8 @@ fn cut(args: &CutArgs) -> Result<()> {
     Ok(())
 }
 
-fn secrets_beside(file: &Path) -> PathBuf {
-    file.parent().unwrap_or(Path::new("")).join("secrets")
-}
-
 fn status_afar(file: &Path, json: bool) -> Result<bool> {
-    let seen = laboratory::look(&Topology::read(file)?, &secrets_beside(file))?;
+    let seen = laboratory::look(&Topology::read(file)?, &Secrets::beside(file))?;
     if json {
         println!("{}", serde_json::to_string(&seen)?);
         return Ok(seen.healthy);

@@ -5,7 +5,7 @@ use clap::Args;
 use laboratory::{Keeper, Local, PodChange};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use topology::Topology;
+use topology::{Secrets, Topology};
 
 /// Bring what has changed in `cluster.toml`, `secrets/` and its certificates into the running cluster, without a stop.
 ///
@@ -54,7 +54,7 @@ impl CareArgs {
 pub fn run(args: &ApplyArgs) -> Result<()> {
     match &args.topology {
         Some(path) => {
-            let secrets = path.parent().unwrap_or(Path::new("")).join("secrets");
+            let secrets = Secrets::beside(path);
             apply(&Topology::read(path)?, &secrets, &Keeper::Systemd, &args.care)
         }
         None => {

@@ -45,7 +45,7 @@ pub fn run(args: &InstallArgs) -> Result<()> {
             HostName(name.clone().unwrap_or_default()),
         ),
     };
-    let secrets = args.topology.parent().unwrap_or(Path::new("")).join("secrets");
+    let secrets = Secrets::beside(&args.topology);
     // Each host would make others.
     ensure!(
         !args.start || packed.is_some() || secrets.join("superuser").exists(),

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use topology::host::User;
-use topology::{DurabilityMode, Host, Role, TlsMode, Topology, at, host};
+use topology::{DurabilityMode, Host, Role, Secrets, TlsMode, Topology, at, host};
 
 /// From the first start of Patroni to a primary with the cluster's roles it takes half a minute; other hosts may begin later.
 const PRIMARY_WITHIN: Duration = Duration::from_secs(600);
@@ -44,7 +44,7 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
     let topology = Topology::read(&args.topology)?;
     let beside = args.topology.parent().unwrap_or(Path::new(""));
     let archive = archive_words(&topology)?;
-    let secrets = beside.join("secrets");
+    let secrets = Secrets::beside(&args.topology);
     ensure!(
         secrets.join("ledger-keys").exists(),
         "{} has no secrets of this cluster, and new ones do not open its ledger",

@@ -7,7 +7,7 @@ use clap::Args;
 use laboratory::{Keeper, Local, Upgrade};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use topology::Topology;
+use topology::{Secrets, Topology};
 
 /// Give a running cluster another program of this name, host by host, without a stop.
 ///
@@ -49,7 +49,7 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     let program = found.transpose()?;
     let (topology, secrets, keeper, place) = match &args.topology {
         Some(file) => {
-            let secrets = file.parent().unwrap_or(Path::new("")).join("secrets");
+            let secrets = Secrets::beside(file);
             (
                 Topology::read(file)?,
                 secrets,
@@ -98,7 +98,11 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         // Nodes in pods know what their image knows.
         _ if args.pods => activate(&std::env::current_exe()?, place),
         Some(program) if topology.kubernetes.is_none() => activate(&program, place),
-        _ => Ok(()),
+        Some(_) => {
+            println!("the ledger stays at its rules: its nodes are pods, which get the new ones by --pods");
+            Ok(())
+        }
+        None => Ok(()),
     }
 }
 

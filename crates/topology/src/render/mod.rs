@@ -65,7 +65,7 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     for kind in topology.processes(host) {
         match kind {
             ProcessKind::Etcd => files.push(root("etcd.yml", etcd::config(topology, host))),
-            ProcessKind::Haproxy if topology.is_pod(host) => {
+            ProcessKind::Haproxy if topology.only_relays(host) => {
                 files.push(root("haproxy.cfg", haproxy_pod::config(topology)))
             }
             ProcessKind::Haproxy => files.push(root("haproxy.cfg", haproxy::config(topology, host))),

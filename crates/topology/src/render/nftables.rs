@@ -81,7 +81,7 @@ pub(super) fn services(topology: &Topology, host: &Host, network: &Network) -> V
             prometheus,
         ),
         (
-            processes.contains(&ProcessKind::Haproxy) && !topology.is_pod(host),
+            processes.contains(&ProcessKind::Haproxy) && !topology.only_relays(host),
             Some(ports.balancer_health),
             None,
             prometheus,

@@ -37,7 +37,7 @@ pub fn topology(of_pods: &str) -> Result<String> {
 
 /// Clients book while passwords change, and a pod and a machine are lost.
 pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
-    let rendered = cluster.render()?;
+    let rendered = cluster.render(cluster.topology())?;
     let site = Site::start(tried, cluster.topology(), &target_folder().join("hosts"))?;
     site.network.plug_in(NUMBER, &machine.inner())?;
     let rule =
@@ -57,7 +57,7 @@ pub fn run(machine: &Machine, cluster: &Cluster, tried: &Tried) -> Result<()> {
         run_command(host.inside("sh").args(["-euc", install]))?;
     }
     reach_by_ssh(machine, &site)?;
-    cluster.apply(&rendered)?;
+    cluster.apply(cluster.topology(), &rendered)?;
     let mut clients = cluster.clients(&tried.checks, CLIENTS, Does::Book)?;
     clients.tell("nothing is disturbed", CALM)?;
     cluster.forget_passwords()?;

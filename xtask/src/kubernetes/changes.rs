@@ -1,4 +1,4 @@
-//! Pods get other images and passwords by the operator's command. Owns: the trial of a change that goes wrong, and of one that is cut short.
+//! Pods get other images, passwords and readers by the operator's command. Owns: the trial of changes that go wrong, and of one that is cut short.
 
 use super::cluster::Cluster;
 use crate::process::{capture, run as run_command};
@@ -14,28 +14,49 @@ pub const NEXT_IMAGE: &str = "localhost/shanraq-postgres:next";
 const NO_IMAGE: &str = "localhost/shanraq-postgres:none";
 const UPGRADE: &str = "upgrade --pods --watch 3";
 
+/// What the cluster begins as.
+pub fn without_readers(topology: &str) -> String {
+    let parts = topology
+        .split("[[hosts]]")
+        .filter(|part| !part.contains("\"reader\""));
+    let text = parts.collect::<Vec<_>>().join("[[hosts]]");
+    let lines = text.split_inclusive('\n');
+    lines.filter(|line| !line.starts_with("reads_per_node")).collect()
+}
+
 /// Clients book all the while.
 pub fn run(cluster: &Cluster, clients: &mut Steady) -> Result<()> {
-    let former = cluster.images()?;
     cluster.forget_passwords()?;
+    go_wrong(cluster, NO_IMAGE, "does not bring the schemas up to date")?;
+    clients.tell("an update's first job fails", Duration::ZERO)?;
     // All nodes are new by the time that PostgreSQL's turn comes.
     let wrong = format!("{NEXT_IMAGE}\"\npostgres_image = \"{NO_IMAGE}");
-    let mut upgrade = cluster.operate(&with_image(cluster, &wrong)?, UPGRADE)?;
-    let said = upgrade
-        .args(["--within-seconds", "45"])
-        .stdout(Stdio::inherit())
-        .output()?;
+    go_wrong(cluster, &wrong, "postgres-")?;
+    clients.tell("an update goes wrong, and back", Duration::ZERO)?;
+    upgrade_all(cluster)?;
+    let what = "all pods get another image and new passwords";
+    clients.tell(what, Duration::ZERO).map(drop)
+}
+
+/// An update to that image, which would add the readers, fails for that reason and leaves nothing.
+fn go_wrong(cluster: &Cluster, image: &str, reason: &str) -> Result<()> {
+    let former = cluster.images()?;
+    let mut upgrade = cluster.operate(&with_image(cluster, image)?, UPGRADE)?;
+    upgrade.args(["--within-seconds", "45"]);
+    let said = upgrade.stdout(Stdio::inherit()).output()?;
     let why = String::from_utf8_lossy(&said.stderr);
     println!("{}", why.trim_end());
     ensure!(
         !said.status.success() && why.contains("all pods are as they were"),
         "it did not go back"
     );
+    ensure!(why.contains(reason), "it went back for another reason");
     ensure!(cluster.images()? == former, "not all pods have the former image");
-    clients.tell("an update goes wrong, and back", Duration::ZERO)?;
-    upgrade_all(cluster)?;
-    let what = "all pods get another image and new passwords";
-    clients.tell(what, Duration::ZERO).map(drop)
+    ensure!(
+        !cluster.has_set("reader")?,
+        "the set that was added is still there"
+    );
+    Ok(())
 }
 
 /// The command is killed after the first pod, and run again.

@@ -90,9 +90,9 @@ impl<'a> Cluster<'a> {
     }
 
     /// As an operator does; gives the folder with the files.
-    pub fn render(&self) -> Result<PathBuf> {
+    pub fn render(&self, topology: &str) -> Result<PathBuf> {
         fs::create_dir_all(&self.folder)?;
-        fs::write(self.folder.join("cluster.toml"), &self.topology)?;
+        fs::write(self.folder.join("cluster.toml"), topology)?;
         let mut render = Command::new(self.shanraq);
         render.args(["cluster", "render", "--packed", "--out", "rendered"]);
         run(render.current_dir(&self.folder))?;
@@ -100,7 +100,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Makes it, waits until it is healthy, and has etcd ask who comes.
-    pub fn apply(&self, rendered: &Path) -> Result<()> {
+    pub fn apply(&self, topology: &str, rendered: &Path) -> Result<()> {
         self.make_volumes()?;
         let began = Instant::now();
         capture(self.machine.kubectl().args(["apply", "--filename"]).arg(rendered))?;
@@ -109,7 +109,7 @@ impl<'a> Cluster<'a> {
             "the cluster is healthy after {:.0} s",
             began.elapsed().as_secs_f64()
         );
-        run(&mut self.operate(&self.topology, "apply")?)
+        run(&mut self.operate(topology, "apply")?)
     }
 
     /// Nothing makes volumes on this machine by itself.
@@ -237,6 +237,12 @@ impl<'a> Cluster<'a> {
             .filter(|pod| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet");
         let images = of_sets.filter_map(|pod| pod["spec"]["containers"][0]["image"].as_str());
         Ok(images.map(str::to_owned).collect())
+    }
+
+    /// Whether there is a set of that name.
+    pub fn has_set(&self, name: &str) -> Result<bool> {
+        let sets = self.list("statefulsets")?;
+        Ok(sets.iter().any(|set| set["metadata"]["name"] == name))
     }
 
     /// Who plays it now.

@@ -73,7 +73,8 @@ pub fn run(options: &Options) -> Result<()> {
 
 /// Clients book all the while. What was acknowledged must be there afterwards, once. Gives back the pause that the loss of each part cost.
 fn disturb(cluster: &Cluster, tried: &Tried) -> Result<Vec<(&'static str, u64)>> {
-    cluster.apply(&cluster.render()?)?;
+    let first = changes::without_readers(cluster.topology());
+    cluster.apply(&first, &cluster.render(&first)?)?;
     let mut clients = cluster.clients(&tried.checks, CLIENTS, Does::Book)?;
     clients.tell("nothing is disturbed", CALM)?;
     let mut pauses = Vec::new();

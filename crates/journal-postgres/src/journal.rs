@@ -209,7 +209,7 @@ impl PostgresJournal {
             .as_mut()
             .expect("there is a session while not stopped");
         session.make_ready(&self.options, &self.head)?;
-        let head = self.seal(&self.head.clone(), term, draft);
+        let head = self.seal(self.head, term, draft);
         let parcel = Parcel {
             shard: self.options.shard,
             before: &self.head,
@@ -230,10 +230,10 @@ impl PostgresJournal {
     }
 
     /// Has the buffer hold the block after `before` as it is sent.
-    fn seal(&mut self, before: &Head, term: Term, draft: &Draft) -> Head {
+    fn seal(&mut self, before: Head, term: Term, draft: &Draft) -> Head {
         self.buffer.clear();
         self.buffer.resize(PREFIX_BYTES, 0);
-        let header = self.sealer.seal(before, term, draft, &mut self.buffer);
+        let header = self.sealer.seal(&before, term, draft, &mut self.buffer);
         complete(&mut self.buffer, header.hash);
         Head::behind(&header, draft)
     }

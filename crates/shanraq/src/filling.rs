@@ -6,8 +6,8 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use journal::{
-    Block, BlockCopy, BlockHash, BlockReader, Import, Journal as _, LocalJournal, LocalOptions, ShardId,
-    WriterId,
+    Block, BlockCopy, BlockHash, BlockReader, Import, Journal as _, JournalError, LocalJournal, LocalOptions,
+    ShardId, WriterId,
 };
 use journal_postgres::{Durability, PostgresError, PostgresJournal, PostgresOptions};
 use ledger::Height;
@@ -159,9 +159,12 @@ impl Target {
         let layout = Layout::new(&NodeOptions::new(&filled));
         copy_keys(key_file, to_key_file.unwrap_or(&layout.keys))?;
         FileSystem.create_directory(&layout.journal)?;
-        let journal = open_local(&filled, keys).with_context(|| {
-            let left = filled.display();
-            format!("what an interrupted command left is of no use: remove {left}, and repeat")
+        let journal = open_local(&filled, keys).map_err(|error| match error.downcast_ref() {
+            Some(JournalError::Damaged { .. }) => error.context(format!(
+                "what an interrupted command left is of no use: remove {}, and repeat",
+                filled.display()
+            )),
+            _ => error,
         })?;
         Ok(Self {
             journal: Box::new(journal),

@@ -60,7 +60,7 @@ impl PostgresJournal {
             if !fits(block.draft.bytes()) {
                 return Err(JournalError::Draft("it is too large"));
             }
-            head = self.seal(&head, block.term, &block.draft);
+            head = self.seal(head, block.term, &block.draft);
             block.check(&head)?;
             rows.push(&head, self.buffer.chunks(CHUNK_BYTES));
         }

@@ -210,7 +210,7 @@ impl LocalJournal {
         let extent = extent(draft.bytes());
         self.make_room(extent)?;
         self.buffer.clear();
-        let head = self.seal(&self.head.clone(), term, draft);
+        let head = self.seal(self.head, term, draft);
         self.write(&[(head, extent)])?;
         Ok(head)
     }
@@ -228,7 +228,7 @@ impl LocalJournal {
             if self.buffer.len() as u64 + extent > room {
                 break;
             }
-            head = self.seal(&head, block.term, &block.draft);
+            head = self.seal(head, block.term, &block.draft);
             block.check(&head).map_err(AppendError::Fatal)?;
             sealed.push((head, extent));
         }
@@ -237,9 +237,9 @@ impl LocalJournal {
     }
 
     /// Adds the block after `before` to the buffer, with its padding.
-    fn seal(&mut self, before: &Head, term: Term, draft: &Draft) -> Head {
+    fn seal(&mut self, before: Head, term: Term, draft: &Draft) -> Head {
         let end = self.buffer.len() + extent(draft.bytes()) as usize;
-        let header = self.sealer.seal(before, term, draft, &mut self.buffer);
+        let header = self.sealer.seal(&before, term, draft, &mut self.buffer);
         self.buffer.resize(end, PADDING);
         Head::behind(&header, draft)
     }

@@ -1,6 +1,8 @@
 //! Data directories: whose ledger the demonstration goes into, and what a mistyped one is answered with.
 
 use crate::support::{Node, Said, run, shanraq};
+use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 
 fn up(directory: &Path) -> Said {
@@ -68,8 +70,8 @@ fn a_demonstration_that_was_interrupted_goes_on_unless_somebody_else_wrote_meanw
             "an empty directory is as good as a new one"
         );
         // As if it had been killed just before its end: the term that booked was the first.
-        std::fs::remove_file(data.path().join("demo-imported")).expect("it was there");
-        std::fs::write(data.path().join("demo-begun"), "1").expect("written");
+        fs::remove_file(data.path().join("demo-imported")).expect("it was there");
+        fs::write(data.path().join("demo-begun"), "1").expect("written");
     }
     assert_eq!(up(mine.path()).json()["demo"], "booked");
     Node::at(served.path()).does("account create --id 1 --ledger 1 --code 1");
@@ -90,8 +92,8 @@ fn commands_that_read_say_where_there_is_no_ledger_and_make_none() {
         run(line).refuses(1, &[&format!("there is no ledger in {there}"), "does not exist"]);
     }
     assert!(!typo.exists());
-    std::fs::create_dir(&typo).expect("made");
-    std::fs::write(typo.join("notes.txt"), "nothing").expect("written");
+    fs::create_dir(&typo).expect("made");
+    fs::write(typo.join("notes.txt"), "nothing").expect("written");
     for line in &lines {
         run(line).refuses(1, &[&format!("there is no ledger in {there}\n")]);
     }
@@ -107,7 +109,7 @@ fn serve_says_with_the_whole_path_that_an_empty_ledger_begins() {
         command.args(["serve", "--json", "--listen", "127.0.0.1:0", "--dir", "leger"]);
         let node = Node::logging(&mut command, &log);
         drop(node);
-        std::fs::read_to_string(&log).expect("a log")
+        fs::read_to_string(&log).expect("a log")
     };
     let whole = place.path().canonicalize().expect("a path").join("leger");
     let (first, second) = (serve(), serve());
@@ -116,4 +118,22 @@ fn serve_says_with_the_whole_path_that_an_empty_ledger_begins() {
         "{first}"
     );
     assert!(!second.contains("an empty one begins"), "{second}");
+}
+
+#[test]
+fn what_a_migration_left_damaged_is_named_so_that_it_can_be_removed() {
+    let place = tempfile::tempdir().expect("a directory");
+    let (from, to) = (place.path().join("from"), place.path().join("to"));
+    Node::at(&from).does("account create --id 1 --ledger 1 --code 1");
+    let migrate = format!("migrate --from {} --to {}", from.display(), to.display());
+    assert_eq!(run(&migrate).code, 0);
+    let left = to.with_extension("migrating");
+    fs::rename(&to, &left).expect("renamed");
+    let files = fs::read_dir(left.join("journal")).expect("a journal");
+    let first = files.map(|file| file.expect("a file").path()).min();
+    let first = fs::File::options().write(true).open(first.expect("a segment"));
+    first.expect("opened").write_all(&[0; 512]).expect("written");
+    run(&migrate).refuses(1, &[&format!("remove {}", left.display())]);
+    fs::remove_dir_all(left).expect("removed");
+    assert_eq!(run(&migrate).code, 0);
 }

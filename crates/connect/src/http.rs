@@ -79,14 +79,11 @@ impl HttpError {
     /// Whether it is certain that the server has not got the question.
     #[must_use]
     pub fn is_unheard(&self) -> bool {
-        use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
         match &self.0 {
             ureq::Error::HostNotFound | ureq::Error::ConnectionFailed => true,
+            // Not a host that is unreachable: a connection that stood can end so, too.
             ureq::Error::Io(error) => {
-                matches!(
-                    error.kind(),
-                    ConnectionRefused | HostUnreachable | NetworkUnreachable
-                ) || self.peer_fault().is_some()
+                error.kind() == std::io::ErrorKind::ConnectionRefused || self.peer_fault().is_some()
             }
             _ => false,
         }

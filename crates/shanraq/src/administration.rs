@@ -86,23 +86,21 @@ impl Administration {
     fn ask(&self, path: &str, question: Question<'_>) -> Result<Value> {
         let began = Instant::now();
         let is_change = !matches!(question, Question::Get);
+        let with_doubt = |error: Error| if is_change { error.context(DOUBT) } else { error };
         loop {
             let answer = http::ask(&self.address, path, question, &self.options).map_err(|error| {
-                let is_doubtful = is_change && !error.is_unheard();
+                let is_unheard = error.is_unheard();
                 let nobody = Error::from(error).context(format!("no node answers at {}", self.address));
-                if is_doubtful {
-                    nobody.context(DOUBT)
-                } else {
-                    nobody
-                }
+                if is_unheard { nobody } else { with_doubt(nobody) }
             })?;
             let value: Value = serde_json::from_slice(&answer.body)
-                .with_context(|| format!("{} answers {} and no JSON", self.address, answer.status))?;
+                .with_context(|| format!("{} answers {} and no JSON", self.address, answer.status))
+                .map_err(with_doubt)?;
             if answer.status == 200 {
                 return Ok(value);
             }
             if is_change && value["outcome"] == "unknown" {
-                return Err(anyhow!("{} can't tell the outcome", self.address).context(DOUBT));
+                return Err(with_doubt(anyhow!("{} can't tell the outcome", self.address)));
             }
             if value["code"] != NOBODY_WRITES || began.elapsed() >= PATIENCE {
                 return Err(refusal(&value));

@@ -111,6 +111,8 @@ fn a_change_whose_answer_was_lost_is_not_repeated_and_not_said_to_be_undone() {
         .refuses(1, &[DOUBT, "no node answers"]);
     assert!(ledger.knows("anna"));
     ledger.run(&[UNKNOWN], ADD).refuses(1, &[DOUBT]);
+    let of_a_proxy = &[Fate::Refused(502, "<h1>Bad Gateway</h1>")];
+    ledger.run(of_a_proxy, ADD).refuses(1, &[DOUBT, "no JSON"]);
 }
 
 #[test]

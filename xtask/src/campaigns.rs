@@ -117,7 +117,7 @@ pub struct AlertsOptions {
 #[derive(clap::Args)]
 pub struct UpdateOptions {
     /// The commit of the earlier program; default: that of the last release.
-    #[arg(long, default_value = "790cf8f")]
+    #[arg(long, default_value = "3974bf1")]
     pub from: String,
     /// Seed of the load; drawn and printed when not given.
     #[arg(long)]

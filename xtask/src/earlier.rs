@@ -14,7 +14,7 @@ const WORKLOADS: &[&str] = &["engine", "batch", "calls", "single"];
 #[derive(clap::Args)]
 pub struct CompareOptions {
     /// The commit of the earlier program; default: that of the last release.
-    #[arg(long, default_value = "790cf8f")]
+    #[arg(long, default_value = "3974bf1")]
     from: String,
     /// How often each program runs each workload, in turns.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]

@@ -182,10 +182,18 @@ const RULES: &[Rule] = &[
         never: &["axum", "tokio-postgres", "ureq"],
     },
     Rule {
-        package: "api",
+        package: "auth",
         may_reach: &[
             "access", "policy", "ledger", "state", "wire", "storage", "journal", "history", "metrics",
-            "node", "connect", "identity", "traces",
+            "node", "connect", "identity",
+        ],
+        never: &["axum"],
+    },
+    Rule {
+        package: "api",
+        may_reach: &[
+            "auth", "access", "policy", "ledger", "state", "wire", "storage", "journal", "history",
+            "metrics", "node", "connect", "identity", "traces",
         ],
         never: &[],
     },

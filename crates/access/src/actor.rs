@@ -43,6 +43,31 @@ pub struct Actor {
     pub revision: u64,
 }
 
+impl Actor {
+    /// Whether the user has the role `administrator`, disabled or not.
+    #[must_use]
+    pub fn is_administrator(&self) -> bool {
+        self.roles.contains(crate::ADMINISTRATOR)
+    }
+}
+
+/// Whether a user can have this name.
+#[must_use]
+pub fn is_user_name(name: &str) -> bool {
+    let is_allowed =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-@+".contains(&byte);
+    (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+/// Whether a role can have this name.
+#[must_use]
+pub fn is_role_name(name: &str) -> bool {
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
 /// A password's verifier, the sealed secret of a second factor, a passkey.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

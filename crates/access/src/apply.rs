@@ -106,9 +106,7 @@ impl Access {
     }
 
     fn add(&mut self, actor: Actor) -> ChangeResult {
-        let is_plain =
-            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-@+".contains(&byte);
-        if !(1..=64).contains(&actor.name.len()) || !actor.name.bytes().all(is_plain) {
+        if !crate::is_user_name(&actor.name) {
             return ChangeResult::BadName;
         }
         if self.by_name.contains_key(&actor.name) {
@@ -118,7 +116,7 @@ impl Access {
             return ChangeResult::TooMany;
         }
         self.by_name.insert_mut(actor.name.clone(), actor.number);
-        self.actors.insert_mut(actor.number, Arc::new(actor));
+        self.put_actor(actor);
         ChangeResult::Done
     }
 
@@ -133,11 +131,10 @@ impl Access {
         edit(&mut actor);
         actor.revision += 1;
         if actor.is_disabled {
-            let theirs = self.keys.values().filter(|key| key.actor == actor.number);
-            let theirs: Vec<String> = theirs.map(|key| key.id.clone()).collect();
+            let theirs: Vec<String> = self.keys_of(&actor).map(|key| key.id.clone()).collect();
             theirs.iter().for_each(|id| self.drop_key(id));
         }
-        self.actors.insert_mut(actor.number, Arc::new(actor));
+        self.put_actor(actor);
         ChangeResult::Done
     }
 

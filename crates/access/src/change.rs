@@ -106,7 +106,11 @@ pub fn first_administrator(access: &Access, name: String, id: String, verifier: 
         roles: BTreeSet::new(),
         attributes: BTreeMap::new(),
     };
-    let mut changes = vec![administrator, Change::AddKey { name, key }];
+    let mut changes = vec![
+        administrator,
+        Change::had_credential(&name),
+        Change::AddKey { name, key },
+    ];
     changes.extend((!has_probe).then_some(probe));
     changes
 }

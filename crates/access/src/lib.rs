@@ -10,12 +10,14 @@ mod actor;
 mod apply;
 mod change;
 mod key;
+mod link;
 mod result;
 mod saved;
 
-pub use actor::{Actor, ActorKind, Credential, RoleName};
+pub use actor::{Actor, ActorKind, Credential, RoleName, is_role_name, is_user_name};
 pub use change::{Change, Command, PROBE, first_administrator};
 pub use key::{Key, KeyVerifier, Session};
+pub use link::is_link;
 pub use result::ChangeResult;
 pub use saved::RestoreError;
 
@@ -23,7 +25,7 @@ use ledger::{ActorId, TimestampNs};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use std::sync::Arc;
 
-/// The role that may do everything and can't be locked out.
+/// The role that may do everything that no policy forbids.
 pub const ADMINISTRATOR: &str = "administrator";
 /// The role that decides who may do what, and touches no money.
 pub const SECURITY_OFFICER: &str = "security_officer";
@@ -35,6 +37,8 @@ pub struct Access {
     is_closed: bool,
     actors: Map<u64, Arc<Actor>>,
     by_name: Map<String, u64>,
+    /// Users by issuer URL and subject.
+    by_link: Map<(String, String), u64>,
     keys: Map<String, Arc<Key>>,
     /// What ends by itself, the first first.
     ends: Set<(u64, String)>,
@@ -98,6 +102,20 @@ impl Access {
         self.keys.values()
     }
 
+    /// The keys, invitations and sessions of one user.
+    pub fn keys_of(&self, user: &Actor) -> impl Iterator<Item = &Arc<Key>> {
+        self.keys.values().filter(|key| key.actor == user.number)
+    }
+
+    /// When [`first_administrator`] enabled authentication. `None` if it is disabled, or was enabled in another way.
+    #[must_use]
+    pub fn authenticated_since(&self) -> Option<TimestampNs> {
+        // No other command creates two users, so no other two share their time of creation.
+        let probe = self.named(PROBE)?;
+        let administrator = self.actors.get(&(probe.number - 1))?;
+        (administrator.created == probe.created).then_some(TimestampNs(probe.created))
+    }
+
     /// The policies that somebody has written, beside those of the roles; empty at first.
     #[must_use]
     pub fn policies(&self) -> &Arc<str> {
@@ -110,9 +128,10 @@ impl Access {
         self.settings.get(name)
     }
 
-    /// All settings, by name.
-    pub fn settings(&self) -> impl Iterator<Item = (&String, &Arc<str>)> {
-        self.settings.iter()
+    /// The settings whose names begin with `prefix`, by the rest of their names.
+    pub fn settings_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Arc<str>)> {
+        let from = self.settings.range(prefix.to_owned()..);
+        from.map_while(move |(name, value)| Some((name.strip_prefix(prefix)?, value)))
     }
 
     /// Whether an administrator would still get in: enabled, and with a key without an end or a credential.
@@ -129,7 +148,8 @@ impl Access {
     }
 
     /// Whether somebody may change the rights of others.
-    fn manages(&self, actor: ActorId) -> bool {
+    #[must_use]
+    pub fn manages(&self, actor: ActorId) -> bool {
         let may = |actor: &Arc<Actor>| {
             !actor.is_disabled
                 && (actor.roles.contains(ADMINISTRATOR) || actor.roles.contains(SECURITY_OFFICER))

@@ -56,7 +56,7 @@ impl Access {
         }
         for actor in saved.actors {
             access.by_name.insert_mut(actor.name.clone(), actor.number);
-            access.actors.insert_mut(actor.number, Arc::new(actor));
+            access.put_actor(actor);
         }
         for key in saved.keys {
             access.put_key(key);

@@ -93,7 +93,7 @@ fn is_this_machine(url: &str) -> bool {
 /// Puts the session in a browser's cookie to where keys stand, for a request of the ledger's own page. What asks for nobody needs none: an
 /// old cookie keeps nobody from logging in.
 pub(crate) fn present(operation: Option<&Operation>, headers: &mut HeaderMap) {
-    let is_asked_for = operation.is_some_and(Operation::asks_who_comes)
+    let is_asked_for = operation.is_some_and(|operation| operation.identifies_caller)
         && !headers.contains_key(header::AUTHORIZATION)
         && headers.get(ASKED).is_some_and(|asked| asked == "cookie");
     if !is_asked_for {

@@ -1,22 +1,12 @@
 //! A request on its way through the edge. Owns: what goes with it everywhere: what is asked, by whom, until when, and by which name
 //! it is found in the logs of all nodes that it comes to.
 
-use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::operation::Operation;
 use crate::trace::{AnsweredRequest, TraceId};
-use ledger::ActorId;
+use auth::Caller;
 use std::sync::Arc;
 use std::time::Instant;
-
-/// By which listener a request came.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Entrance {
-    /// The API's. Clients use it, and members that know no other.
-    Api,
-    /// That for members alone, whose word for who asked counts.
-    Members,
-}
 
 /// What the listener knows of a request, put into it before anything else.
 #[derive(Clone)]
@@ -38,7 +28,7 @@ impl Asked {
 
     pub(crate) fn for_log(&self) -> AnsweredRequest {
         AnsweredRequest {
-            operation: self.operation.map_or("none", |operation| operation.name),
+            operation: self.operation.map_or("none", |operation| operation.action.name),
             trace: self.trace,
         }
     }
@@ -47,7 +37,6 @@ impl Asked {
     pub(crate) fn until(self, deadline: Instant) -> Result<Call, ApiError> {
         Ok(Call {
             operation: self.operation.ok_or(ApiError::Fault)?,
-            actor: self.caller.number(),
             caller: self.caller,
             trace: self.trace,
             deadline,
@@ -60,16 +49,23 @@ impl Asked {
 pub(crate) struct Call {
     pub operation: &'static Operation,
     pub caller: Arc<Caller>,
-    /// The caller as the journal names them.
-    pub actor: ActorId,
     pub trace: TraceId,
     pub deadline: Instant,
 }
 
 impl Call {
+    /// The call as the gateway takes it.
+    pub(crate) fn request(&self) -> auth::Request<'_> {
+        auth::Request {
+            action: &self.operation.action,
+            caller: &self.caller,
+            deadline: self.deadline,
+        }
+    }
+
     pub(crate) fn for_log(&self) -> AnsweredRequest {
         AnsweredRequest {
-            operation: self.operation.name,
+            operation: self.operation.action.name,
             trace: self.trace,
         }
     }

@@ -70,7 +70,7 @@ impl Operation {
 impl LiveBounds {
     /// Longer than this, and it is slow.
     fn slow_after(&self, operation: &Operation) -> Duration {
-        match operation.needs == Needs::Writer && operation.permission.is_about_books() {
+        match operation.needs == Needs::Writer && operation.is_about_books() {
             true => self.slow_write(),
             false => self.slow_read(),
         }
@@ -106,7 +106,7 @@ impl Ended<'_> {
         };
         let height = there.map_or(self.stages.height, |there| there.stages.height);
         let request = AnsweredRequest {
-            operation: self.operation.name,
+            operation: self.operation.action.name,
             trace: self.context.trace,
         };
         request.within(|| {
@@ -135,9 +135,9 @@ impl Ended<'_> {
     }
 
     fn trace(&self, tracer: &Tracer, span: u64) {
-        let mut attributes = vec![("shanraq.operation", Value::Text(self.operation.name))];
+        let mut attributes = vec![("shanraq.operation", Value::Text(self.operation.action.name))];
         let status = i64::from(self.status);
-        let mut name = self.operation.name;
+        let mut name = self.operation.action.name;
         match (self.protocol, &self.operation.rest) {
             (Protocol::Rest, Some(rest)) => {
                 attributes.push(("http.request.method", Value::Text(rest.method)));

@@ -1,6 +1,7 @@
 //! What a client sees when there is no answer. Owns: the one error type of the edges, its stable codes, and its two
 //! renderings (RFC 9457 problem documents, gRPC statuses). Must not: carry text meant for operators.
 
+use auth::AuthError;
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -131,6 +132,9 @@ pub enum ApiError {
     /// Nothing permits them to do this. Nothing was done.
     #[error("you may not do this ({0}); nothing was done")]
     NotAllowed(&'static str),
+    /// A rule that no policy can change forbids it. Nothing was done.
+    #[error("{0}; nothing was done")]
+    Forbidden(&'static str),
     /// A change of access that can't be made. Nothing was done.
     #[error("{0}; nothing was done")]
     AccessRefused(String),
@@ -231,7 +235,7 @@ impl ApiError {
             Self::Past => kind("API-0026", "read-only", "This ledger can only be read", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::Unwell(_) => kind("API-0027", "unwell", "The node is not well", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Credentials(_) => kind("API-0018", "unauthenticated", "Who asks is not known", S::UNAUTHORIZED, Code::Unauthenticated),
-            Self::NotAllowed(_) => kind("API-0019", "not-allowed", "This is not allowed", S::FORBIDDEN, Code::PermissionDenied),
+            Self::NotAllowed(_) | Self::Forbidden(_) => kind("API-0019", "not-allowed", "This is not allowed", S::FORBIDDEN, Code::PermissionDenied),
             Self::AccessRefused(_) => kind("API-0021", "access-refused", "This change of access can't be made", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::LoginRefused => kind("API-0024", "login-refused", "Nobody was let in", S::UNAUTHORIZED, Code::Unauthenticated),
             Self::TooManyLogins { .. } => kind("API-0025", "too-many-logins", "Too many logins have failed", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
@@ -401,6 +405,30 @@ impl From<ApiError> for Status {
     }
 }
 
+impl From<AuthError> for ApiError {
+    fn from(error: AuthError) -> Self {
+        match error {
+            AuthError::Credentials(reason) => Self::Credentials(reason),
+            AuthError::NotAllowed(operation) => Self::NotAllowed(operation),
+            AuthError::Forbidden(reason) => Self::Forbidden(reason),
+            AuthError::AccessRefused(reason) => Self::AccessRefused(reason),
+            AuthError::LoginRefused => Self::LoginRefused,
+            AuthError::TooManyLogins { retry_after } => Self::TooManyLogins { retry_after },
+            AuthError::Blocked { retry_after } => Self::KeptOff { retry_after },
+            AuthError::Invalid { pointer, detail } => Self::field(Place::Pointer(pointer), detail),
+            AuthError::InvalidHeader { name, detail } => Self::field(Place::Header(name), detail),
+            AuthError::NotFound(what) => Self::NotFound(what),
+            AuthError::NotInForce => Self::NotInForce,
+            AuthError::DeadlineExceeded => Self::NotDone,
+            AuthError::Unknown => Self::Unknown,
+            AuthError::Lost => Self::Lost,
+            AuthError::Fault => Self::Fault,
+            AuthError::Submit(error) => error.into(),
+            AuthError::Read(error) => error.into(),
+        }
+    }
+}
+
 impl From<SubmitError> for ApiError {
     fn from(error: SubmitError) -> Self {
         match error {
@@ -409,6 +437,9 @@ impl From<SubmitError> for ApiError {
             SubmitError::StorageFull { retry_after } => Self::StorageFull { retry_after },
             SubmitError::Expired => Self::NotDone,
             SubmitError::Unknown => Self::Unknown,
+            SubmitError::Outdated => Self::Unavailable {
+                retry_after: READ_RETRY,
+            },
             SubmitError::KeyTaken => Self::KeyTaken,
             SubmitError::NotAdmitted => Self::Credentials("a key is needed, or yours has ended"),
             SubmitError::Invalid(detail) => Self::field(Place::Pointer(String::new()), detail),

@@ -1,49 +1,39 @@
 //! The edges of a node: gRPC and REST, on one port.
 //!
 //! Owns: REST's format, request metrics, the mapping of failures to what a client sees. gRPC's types are `crates/wire`'s.
-//! Must not: know the rules of the ledger or the journal's format.
+//! Must not: know the rules of the ledger or the journal's format, or decide what a caller may do. It reaches the node only through
+//! [`auth::Gateway`].
 
 mod bounds;
 mod browser;
 mod call;
-mod caller;
+mod cross_site;
 mod door;
 mod edge;
 mod ended;
 mod error;
 mod first_bytes;
-mod gate;
 mod grpc;
 mod headers;
-mod judgement;
-mod keys;
-mod limits;
-mod login;
+mod in_time;
 mod metrics;
 mod operation;
 mod past;
 mod placement;
-mod probed;
 mod proxied;
 mod readiness;
-mod resealed;
 mod rest;
-mod rights;
 mod server;
 mod settings;
 mod sharing;
 mod stages;
 mod trace;
 mod unread;
-mod visible;
 
 pub use bounds::{LiveBounds, RequestBounds};
 pub use error::{ApiError, Place};
 pub use identity::local::RelyingParty;
-pub use probed::{PROBED_LEDGER, probed_accounts, probed_transfer};
-pub use rest::access::key_file::{opening_words, recovery_words};
-pub use rest::login::sign_on::challenge as sign_on_challenge;
-pub use rights::actions;
+pub use operation::{actions, policy_actions};
 pub use server::{ApiConfig, Listeners, ServerTls, serve, serve_member, serve_router};
 pub use settings::{LiveStatus, SettingsStatus};
 pub use stages::stage_names;

@@ -153,7 +153,7 @@ impl Metrics {
         let label = |operation: &Operation| {
             let rest = operation.rest.as_ref()?;
             let label = format!("{} {}", rest.method, rest.path);
-            Some((label, operation.permission.is_about_books()))
+            Some((label, operation.is_about_books()))
         };
         let labels = OPERATIONS
             .iter()
@@ -167,7 +167,7 @@ impl Metrics {
 
     fn grpc_series(&self) -> impl Iterator<Item = (&'static str, bool, &Series<{ GRPC_CODES.len() }>)> {
         let rows = OPERATIONS.iter().zip(&self.grpc);
-        rows.filter_map(|(row, series)| Some((row.grpc?, row.permission.is_about_books(), series)))
+        rows.filter_map(|(row, series)| Some((row.grpc?, row.is_about_books(), series)))
     }
 
     /// Writes them. Series that never counted stay out, but for failures of what is about the books.
@@ -199,7 +199,7 @@ impl Metrics {
         for (operation, count) in OPERATIONS.iter().zip(&self.slow) {
             let count = count.load(Ordering::Relaxed);
             if count > 0 {
-                slow.labelled(&[("operation", operation.name)], count);
+                slow.labelled(&[("operation", operation.action.name)], count);
             }
         }
         text.gauge("shanraq_api_connections", "Connections open now.")
@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn counts_and_cumulative_buckets_are_written_by_operation() {
         let metrics = Metrics::new();
-        let named = |name| OPERATIONS.iter().find(|row| row.name == name).unwrap();
+        let named = |name| OPERATIONS.iter().find(|row| row.action.name == name).unwrap();
         let transfers = Some(named("createTransfers"));
         metrics.rest(transfers, 200, Duration::from_micros(90));
         metrics.rest(transfers, 200, Duration::from_micros(300));

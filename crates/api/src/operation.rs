@@ -6,6 +6,10 @@
 use crate::edge::Edge;
 use crate::rest::login::{issuers, page, passkeys, sign_on};
 use crate::rest::{access, handlers, login, schedule};
+use auth::action::{
+    self, ACCOUNTS, ACCOUNTS_AND_TRANSFERS, Action, EVERYTHING, LEDGERS_AND_ACCOUNTS, OpenTo, Permission,
+    TRANSFERS, Target,
+};
 use axum::http::Method;
 use axum::routing::{MethodRouter, get, post, put};
 
@@ -17,51 +21,6 @@ pub(crate) enum Needs {
     /// One that has the ledger's state and history, as fresh as the request wants them.
     Reader,
     Writer,
-}
-
-/// What whoever asks must be allowed to do, once the ledger has an administrator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Permission {
-    /// Nothing: who balances load or starts out knows nobody yet.
-    Nothing,
-    /// See accounts, transfers and balances.
-    ReadBooks,
-    /// Book, and take back what waits.
-    Post,
-    /// Open accounts, describe ledgers.
-    ManageAccounts,
-    /// See people, programs, keys, sessions and policies.
-    ReadAccess,
-    /// Change them.
-    ManageAccess,
-    /// See and change one's own password, second factors and sessions. Everybody who is known may.
-    OwnAccess,
-    /// Change how the cluster works.
-    Operate,
-    /// See how the cluster works.
-    Watch,
-}
-
-impl Permission {
-    /// Whether it depends on ledgers, accounts and amounts, which are known later than the request.
-    pub(crate) fn is_about_books(self) -> bool {
-        matches!(self, Self::ReadBooks | Self::Post | Self::ManageAccounts)
-    }
-
-    /// As `/openapi.json` has it; never changed.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Nothing => "nothing",
-            Self::ReadBooks => "read_books",
-            Self::Post => "post",
-            Self::ManageAccounts => "manage_accounts",
-            Self::ReadAccess => "read_access",
-            Self::ManageAccess => "manage_access",
-            Self::OwnAccess => crate::login::OWN_ACCESS,
-            Self::Operate => "operate",
-            Self::Watch => "watch",
-        }
-    }
 }
 
 /// What an operation answers over REST.
@@ -99,13 +58,16 @@ pub(crate) struct Rest {
 
 /// One row.
 pub(crate) struct Operation {
-    /// The name of its function in generated clients; never changed.
-    pub name: &'static str,
+    /// Its name, which generated clients use, and what authorization needs to know of it.
+    pub action: Action,
     pub summary: &'static str,
     pub needs: Needs,
-    pub permission: Permission,
-    /// Whether who asked is put on record, whatever came of it.
+    /// Whether it can change the ledger, its users or the cluster.
+    pub changes_state: bool,
+    /// Whether the caller is to be put on record, whatever the result.
     pub is_audited: bool,
+    /// Whether its response depends on who the caller is.
+    pub identifies_caller: bool,
     pub rest: Option<Rest>,
     /// Its method of `shanraq.v1.Ledger`.
     pub grpc: Option<&'static str>,
@@ -113,20 +75,65 @@ pub(crate) struct Operation {
 
 impl Operation {
     const fn new(needs: Needs, permission: Permission, name: &'static str, summary: &'static str) -> Self {
+        Self::of(needs, Action::new(permission, name), summary)
+    }
+
+    const fn of(needs: Needs, action: Action, summary: &'static str) -> Self {
         Self {
-            name,
+            action,
             summary,
             needs,
-            permission,
+            changes_state: false,
             is_audited: false,
+            identifies_caller: !matches!(action.permission, Nothing),
             rest: None,
             grpc: None,
         }
     }
 
-    /// Whether a call of it may send as long as it likes.
+    /// Whether one call carries any number of requests.
     pub(crate) fn is_stream(&self) -> bool {
-        self.grpc == Some("Submit")
+        !self.action.carries.is_empty()
+    }
+
+    /// Whether it reads or writes accounts, transfers or ledgers.
+    pub(crate) fn is_about_books(&self) -> bool {
+        !self.action.targets.is_empty()
+    }
+
+    const fn on(self, targets: &'static [Target]) -> Self {
+        Self {
+            action: self.action.on(targets),
+            ..self
+        }
+    }
+
+    const fn open_to(self, credential: OpenTo) -> Self {
+        Self {
+            action: self.action.open_to(credential),
+            ..self
+        }
+    }
+
+    const fn equivalent_to(self, other: &'static Action) -> Self {
+        Self {
+            action: self.action.equivalent_to(other),
+            ..self
+        }
+    }
+
+    const fn changes_state(self) -> Self {
+        Self {
+            changes_state: true,
+            ..self
+        }
+    }
+
+    const fn identifies_caller(self) -> Self {
+        Self {
+            identifies_caller: true,
+            ..self
+        }
     }
 
     const fn audited(self) -> Self {
@@ -148,16 +155,6 @@ impl Operation {
             grpc: Some(method),
             ..self
         }
-    }
-
-    /// Whether what it concerns is known later than the request, and asked about then. The change feed gives everything away at once.
-    pub(crate) fn is_judged_by_parts(&self) -> bool {
-        self.permission.is_about_books() && self.name != "feed"
-    }
-
-    /// Whether its answer depends on who comes.
-    pub(crate) fn asks_who_comes(&self) -> bool {
-        self.permission != Permission::Nothing || self.name == "me"
     }
 
     /// Its place in [`OPERATIONS`].
@@ -216,9 +213,7 @@ impl Rest {
 
 use Answer::{AnyObject, Metrics, Page, Redirect, Schema};
 use Needs::{AnyNode, Reader, Writer};
-use Permission::{
-    ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch,
-};
+use Permission::{ManageAccess, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch};
 
 /// Far more than a few conditions or a description take.
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
@@ -242,78 +237,94 @@ const CONDITIONS: &[&str] = &[
 
 #[rustfmt::skip]
 pub(crate) static OPERATIONS: [Operation; 61] = [
-    Operation::new(Writer, ManageAccounts, "createAccounts", "Create accounts, in order; one result per account.").audited()
+    Operation::of(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/accounts", || post(handlers::create_accounts), Schema("AccountResults"))
             .takes("CreateAccounts").parameters(&["IdempotencyKey"]).refuses(&[422]))
         .grpc("CreateAccounts"),
-    Operation::new(Writer, Post, "createTransfers", "Create transfers, in order; one result per transfer.").audited()
+    Operation::of(Writer, action::CREATE_TRANSFERS, "Create transfers, in order; one result per transfer.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/transfers", || post(handlers::create_transfers), Schema("TransferResults"))
             .takes("CreateTransfers").parameters(&["IdempotencyKey"]).refuses(&[422]))
         .grpc("CreateTransfers"),
-    Operation::new(Writer, Post, "cancelTransfers", "Take scheduled transfers off the schedule, in order; one result per id.").audited()
+    Operation::new(Writer, Post, "cancelTransfers", "Take scheduled transfers off the schedule, in order; one result per id.")
+        .on(TRANSFERS).changes_state().audited()
         .rest(Rest::new("POST", "/v1/transfers/cancel", || post(schedule::cancel), Schema("CancelResults"))
             .takes("Lookup"))
         .grpc("CancelTransfers"),
-    Operation::new(Writer, Post, "createTransaction", "Move money between any number of accounts, all or nothing.").audited()
+    Operation::new(Writer, Post, "createTransaction", "Move money between any number of accounts, all or nothing.")
+        .on(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
         .rest(Rest::new("POST", "/v1/transactions", || post(handlers::create_transaction), Schema("TransactionResult"))
             .takes("CreateTransaction").parameters(&["IdempotencyKey"]).refuses(&[422]))
         .grpc("CreateTransaction"),
     // A stream may also open accounts and describe ledgers: each of its requests needs what the operation alone would.
-    Operation::new(Writer, Post, "submit", "Create accounts and transfers, any number of requests under way at once.").audited()
+    Operation::of(Writer, action::SUBMIT, "Create accounts and transfers, any number of requests under way at once.")
+        .changes_state().audited()
         .grpc("Submit"),
-    Operation::new(Reader, ReadBooks, "lookupAccounts", "Accounts by id, in the order asked; missing ones are left out.")
+    Operation::of(Reader, action::LOOKUP_ACCOUNTS, "Accounts by id, in the order asked; missing ones are left out.")
         .rest(Rest::new("POST", "/v1/accounts/lookup", || post(handlers::lookup_accounts), Schema("AccountPage"))
             .takes("Lookup"))
         .grpc("LookupAccounts"),
-    Operation::new(Reader, ReadBooks, "lookupTransfers", "Transfers by id, in the order asked; missing ones are left out.")
+    Operation::of(Reader, action::LOOKUP_TRANSFERS, "Transfers by id, in the order asked; missing ones are left out.")
         .rest(Rest::new("POST", "/v1/transfers/lookup", || post(handlers::lookup_transfers), Schema("TransferPage"))
             .takes("Lookup"))
         .grpc("LookupTransfers"),
     Operation::new(Reader, ReadBooks, "queryAccounts", "Accounts that match all conditions.")
+        .on(ACCOUNTS)
         .rest(Rest::new("POST", "/v1/accounts/query", || post(handlers::query_accounts), Schema("AccountPage"))
             .takes("QueryAccounts").at_most(SMALL_BODY_BYTES_MAX))
         .grpc("QueryAccounts"),
     Operation::new(Reader, ReadBooks, "queryTransfers", "Transfers and expiries that match all conditions.")
+        .on(ACCOUNTS_AND_TRANSFERS)
         .rest(Rest::new("POST", "/v1/transfers/query", || post(handlers::query_transfers), Schema("TransferPage"))
             .takes("QueryTransfers").at_most(SMALL_BODY_BYTES_MAX))
         .grpc("QueryTransfers"),
     Operation::new(Reader, ReadBooks, "getAccount", "An account as it stands.")
+        .on(ACCOUNTS)
         .rest(Rest::new("GET", "/v1/accounts/{id}", || get(handlers::account), Schema("StoredAccount"))
             .parameters(&["AccountId"]).refuses(&[404])),
-    Operation::new(Reader, ReadBooks, "getAccountTransfers", "Transfers and expiries of an account.")
+    Operation::of(Reader, action::GET_ACCOUNT_TRANSFERS, "Transfers and expiries of an account.")
         .rest(Rest::new("GET", "/v1/accounts/{id}/transfers", || get(handlers::account_transfers), Schema("TransferPage"))
             .parameters(CONDITIONS).refuses(&[404])),
     Operation::new(Reader, ReadBooks, "getAccountBalance", "An account's totals now, or as of any time.")
+        .on(ACCOUNTS)
         .rest(Rest::new("GET", "/v1/accounts/{id}/balance", || get(handlers::account_balance), Schema("Balance"))
             .parameters(&["AccountId", "At"]).refuses(&[404]))
         .grpc("AccountBalance"),
     Operation::new(Reader, ReadBooks, "getTransfer", "A transfer as it was applied.")
+        .on(TRANSFERS)
         .rest(Rest::new("GET", "/v1/transfers/{id}", || get(handlers::transfer), Schema("StoredTransfer"))
             .parameters(&["TransferId"]).refuses(&[404])),
     Operation::new(Reader, ReadBooks, "transferStates", "What became of transfers, by id: on the schedule, applied, or failed and why.")
+        .on(TRANSFERS)
         .rest(Rest::new("POST", "/v1/transfers/states", || post(schedule::states), Schema("TransferStates"))
             .takes("Lookup"))
         .grpc("TransferStates"),
     Operation::new(Reader, ReadBooks, "scheduledTransfers", "Transfers on the schedule, the first due first.")
+        .on(ACCOUNTS_AND_TRANSFERS)
         .rest(Rest::new("GET", "/v1/transfers/scheduled", || get(schedule::scheduled), Schema("ScheduledTransferPage"))
             .parameters(&["OfAccount", "Limit", "SchedulePage"]))
         .grpc("ScheduledTransfers"),
     Operation::new(Reader, ReadBooks, "getTransaction", "A transaction as it was committed.")
+        .on(TRANSFERS)
         .rest(Rest::new("GET", "/v1/transactions/{id}", || get(handlers::transaction), Schema("StoredTransaction"))
             .parameters(&["TransactionId"]).refuses(&[404])),
     Operation::new(Reader, ReadBooks, "listLedgers", "Every ledger that was described or has an account.")
+        .on(LEDGERS_AND_ACCOUNTS)
         .rest(Rest::new("GET", "/v1/ledgers", || get(handlers::ledgers), Schema("LedgerList")))
         .grpc("ListLedgers"),
-    Operation::new(Writer, ManageAccounts, "describeLedger", "Give a ledger its name, currency and scale.").audited()
+    Operation::of(Writer, action::DESCRIBE_LEDGER, "Give a ledger its name, currency and scale.")
+        .changes_state().audited()
         .rest(Rest::new("PUT", "/v1/ledgers/{ledger}", || put(handlers::describe_ledger), Schema("DescribeLedgerResult"))
             .takes("DescribeLedger").at_most(SMALL_BODY_BYTES_MAX).parameters(&["LedgerId"]))
         .grpc("DescribeLedger"),
     Operation::new(Reader, ReadBooks, "trialBalance", "The totals of a ledger at one consistent height.")
+        .on(LEDGERS_AND_ACCOUNTS)
         .rest(Rest::new("GET", "/v1/ledgers/{ledger}/trial-balance", || get(handlers::trial_balance), Schema("TrialBalance"))
             .parameters(&["LedgerId"]))
         .grpc("TrialBalance"),
-    // It gives the whole ledger away.
-    Operation::new(AnyNode, ReadBooks, "feed", "Every final block from any height on, and then new ones.").audited()
+    Operation::new(AnyNode, ReadBooks, "feed", "Every final block from any height on, and then new ones.")
+        .on(EVERYTHING).audited()
         .grpc("Feed"),
     Operation::new(AnyNode, Nothing, "health", "Whether the process answers.")
         .rest(Rest::new("GET", "/healthz", || get(handlers::health), Schema("Health"))),
@@ -325,10 +336,12 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
     Operation::new(AnyNode, Watch, "status", "How the node is, and who writes as far as it knows.")
         .rest(Rest::new("GET", "/status", || get(handlers::status), Schema("NodeStatus")))
         .grpc("Status"),
-    Operation::new(Writer, Operate, "handover", "The writer answers what it took in and gives its place up; its process starts anew.").audited()
+    Operation::new(Writer, Operate, "handover", "The writer answers what it took in and gives its place up; its process starts anew.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/cluster/handover", || post(handlers::handover), Schema("NodeStatus"))
             .parameters(&["To"]).refuses(&[400, 404, 503, 504])),
-    Operation::new(Writer, Operate, "activateRules", "Follow later rules from now on; every program that reads the journal must know them.").audited()
+    Operation::new(Writer, Operate, "activateRules", "Follow later rules from now on; every program that reads the journal must know them.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/cluster/activate", || post(schedule::activate), Schema("NodeStatus"))
             .parameters(&["RulesVersion"]).refuses(&[400, 503, 504])),
     // The writer makes the reports: it has the newest.
@@ -337,101 +350,128 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
     Operation::new(Writer, Watch, "latestReport", "What the last change of the writer came to.")
         .rest(Rest::new("GET", "/cluster/reports/latest", || get(handlers::latest_report), Schema("Report"))
             .refuses(&[400, 404, 503])),
-    Operation::new(Writer, Nothing, "openAccess", "Make the first administrator; from then on everybody must say who they are.").audited()
-        .rest(Rest::new("POST", "/v1/access/open", || post(access::key_file::open), Schema("GivenKey"))
+    Operation::new(Writer, Nothing, "openAccess", "Make the first administrator; from then on everybody must say who they are.")
+        .changes_state().audited()
+        .rest(Rest::new("POST", "/v1/access/open", || post(access::open), Schema("GivenKey"))
             .takes("OpenAccess").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
-    Operation::new(Writer, Nothing, "recoverAccess", "A new key for an administrator, given to whoever has the ledger's key file.").audited()
-        .rest(Rest::new("POST", "/v1/access/recover", || post(access::key_file::recover), Schema("GivenKey"))
+    Operation::new(Writer, Nothing, "recoverAccess", "A new key for an administrator, given to whoever has the ledger's key file.")
+        .changes_state().audited()
+        .rest(Rest::new("POST", "/v1/access/recover", || post(access::recover), Schema("GivenKey"))
             .takes("RecoverAccess").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
     Operation::new(AnyNode, Nothing, "me", "Who the node takes you for, and what you may ask for.")
+        .identifies_caller()
         .rest(Rest::new("GET", "/v1/access/me", || get(access::me), Schema("Me"))),
     Operation::new(Writer, ReadAccess, "listActors", "People and programs, with their roles.")
         .rest(Rest::new("GET", "/v1/access/actors", || get(access::actors), Schema("ActorList"))),
-    Operation::new(Writer, ManageAccess, "createActor", "A new person or program.").audited()
+    Operation::new(Writer, ManageAccess, "createActor", "A new person or program.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/actors", || post(access::create_actor), Schema("AccessChanged"))
             .takes("CreateActor").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
-    Operation::new(Writer, ManageAccess, "changeActor", "Other roles or attributes, or nothing any more.").audited()
+    Operation::new(Writer, ManageAccess, "changeActor", "Change a user's roles, attributes or links to identity providers, or disable them.")
+        .changes_state().audited()
         .rest(Rest::new("PUT", "/v1/access/actors/{name}", || put(access::change_actor), Schema("AccessChanged"))
             .takes("ChangeActor").at_most(SMALL_BODY_BYTES_MAX).parameters(&["ActorName"]).refuses(&[422])),
     Operation::new(Writer, ReadAccess, "listKeys", "Keys and sessions that have not ended, without their secrets.")
         .rest(Rest::new("GET", "/v1/access/keys", || get(access::keys), Schema("KeyList"))),
-    Operation::new(Writer, ManageAccess, "createKey", "A new key, which is shown this once.").audited()
+    Operation::new(Writer, ManageAccess, "createKey", "A new key, which is shown this once.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/keys", || post(access::create_key), Schema("GivenKey"))
             .takes("CreateKey").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
-    Operation::new(Writer, ManageAccess, "endKey", "End a key or a session, at once or at a time.").audited()
+    Operation::new(Writer, ManageAccess, "endKey", "End a key or a session, at once or at a time.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/keys/{id}/end", || post(access::end_key), Schema("AccessChanged"))
             .takes("EndKey").at_most(SMALL_BODY_BYTES_MAX).parameters(&["KeyId"]).refuses(&[422])),
     Operation::new(Writer, ReadAccess, "getPolicies", "The policies in force.")
+        .open_to(OpenTo::RecoveredKey)
         .rest(Rest::new("GET", "/v1/access/policies", || get(access::policies), Schema("PoliciesInForce"))),
-    Operation::new(Writer, ManageAccess, "setPolicies", "Policies in place of those in force, once they are found to make sense.").audited()
+    Operation::new(Writer, ManageAccess, "setPolicies", "Policies in place of those in force, once they are found to make sense.")
+        .open_to(OpenTo::RecoveredKey).changes_state().audited()
         .rest(Rest::new("PUT", "/v1/access/policies", || put(access::set_policies), Schema("AccessChanged"))
             .takes("SetPolicies").refuses(&[422])),
-    Operation::new(Writer, ManageAccess, "inviteActor", "A code by which somebody sets their first password, or a new one after they lost it.").audited()
-        .rest(Rest::new("POST", "/v1/access/actors/{name}/invitation", || post(login::invite), Schema("GivenInvitation"))
+    Operation::new(Writer, ManageAccess, "inviteActor", "A code by which somebody sets their first password, or a new one after they lost it.")
+        .changes_state().audited()
+        .rest(Rest::new("POST", "/v1/access/actors/{name}/invitation", || post(access::invite), Schema("GivenInvitation"))
             .parameters(&["ActorName"]).refuses(&[422])),
-    Operation::new(Writer, Nothing, "login", "Log in with a password and the code of an app.").audited()
+    Operation::new(Writer, Nothing, "login", "Log in with a password and the code of an app.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/login", || post(login::log_in), Schema("GivenSession"))
             .takes("Login").at_most(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).refuses(&[401, 422])),
     Operation::new(Writer, OwnAccess, "beginOwnFactor", "A secret for your app; it counts once you show a code of it.")
+        .open_to(OpenTo::Invitation)
         .rest(Rest::new("GET", "/v1/access/me/factor", || get(login::begin_factor), Schema("BegunFactor")).refuses(&[422])),
-    Operation::new(Writer, OwnAccess, "setOwnLogin", "A new password or second factor; your other sessions end.").audited()
+    Operation::new(Writer, OwnAccess, "setOwnLogin", "A new password or second factor; your other sessions end.")
+        .open_to(OpenTo::Invitation).changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/me/login", || post(login::set_own), Schema("GivenSession"))
             .takes("SetOwnLogin").at_most(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).refuses(&[422])),
     Operation::new(Writer, OwnAccess, "listOwnKeys", "Your own keys and sessions.")
         .rest(Rest::new("GET", "/v1/access/me/keys", || get(login::own_keys), Schema("KeyList"))),
-    Operation::new(Writer, OwnAccess, "endOwnKey", "End a key or session of your own, at once or at a time.").audited()
+    Operation::new(Writer, OwnAccess, "endOwnKey", "End a key or session of your own, at once or at a time.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/me/keys/{id}/end", || post(login::end_own_key), Schema("AccessChanged"))
             .takes("EndKey").at_most(SMALL_BODY_BYTES_MAX).parameters(&["KeyId"]).refuses(&[404, 422])),
     Operation::new(Writer, OwnAccess, "listOwnPasskeys", "Your own passkeys.")
         .rest(Rest::new("GET", "/v1/access/me/passkeys", || get(passkeys::own), Schema("PasskeyList")).refuses(&[422])),
     Operation::new(Writer, OwnAccess, "beginOwnPasskey", "What your device needs to make a passkey.")
+        .open_to(OpenTo::Invitation)
         .rest(Rest::new("GET", "/v1/access/me/passkeys/begin", || get(passkeys::begin_own), Schema("PasskeyQuestion")).refuses(&[422])),
-    Operation::new(Writer, OwnAccess, "createOwnPasskey", "Log in by a new passkey from now on. You get another session.").audited()
+    Operation::new(Writer, OwnAccess, "createOwnPasskey", "Log in by a new passkey from now on. You get another session.")
+        .open_to(OpenTo::Invitation).changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/me/passkeys", || post(passkeys::create_own), Schema("GivenSession"))
             .takes("CreateOwnPasskey").at_most(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).refuses(&[422])),
-    Operation::new(Writer, OwnAccess, "endOwnPasskey", "Log in by a passkey no more; your other sessions end.").audited()
+    Operation::new(Writer, OwnAccess, "endOwnPasskey", "Log in by a passkey no more; your other sessions end.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/me/passkeys/{id}/end", || post(passkeys::end_own), Schema("AccessChanged"))
             .parameters(&["PasskeyId"]).refuses(&[404, 422])),
     Operation::new(Reader, Nothing, "beginPasskeyLogin", "What your device needs to log you in, alone or beside a password.")
         .rest(Rest::new("POST", "/v1/access/login/passkey/begin", || post(passkeys::begin_login), Schema("PasskeyQuestion"))
             .takes("BeginPasskeyLogin").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
-    Operation::new(Writer, Nothing, "loginWithPasskey", "Log in with a passkey and no password.").audited()
+    Operation::new(Writer, Nothing, "loginWithPasskey", "Log in with a passkey and no password.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/login/passkey", || post(passkeys::log_in), Schema("GivenSession"))
             .takes("LoginWithPasskey").at_most(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).refuses(&[401, 422])),
-    Operation::new(Writer, OwnAccess, "logOut", "End the session by which you ask.").audited()
+    Operation::new(Writer, OwnAccess, "logOut", "End the session by which you ask.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/me/logout", || post(login::log_out), Schema("AccessChanged"))
             .parameters(&["SessionPlace"]).refuses(&[422])),
     Operation::new(AnyNode, Nothing, "loginPage", "Where people log in with their browser, and look after their passkeys.")
         .rest(Rest::new("GET", "/login", || get(page::show), Page).refuses(&[400])),
     Operation::new(AnyNode, Nothing, "beginSignOn", "Log in at an identity provider: for browsers. A command line names its port and a challenge.")
         .rest(Rest::new("GET", "/login/{name}", || get(sign_on::begin), Redirect).parameters(&["IssuerName", "Port", "Challenge", "ToPage"]).refuses(&[400, 404, 503])),
-    Operation::new(Writer, Nothing, "finishSignOn", "Where the identity provider sends the browser back to.").audited()
+    Operation::new(Writer, Nothing, "finishSignOn", "Where the identity provider sends the browser back to.")
+        .changes_state().audited()
         .rest(Rest::new("GET", "/login/{name}/back", || get(sign_on::finish), Schema("GivenSession")).parameters(&["IssuerName"])
             .refuses(&[401, 404, 422, 503])),
-    Operation::new(Writer, Nothing, "redeemTicket", "The session of a command line whose browser came back with a ticket.").audited()
+    Operation::new(Writer, Nothing, "redeemTicket", "The session of a command line whose browser came back with a ticket.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/login/ticket", || post(sign_on::redeem), Schema("GivenSession"))
             .takes("RedeemTicket").at_most(SMALL_BODY_BYTES_MAX).refuses(&[401, 422])),
-    Operation::new(Writer, ReadAccess, "listIssuers", "Identity providers that are believed.")
+    Operation::new(Writer, ReadAccess, "listIssuers", "The trusted identity providers.")
         .rest(Rest::new("GET", "/v1/access/issuers", || get(issuers::issuers), Schema("IssuerList"))),
-    Operation::new(Writer, ManageAccess, "setIssuer", "Believe an identity provider from now on, or change all that is said of it.").audited()
+    Operation::new(Writer, ManageAccess, "setIssuer", "Trust an identity provider, or replace its settings.")
+        .changes_state().audited()
         .rest(Rest::new("PUT", "/v1/access/issuers/{name}", || put(issuers::set_issuer), Schema("AccessChanged"))
             .takes("SetIssuer").at_most(SMALL_BODY_BYTES_MAX).parameters(&["IssuerName"]).refuses(&[422])),
-    Operation::new(Writer, ManageAccess, "endIssuer", "Believe an identity provider no more.").audited()
+    Operation::new(Writer, ManageAccess, "endIssuer", "Stop trusting an identity provider, and revoke the sessions that began there.")
+        .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/issuers/{name}/end", || post(issuers::end_issuer), Schema("AccessChanged"))
             .parameters(&["IssuerName"]).refuses(&[404, 422])),
     Operation::new(AnyNode, Watch, "metrics", "Metrics in Prometheus' text format.")
+        .open_to(OpenTo::Monitor)
         .rest(Rest::new("GET", "/metrics", || get(handlers::metrics), Metrics)),
     Operation::new(AnyNode, Nothing, "openapi", "This document.")
         .rest(Rest::new("GET", "/openapi.json", || get(handlers::openapi), AnyObject("An OpenAPI document."))),
 ];
 
-/// A row by its name.
-///
-/// # Panics
-/// When there is none.
-pub(crate) fn named(name: &str) -> &'static Operation {
-    let row = OPERATIONS.iter().find(|row| row.name == name);
-    row.expect("operations are named as the table has them")
+/// Every operation, as authorization sees it.
+#[must_use]
+pub fn actions() -> Vec<&'static Action> {
+    OPERATIONS.iter().map(|row| &row.action).collect()
+}
+
+/// Every operation, as policies see it.
+#[must_use]
+pub fn policy_actions() -> Vec<policy::Action> {
+    OPERATIONS.iter().map(|row| row.action.for_policies()).collect()
 }
 
 const LEDGER_SERVICE: &str = "/shanraq.v1.Ledger/";
@@ -465,7 +505,7 @@ mod tests {
 
     fn asked(method: &Method, matched: &str, path: &str) -> (Option<&'static str>, Needs) {
         let operation = of(method, matched, path);
-        (operation.map(|row| row.name), needs(operation, path))
+        (operation.map(|row| row.action.name), needs(operation, path))
     }
 
     #[test]
@@ -504,12 +544,25 @@ mod tests {
     #[test]
     fn whatever_changes_something_is_audited_and_needs_a_permission_to_do_so() {
         for row in &OPERATIONS {
-            let changes = matches!(row.permission, Post | ManageAccounts | ManageAccess | Operate);
-            assert!(row.is_audited || !changes, "{} is not audited", row.name);
-            assert!(row.needs == Writer || !changes, "{} changes nothing", row.name);
+            let Action { name, permission, .. } = row.action;
+            let is_write = matches!(
+                permission,
+                Post | Permission::ManageAccounts | ManageAccess | Operate
+            );
+            assert!(row.changes_state || !is_write, "{name} has a permission to write");
+            assert!(
+                row.is_audited && row.needs == Writer || !row.changes_state,
+                "{name} changes state"
+            );
             // People log in, and change what is their own, without a permission.
             let is_read = row.rest.as_ref().is_some_and(|rest| rest.method == "GET");
-            assert!(row.is_audited || row.needs != Writer || is_read, "{}", row.name);
+            assert!(row.changes_state || row.needs != Writer || is_read, "{name}");
+            let is_books = matches!(permission, ReadBooks | Post | Permission::ManageAccounts);
+            assert_eq!(
+                row.is_about_books(),
+                is_books,
+                "{name} must say which records it concerns"
+            );
         }
     }
 

@@ -13,7 +13,7 @@ use node::Status;
 impl Edge {
     /// How the node is, and why it takes no writes.
     pub(crate) fn status(&self) -> Status {
-        let status = self.node.status();
+        let status = self.gateway.status();
         match self.config.is_past {
             true => Status {
                 reason: "the ledger is shown as it was at an earlier moment, read only".to_owned(),
@@ -28,9 +28,9 @@ impl Edge {
 pub(crate) async fn only_reads(request: Request, next: Next) -> Response {
     let asked = request.extensions().get::<Asked>();
     let operation = asked.and_then(|asked| asked.operation);
-    // What changes something is audited and needs the writer; what is not known may be either.
-    let changes = operation.is_none_or(|operation| operation.is_audited);
-    match changes && needs(operation, request.uri().path()) == Needs::Writer {
+    // An operation that this node does not know may change something.
+    let is_unknown_write = || needs(None, request.uri().path()) == Needs::Writer;
+    match operation.map_or_else(is_unknown_write, |operation| operation.changes_state) {
         true => refuse(ApiError::Past, is_grpc(request.headers())),
         false => next.run(request).await,
     }

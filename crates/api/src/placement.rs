@@ -4,13 +4,12 @@
 
 use crate::bounds::LiveBounds;
 use crate::call::Asked;
-use crate::caller::{Caller, Identity};
 use crate::edge::Edge;
 use crate::error::{ApiError, Place};
-use crate::gate::Gate;
-use crate::operation::{self, Needs, Operation, Permission};
+use crate::operation::{self, Needs, Operation};
 use crate::sharing::{Sharing, Visitor};
 use crate::stages::{self, Stage};
+use auth::{Caller, Gateway, Identity, Permission};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, Version, header};
@@ -113,7 +112,7 @@ pub(crate) async fn place(State(edge): State<Edge>, request: Request, next: Next
             Err(error) => Err(error),
         },
         WriterLocation::At(writer) if !is_forwarded => {
-            cluster.forward(request, &edge.gate, &asked, &writer).await
+            cluster.forward(request, &edge.gateway, &asked, &writer).await
         }
         WriterLocation::At(_) | WriterLocation::Nowhere => Err(no_writer()),
     };
@@ -125,7 +124,7 @@ impl Edge {
     fn decide(&self, asked: &Asked) -> Result<(), ApiError> {
         match (&asked.caller.identity, asked.operation) {
             (Identity::Unknown, Some(operation)) => {
-                self.rights.admit(&self.node.access(), &asked.caller, operation)
+                Ok(self.gateway.admit(&asked.caller, &operation.action)?)
             }
             _ => Ok(()),
         }
@@ -138,7 +137,7 @@ impl Edge {
             cluster.is_some_and(|cluster| matches!(cluster.members.writer(), WriterLocation::At(_)))
         };
         matches!(caller.identity, Identity::Unknown)
-            && operation.permission != Permission::Nothing
+            && operation.action.permission != Permission::Nothing
             && !headers.contains_key(FORWARDED_BY)
             && is_behind()
     }
@@ -193,7 +192,7 @@ impl Cluster {
     async fn forward(
         &self,
         mut request: Request,
-        gate: &Gate,
+        gateway: &Gateway,
         asked: &Asked,
         writer: &MemberAddress,
     ) -> Result<Response, ApiError> {
@@ -218,7 +217,7 @@ impl Cluster {
         // Of whom this node knows nothing, the writer sees for itself.
         if !matches!(asked.caller.identity, Identity::Unknown) {
             headers.remove(header::AUTHORIZATION);
-            gate.tell(&asked.caller, headers);
+            gateway.describe_caller(&asked.caller, headers);
         }
         let sent = Instant::now();
         let answered = self.forwarder.request(request).await;

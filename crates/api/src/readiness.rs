@@ -20,8 +20,8 @@ pub(crate) enum Role {
 pub(crate) fn is_ready(edge: &Edge, role: Role) -> bool {
     let writer = edge.cluster.as_ref().map(|cluster| cluster.members.writer());
     let is_ready = match (role, writer) {
-        (Role::Reader, _) | (Role::Any, Some(WriterLocation::At(_))) => !edge.node.is_stopping(),
-        (Role::Any | Role::Writer, None | Some(WriterLocation::Here)) => edge.node.status().writable,
+        (Role::Reader, _) | (Role::Any, Some(WriterLocation::At(_))) => !edge.gateway.is_stopping(),
+        (Role::Any | Role::Writer, None | Some(WriterLocation::Here)) => edge.gateway.status().writable,
         (Role::Any | Role::Writer, _) => false,
     };
     is_ready && !*edge.stopping.borrow()
@@ -42,8 +42,8 @@ pub(crate) async fn ailments(edge: &Edge) -> Vec<String> {
     if let Some((_, found)) = last.as_ref().filter(|(at, _)| at.elapsed() < GOOD_FOR) {
         return found.clone();
     }
-    let node = edge.node.clone();
-    let examined = tokio::task::spawn_blocking(move || node.ailments()).await;
+    let gateway = edge.gateway.clone();
+    let examined = tokio::task::spawn_blocking(move || gateway.failed_health_checks()).await;
     let mut found: Vec<String> = match examined {
         Ok(ailments) => ailments.iter().map(ToString::to_string).collect(),
         Err(_) => vec!["node: it could not be examined".to_owned()],

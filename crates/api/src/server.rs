@@ -5,15 +5,13 @@
 
 use crate::bounds::LiveBounds;
 use crate::browser;
-use crate::call::{Asked, Entrance};
-use crate::caller::Identity;
+use crate::call::Asked;
 use crate::door;
 use crate::edge::Edge;
 use crate::ended::{Ended, Protocol, Watch};
 use crate::error::ApiError;
 use crate::first_bytes::FirstBytes;
-use crate::gate::{Gate, foreign_token};
-use crate::login::Logins;
+use crate::in_time::in_time;
 use crate::metrics::Metrics;
 use crate::operation::Operation;
 use crate::past::only_reads;
@@ -21,10 +19,11 @@ use crate::placement::{AnsweredBy, Cluster, forwarder, is_grpc, place, refuse};
 use crate::proxied::{ClientAddress, Proxied};
 use crate::settings::LiveStatus;
 use crate::sharing::{Sharing, Visitor};
-use crate::stages::{Stage, Stages, ToldStages};
+use crate::stages::{self, Stage, Stages, ToldStages};
 use crate::trace::{TraceContext, TraceId};
 use crate::unread::Unread;
-use crate::{grpc, headers, limits, operation, rest};
+use crate::{cross_site, grpc, headers, operation, rest};
+use auth::{Entrance, Gateway, Observer};
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderValue, Version, header};
@@ -217,13 +216,19 @@ async fn run(
     let name = cluster.as_ref().map(|cluster| cluster.members.name());
     let tracer = config.traces.as_ref().map(|traces| Tracer::start(traces, name));
     let tracer = tracer.transpose().map_err(Error::other)?;
-    let logins = Arc::new(Logins::new(&node, party));
+    let observer = Observer {
+        read: |began| stages::note(Stage::Read, began),
+        written: stages::note_write,
+        timed_out: || stages::note_until_now(Stage::Unanswered),
+    };
     let edge = Edge {
-        gate: Arc::new(Gate::new(node.clone(), logins.clone())),
-        rights: Arc::default(),
-        logins,
-        limits: Arc::default(),
-        node,
+        gateway: Arc::new(Gateway::new(
+            node,
+            operation::actions(),
+            party,
+            cluster.is_some(),
+            observer,
+        )),
         config: Arc::new(config),
         metrics: Arc::new(Metrics::new()),
         examination: Arc::default(),
@@ -477,7 +482,7 @@ fn prepare(stream: &TcpStream) -> std::io::Result<()> {
 }
 
 /// Finds out who asks, and whether they may.
-fn let_in(
+async fn let_in(
     edge: &Edge,
     entrance: Entrance,
     operation: Option<&'static Operation>,
@@ -493,19 +498,18 @@ fn let_in(
     let certificate = request.extensions().get::<PeerCertificate>().cloned();
     let headers = request.headers_mut();
     let caller = edge
-        .gate
-        .identify(entrance, from, certificate.as_ref(), headers)?;
-    let access = edge.node.access();
-    if access.is_closed() && entrance == Entrance::Api {
-        edge.limits.let_in(&caller, headers)?;
+        .gateway
+        .authenticate(entrance, from, certificate.as_ref(), headers)
+        .await?;
+    // The node that forwarded a request has checked it, and has removed its `Host`.
+    if entrance == Entrance::Api && !caller.is_forwarded {
+        cross_site::check(request, edge.config.relying_party.as_ref())?;
     }
     match operation {
         // A node that is behind asks the writer, which passes nobody on.
         Some(operation) if edge.is_undecided(&caller, operation, request.headers()) => {}
-        Some(operation) => edge.rights.admit(&access, &caller, operation)?,
-        None if is_for_members && access.is_closed() && !matches!(caller.identity, Identity::Member) => {
-            return Err(ApiError::Credentials("only nodes of this cluster may ask this"));
-        }
+        Some(operation) => edge.gateway.admit(&caller, &operation.action)?,
+        None if is_for_members => edge.gateway.admit_member(&caller)?,
         None => {}
     }
     Ok(Asked::new(operation, caller, trace))
@@ -524,21 +528,17 @@ async fn around(
     let context = TraceContext::of(request.headers());
     let is_grpc = is_grpc(request.headers());
     browser::present(operation, request.headers_mut());
-    let learnt = match foreign_token(request.headers()) {
-        Some(token) => edge.logins.learn(edge.node.access(), token).await,
-        None => Ok(()),
-    };
-    let let_in = learnt.and_then(|()| let_in(&edge, entrance, operation, context.trace, &mut request));
+    let let_in = let_in(&edge, entrance, operation, context.trace, &mut request).await;
     stages.until(Stage::Admit, Instant::now());
     let mut is_passed_on = false;
     let mut response = match let_in {
         Ok(asked) => {
             let log = asked.for_log();
-            is_passed_on = asked.caller.is_passed_on;
+            is_passed_on = asked.caller.is_forwarded;
             if is_grpc && operation.is_some_and(|it| !it.is_stream()) {
                 let timeout = grpc::grpc_timeout(request.headers()).unwrap_or_default();
                 let until = edge.deadline(timeout).into();
-                request = request.map(|body| limits::in_time(body, until));
+                request = request.map(|body| in_time(body, until));
             }
             request.extensions_mut().insert(asked);
             let response;

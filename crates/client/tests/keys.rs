@@ -30,7 +30,7 @@ async fn post(address: &Address, key: Option<&str>, path: &'static str, body: Va
 /// Makes the first administrator, and then a program that may only read. Gives their keys.
 async fn close(node: &Node, address: &Address) -> [String; 2] {
     let time_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let proof = &storage::opening_proofs(node.keys(), &api::opening_words("root", time_s))[0];
+    let proof = &storage::opening_proofs(node.keys(), &auth::opening_words("root", time_s))[0];
     let opening = json!({ "name": "root", "time": time_s.to_string(), "proof": proof });
     let key = |given: Value| given["key"].as_str().unwrap().to_owned();
     let root = key(post(address, None, "/v1/access/open", opening).await);

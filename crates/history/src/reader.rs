@@ -43,6 +43,14 @@ impl Reader {
             .collect()
     }
 
+    /// The row that used this id: an applied transfer, or the record of a failure.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn row_of(&self, id: TransferId) -> Result<Option<StoredRow>, HistoryError> {
+        query::find_id(&self.shared.load(), id, u64::MAX)
+    }
+
     /// Applied transfers and expiries that match.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! Issuers: identity providers whose signed tokens say who somebody is (OAuth 2, OpenID Connect).
 
+mod assurance;
 mod bearer;
 mod claims;
 mod exchange;
@@ -11,6 +12,7 @@ mod sign_on;
 mod signer;
 mod token;
 
+pub use assurance::Assurance;
 pub use bearer::Bearers;
 pub use claims::{ClaimRules, Identity};
 pub use provider::Issuer;

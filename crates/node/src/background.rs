@@ -29,7 +29,7 @@ pub enum Chore {
     /// A flush or merge of the index.
     Index(Job),
     /// A snapshot to write, and how far history was durable by then.
-    Snapshot(SnapshotPosition, Snapshot, Position),
+    Snapshot(SnapshotPosition, Box<Snapshot>, Position),
 }
 
 /// To the background threads. Merges take long and can wait. While a flush waits memory fills up, and while a snapshot

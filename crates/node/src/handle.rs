@@ -109,6 +109,9 @@ pub enum SubmitError {
     /// The idempotency key stands for another request. Nothing was done.
     #[error("the idempotency key stands for another request; nothing was done")]
     KeyTaken,
+    /// One of the request's [`crate::Preconditions`] no longer holds. Nothing was done.
+    #[error("the state changed after the request was authorized; nothing was done")]
+    Outdated,
     /// The request has no events or too many.
     #[error("{0}")]
     Invalid(&'static str),
@@ -238,6 +241,52 @@ pub enum TransferState {
         /// Why, where that is known.
         reason: Option<CreateTransferResult>,
     },
+}
+
+/// What the ledger holds under a transfer id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransferRecord {
+    /// Nothing.
+    Unused,
+    /// A transfer on the schedule. Its timestamp is its due time.
+    Scheduled(Transfer),
+    /// A transfer that was applied, and its row of history.
+    Applied(Transfer, RowNumber),
+    /// A transfer that failed or was cancelled.
+    Failed {
+        /// Why, if that is known.
+        reason: Option<CreateTransferResult>,
+        /// Its row of history.
+        row: RowNumber,
+        /// The timestamp of the last transfer that was applied before it failed.
+        after: TimestampNs,
+    },
+}
+
+impl TransferRecord {
+    /// The transfer, if the record holds one.
+    #[must_use]
+    pub fn transfer(&self) -> Option<&Transfer> {
+        match self {
+            Self::Scheduled(transfer) | Self::Applied(transfer, _) => Some(transfer),
+            Self::Unused | Self::Failed { .. } => None,
+        }
+    }
+
+    /// The record without the transfer's fields.
+    #[must_use]
+    pub fn state(&self) -> TransferState {
+        match *self {
+            Self::Unused => TransferState::Unused,
+            Self::Scheduled(transfer) => TransferState::Scheduled {
+                not_before: transfer.timestamp,
+            },
+            Self::Applied(transfer, _) => TransferState::Applied {
+                timestamp: transfer.timestamp,
+            },
+            Self::Failed { reason, .. } => TransferState::Failed { reason },
+        }
+    }
 }
 
 /// Which transfers on the schedule are asked for.

@@ -6,7 +6,7 @@
 use crate::answer::{PendingReply, ReplySender};
 use crate::bounds::LiveBounds;
 use crate::shares::{Load, Loads, Share};
-use crate::{KeyMarks, Request, RequestBody, SubmitError};
+use crate::{Preconditions, Request, RequestBody, SubmitError};
 use journal::{Block, Draft, Journal, Term};
 use ledger::{Height, Outcome};
 use std::collections::VecDeque;
@@ -38,8 +38,8 @@ pub struct Write {
     pub events: usize,
     /// What is asked.
     pub request: Request,
-    /// Of its idempotency key; few requests have one.
-    pub marks: Option<Box<KeyMarks>>,
+    /// Few requests have any.
+    pub preconditions: Option<Box<Preconditions>>,
     /// Where the answer goes.
     pub reply: ReplySender,
 }
@@ -144,7 +144,7 @@ impl<Read> Inbox<Read> {
         &self,
         share: Share,
         request: Request,
-        marks: Option<Box<KeyMarks>>,
+        preconditions: Option<Box<Preconditions>>,
     ) -> Result<PendingReply, SubmitError> {
         let events = events_of(&request.body)?;
         if self.follows() {
@@ -177,7 +177,7 @@ impl<Read> Inbox<Read> {
             share,
             events,
             request,
-            marks,
+            preconditions,
             reply,
         });
         self.ring(waiting);

@@ -212,7 +212,7 @@ fn index(
             // A start can use a snapshot only when history is durable up to it.
             writer.freeze();
         }
-        chores.give(Chore::Snapshot(position, snapshot, writer.durable()));
+        chores.give(Chore::Snapshot(position, Box::new(snapshot), writer.durable()));
     }
     Ok(block.outcomes)
 }

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod bounds_tests;
 mod feed;
+mod origins;
 mod queries;
 mod schedule;
 mod supply;
@@ -23,8 +24,8 @@ use crate::running::{Beginning, LostTerm, Outside, Running, start};
 use crate::shared::Shared;
 use crate::shares::Share;
 use crate::{
-    Bounds, KeyMarks, NodeError, NodeOptions, ReadError, Reply, Request, RequestBody, Status, SubmitError,
-    trial,
+    Bounds, NodeError, NodeOptions, Preconditions, ReadError, Reply, Request, RequestBody, Status,
+    SubmitError, trial,
 };
 use access::{Access, Change, ChangeResult};
 use history::Reader;
@@ -61,6 +62,7 @@ struct Inner {
     /// What blocks are stamped with.
     clock: Arc<SystemClock>,
     supplied: Mutex<Supplied>,
+    origins: Arc<Mutex<origins::Origins>>,
     places: Places,
     /// Held by a promotion from its beginning to its end.
     promoting: Mutex<()>,
@@ -173,6 +175,7 @@ impl Node {
             keys: source.keys.clone(),
             metadata: MetadataSealer::new(source.keys.clone()),
             supplied: Mutex::new(Supplied::up_to(recovered.head)),
+            origins: Arc::default(),
             places: Places {
                 directory: options.directory.clone(),
                 key_file: Layout::new(options).keys,
@@ -261,8 +264,8 @@ impl Node {
     }
 
     /// [`Node::submit`] on somebody's account: while more is asked than the node can do, callers share it, and the order is that of
-    /// each caller's calls. For a request with an idempotency key: when the key stands for another request, the answer is
-    /// [`SubmitError::KeyTaken`] and nothing is done.
+    /// each caller's calls. If a precondition fails, the answer is [`SubmitError::KeyTaken`] or
+    /// [`SubmitError::Outdated`], and nothing is done.
     ///
     /// # Errors
     /// As [`Node::submit`].
@@ -270,7 +273,7 @@ impl Node {
         &self,
         share: Share,
         request: Request,
-        marks: Option<KeyMarks>,
+        preconditions: Option<Preconditions>,
     ) -> Result<PendingReply, SubmitError> {
         if self.inner.shared.journal_is_silent() {
             return Err(SubmitError::Unavailable {
@@ -280,7 +283,7 @@ impl Node {
         self.inner
             .shared
             .inbox
-            .submit_for(share, request, marks.map(Box::new))
+            .submit_for(share, request, preconditions.map(Box::new))
     }
 
     /// [`Node::submit`] and the wait for its answer, up to the deadline.

@@ -4,7 +4,7 @@ use crate::answer::ReplySender;
 use crate::{Reply, SubmitError};
 use ledger::{
     Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, Ledger, LedgerDescription, LedgerId,
-    Snapshot, TimestampNs, TransferId,
+    Snapshot, TimestampNs, Transfer, TransferId,
 };
 use tokio::sync::oneshot;
 
@@ -24,8 +24,8 @@ pub enum Read {
     Accounts(Vec<AccountId>, oneshot::Sender<Vec<FoundAccount>>),
     Numbers(Vec<AccountNumber>, oneshot::Sender<Vec<FoundAccount>>),
     Whole(oneshot::Sender<WholeLedger>),
-    /// When transfers on the schedule are due, in the order asked; `None` for those that are not on it.
-    Scheduled(Vec<TransferId>, oneshot::Sender<Vec<Option<TimestampNs>>>),
+    /// Transfers on the schedule, in the order asked; `None` for those that are not on it.
+    Scheduled(Vec<TransferId>, oneshot::Sender<Vec<Option<Transfer>>>),
     /// Whether any of these ids of transfers was used.
     AnyUsed(Vec<TransferId>, oneshot::Sender<Result<bool, ArchiveFault>>),
 }
@@ -57,10 +57,7 @@ pub enum ReadAnswer {
     /// Of `Whole`.
     Whole(Box<WholeLedger>, oneshot::Sender<WholeLedger>),
     /// Of `Scheduled`.
-    Scheduled(
-        Vec<Option<TimestampNs>>,
-        oneshot::Sender<Vec<Option<TimestampNs>>>,
-    ),
+    Scheduled(Vec<Option<Transfer>>, oneshot::Sender<Vec<Option<Transfer>>>),
     /// Of `AnyUsed`.
     AnyUsed(
         Result<bool, ArchiveFault>,
@@ -119,9 +116,9 @@ impl Read {
                 return (ReadAnswer::Whole(Box::new(whole), sender), state);
             }
             Self::Scheduled(ids, sender) => {
-                let moment = |id| ledger.scheduled(id).map(|waiting| waiting.transfer.timestamp);
+                let waiting = |id| ledger.scheduled(id).map(|waiting| waiting.transfer);
                 return (
-                    ReadAnswer::Scheduled(ids.into_iter().map(moment).collect(), sender),
+                    ReadAnswer::Scheduled(ids.into_iter().map(waiting).collect(), sender),
                     state,
                 );
             }
@@ -162,7 +159,7 @@ impl ReadAnswer {
         match self {
             Self::Accounts(accounts, sender) => drop(sender.send(accounts)),
             Self::Whole(state, sender) => drop(sender.send(*state)),
-            Self::Scheduled(moments, sender) => drop(sender.send(moments)),
+            Self::Scheduled(waiting, sender) => drop(sender.send(waiting)),
             Self::AnyUsed(used, sender) => drop(sender.send(used)),
             Self::Refusal(sender, error) => sender.send(Err(error)),
             Self::Reply(sender, reply) => sender.send(Ok(reply)),

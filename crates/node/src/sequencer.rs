@@ -156,7 +156,7 @@ impl<A: Archive> Sequencer<A> {
     pub fn write(&mut self, now: TimestampNs, instant: Instant, write: Write) -> Result<(), NodeError> {
         let Write {
             request,
-            marks,
+            preconditions,
             mut reply,
             ..
         } = write;
@@ -173,14 +173,19 @@ impl<A: Archive> Sequencer<A> {
             reply.send(Err(refusal));
             return Ok(());
         }
-        let marks = match marks {
+        if let Some(preconditions) = &preconditions
+            && preconditions.are_outdated(&self.state, &self.archive)?
+        {
+            self.leave_when_durable(ReadAnswer::Refusal(reply, SubmitError::Outdated));
+            return Ok(());
+        }
+        let marks = match preconditions.and_then(|preconditions| preconditions.marks) {
             None => None,
             Some(marks) => match keys::key_use(self.state.ledger(), &self.archive, &marks)? {
                 KeyUse::First => Some(marks),
                 KeyUse::Repeat => None,
                 KeyUse::Other => {
-                    let last = Height(self.open.height.0 - u64::from(!self.has_open()));
-                    self.leave_after(last, ReadAnswer::Refusal(reply, SubmitError::KeyTaken));
+                    self.leave_when_durable(ReadAnswer::Refusal(reply, SubmitError::KeyTaken));
                     return Ok(());
                 }
             },
@@ -215,9 +220,8 @@ impl<A: Archive> Sequencer<A> {
     /// Brings later rules into force with a block of its own, behind the open one.
     fn activate(&mut self, now: TimestampNs, version: u32, reply: ReplySender) -> Result<(), NodeError> {
         if version <= self.state.rules_version() {
-            let last = Height(self.open.height.0 - u64::from(!self.has_open()));
             let answer = Reply::Activated(self.state.rules_version());
-            self.leave_after(last, ReadAnswer::Reply(reply, answer));
+            self.leave_when_durable(ReadAnswer::Reply(reply, answer));
             return Ok(());
         }
         if !self.state.can_follow_rules(version) {
@@ -323,6 +327,12 @@ impl<A: Archive> Sequencer<A> {
         let state = Height(self.open.height.0 - 1);
         let (answer, seen) = read.answer(self.state.ledger_mut(), &self.archive, &self.touched, state);
         self.leave_after(seen, answer);
+    }
+
+    /// Sends an answer once everything that has been applied so far is durable.
+    fn leave_when_durable(&mut self, answer: ReadAnswer) {
+        let last = Height(self.open.height.0 - u64::from(!self.has_open()));
+        self.leave_after(last, answer);
     }
 
     /// Sends an answer once that block is durable.

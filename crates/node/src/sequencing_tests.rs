@@ -152,7 +152,7 @@ fn a_request_and_the_memory_of_its_key_are_one_block_and_nothing_is_refused_for_
         let asked = node
             .shared
             .inbox
-            .submit_for(Share::default(), request, Some(Box::new(marks)));
+            .submit_for(Share::default(), request, Some(Box::new(marks.into())));
         asked.unwrap()
     };
     let (mut first, mut other) = (ask(&node, 1, 901), ask(&node, 2, 902));

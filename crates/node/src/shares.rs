@@ -225,7 +225,7 @@ mod tests {
                 body: RequestBody::CancelScheduled(vec![TransferId(1); events]),
                 deadline: None,
             },
-            marks: None,
+            preconditions: None,
             reply: ReplySender::new(Instant::now()).0,
         }
     }

@@ -2,18 +2,18 @@
 
 use crate::reads::WholeLedger;
 use crate::{TrialBalance, TrialBalanceLine};
-use ledger::{Amount, Balances, Height, LedgerId};
+use ledger::{Account, Amount, Balances, Height, LedgerId};
 use std::collections::BTreeMap;
 
-/// The totals of a ledger in a state.
-pub fn balance(state: &WholeLedger, ledger: LedgerId) -> TrialBalance {
+/// The totals of those accounts of a ledger that `counts` selects.
+pub fn balance(state: &WholeLedger, ledger: LedgerId, counts: impl Fn(&Account) -> bool) -> TrialBalance {
     let mut by_code = BTreeMap::new();
     let mut totals = Balances::default();
     let mut accounts = 0;
     for account in state
         .snapshot
         .accounts()
-        .filter(|account| account.ledger == ledger)
+        .filter(|account| account.ledger == ledger && counts(account))
     {
         let line = by_code.entry(account.code).or_insert(TrialBalanceLine {
             code: account.code,

@@ -415,7 +415,7 @@ async fn what_an_idempotency_key_stands_for_outlives_its_writer() {
             body: payments(id..id + 1),
             deadline: None,
         };
-        node.submit_for(Share::default(), request, Some(marks))
+        node.submit_for(Share::default(), request, Some(marks.into()))
             .unwrap()
             .await
             .unwrap()

@@ -26,7 +26,7 @@ async fn ask(node: &Node, body: RequestBody, marks: Option<KeyMarks>) -> Result<
         body,
         deadline: None,
     };
-    node.submit_for(Share::default(), request, marks)
+    node.submit_for(Share::default(), request, marks.map(Into::into))
         .unwrap()
         .await
         .unwrap()

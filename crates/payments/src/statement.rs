@@ -305,7 +305,7 @@ fn write_entries(
         more = after.is_some();
     }
     if sums.credits_posted.0 != frame.credits() || sums.debits_posted.0 != frame.debits() {
-        let text = "the entries do not lead from the opening to the closing balance".to_owned();
+        let text = "the entries do not lead from the opening to the closing balance; a policy may hide some of them from you".to_owned();
         return Err(PaymentsError::Statement(text));
     }
     let mut rows: Vec<EntryRow> = reserved.into_values().collect();

@@ -1,20 +1,31 @@
-//! Who may do what: Cedar policies over roles, ledgers, accounts and amounts. Default: nothing.
+//! Authorization decisions from roles and Cedar policies. Whatever no policy permits is denied.
 //!
-//! Owns: the schema that policies are checked against, what each role may do, decisions and why. Must not: know who somebody is, or
-//! do I/O. A decision is remembered under just those circumstances that some policy asks about, so it costs far less than a request.
+//! Cedar parses and validates policies. Each one is then compiled to a condition tree whose common comparisons are evaluated directly,
+//! because calling Cedar for every transfer of a batch would cost more than booking it. Cedar evaluates every other expression.
+//! This crate does no I/O and does not authenticate anyone.
 
 #![deny(missing_docs)]
 
-mod decide;
-mod mentioned;
-mod question;
-mod schema;
+mod action;
+mod cedar;
+mod compare;
+mod compile;
+mod condition;
+mod event;
+mod grant;
+mod lint;
+mod policies;
+mod samples;
+mod source;
 
-pub use decide::{Decision, Policies, PolicyError};
-pub use question::{Circumstances, Party, Question};
-pub use schema::Action;
+pub use action::{Action, Control, Target, schema};
+pub use compare::{Comparer, Difference};
+pub use event::{Environment, Event, Flags, Party};
+pub use grant::{Decision, Evaluator, Grant, Verdict};
+pub use policies::{Policies, PolicyError, Problem};
+pub use source::{BYTES_MAX, NESTING_MAX, OPERATORS_MAX, POLICIES_MAX};
 
-/// The roles that there are without any policy of your own.
+/// The built-in roles.
 pub const ROLE_NAMES: [&str; 8] = [
     "viewer",
     "teller",
@@ -26,5 +37,5 @@ pub const ROLE_NAMES: [&str; 8] = [
     "administrator",
 ];
 
-/// The policies of the roles, as they are written.
+/// The policies of the built-in roles.
 pub const ROLES: &str = include_str!("roles.cedar");

@@ -36,14 +36,17 @@ impl Administration {
     /// The same for who is about to get a key: the file for it need not exist yet.
     pub fn as_stranger(remote: &RemoteArgs) -> Result<Self> {
         let tls: Tls = remote.tls.tls()?.for_url(&remote.address).context("--address")?;
-        Ok(Self {
-            address: place(&remote.address)?,
-            options: Options {
-                tls,
-                answer_bytes_max: ANSWER_BYTES_MAX,
-                ..Options::new(PATIENCE)
-            },
-        })
+        Ok(Self::at(place(&remote.address)?, tls))
+    }
+
+    /// A client without a credential.
+    pub fn at(address: Address, tls: Tls) -> Self {
+        let options = Options {
+            tls,
+            answer_bytes_max: ANSWER_BYTES_MAX,
+            ..Options::new(PATIENCE)
+        };
+        Self { address, options }
     }
 
     /// The same node, asked by somebody else.
@@ -69,6 +72,13 @@ impl Administration {
     pub fn url(&self) -> String {
         let scheme = if self.options.tls.is_on() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)
+    }
+
+    /// Whether the node did not accept the credential.
+    pub fn is_unauthenticated(error: &Error) -> bool {
+        error
+            .downcast_ref::<Refusal>()
+            .is_some_and(|refusal| refusal.status == 401)
     }
 
     pub fn get(&self, path: &str) -> Result<Value> {
@@ -110,15 +120,41 @@ impl Administration {
     }
 }
 
-/// What a node says against a request, with the field that it is about.
+/// A node's refusal of a request.
+#[derive(Debug)]
+struct Refusal {
+    status: u64,
+    message: String,
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(&logs::shown(&self.message))
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// The refusal in a problem document, with the field that it is about.
 fn refusal(problem: &Value) -> Error {
     let field = ["pointer", "parameter"]
         .iter()
         .find_map(|name| problem[name].as_str());
     let detail = problem["detail"].as_str().unwrap_or("no reason is given");
-    match field.filter(|field| !detail.starts_with(field)) {
-        Some(field) => anyhow!("{}: {detail}", field.trim_start_matches('/')),
-        None => anyhow!("{detail}"),
+    Error::new(Refusal {
+        status: problem["status"].as_u64().unwrap_or_default(),
+        message: match field.filter(|field| !detail.starts_with(field)) {
+            Some(field) => format!("{}: {detail}", field.trim_start_matches('/')),
+            None => detail.to_owned(),
+        },
+    })
+}
+
+/// Prints the warnings of a response.
+pub fn print_warnings(response: &Value) {
+    let warnings = response["warnings"].as_array().into_iter().flatten();
+    for warning in warnings.filter_map(Value::as_str) {
+        eprintln!("warning: {}", logs::shown(warning));
     }
 }
 

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use connect::{Address, Host, Secret, Tls, Token};
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// Names another file than the usual one.
@@ -22,11 +22,56 @@ pub fn path() -> Result<PathBuf> {
     Ok(settings.join("shanraq/key"))
 }
 
-/// Keeps a key for the commands to come, and says where. One that is there is replaced.
+/// Stores a key for later commands, and returns where. A key that was there is kept in a file beside it, because it may be the only
+/// copy; only a session that `login` stored is replaced.
 pub fn save(key: &str) -> Result<PathBuf> {
     let path = path()?;
+    if path.exists() && !holds_session()? {
+        let unused = (1..)
+            .map(|number| beside(&path, &format!("replaced-{number}")))
+            .find(|name| !name.exists());
+        let kept = unused.expect("the numbers do not end");
+        fs::copy(&path, &kept)
+            .with_context(|| format!("cannot keep the key in {} as {}", path.display(), kept.display()))?;
+        eprintln!(
+            "the key that was in {} is replaced; it is now in {}",
+            path.display(),
+            kept.display()
+        );
+    }
     keep(&path, key)?;
     Ok(path)
+}
+
+fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{suffix}"));
+    name.into()
+}
+
+/// The public id of the stored key.
+fn stored_id(path: &Path) -> Option<String> {
+    let text = fs::read_to_string(path).ok()?;
+    storage::access_key_parts(text.trim()).map(|(id, _)| id.to_owned())
+}
+
+/// Records that the stored key is a session, which the next login may replace.
+pub fn mark_as_session() -> Result<()> {
+    let path = path()?;
+    keep(&beside(&path, "session"), &stored_id(&path).unwrap_or_default())
+}
+
+/// Whether the stored key is the session of the last `login`.
+pub fn holds_session() -> Result<bool> {
+    let path = path()?;
+    let session = fs::read_to_string(beside(&path, "session")).unwrap_or_default();
+    Ok(stored_id(&path).is_some_and(|id| id == session.trim()))
+}
+
+/// Removes the stored key.
+pub fn remove() -> Result<()> {
+    let path = path()?;
+    fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))
 }
 
 /// What a login gave this device, beside the key: with it, failures of others delay nobody here.
@@ -37,20 +82,15 @@ pub fn device() -> Result<PathBuf> {
 /// Writes a file that nobody else may read.
 pub fn keep(path: &Path, text: &str) -> Result<()> {
     let write = || -> std::io::Result<()> {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
-        }
-        let beside = path.with_extension("new");
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&beside)?;
-        file.set_permissions(fs::Permissions::from_mode(0o600))?;
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder = folder.unwrap_or(Path::new("."));
+        fs::create_dir_all(folder)?;
+        // It is created with mode 0600.
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
         writeln!(file, "{text}")?;
-        file.sync_all()?;
-        fs::rename(&beside, path)
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+        Ok(())
     };
     write().with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,5 +1,8 @@
 //! The `shanraq` binary: the ledger node and the command line. Owns: the commands and their exit codes.
 
+#[macro_use]
+mod printing;
+
 mod address;
 mod administration;
 mod amount;
@@ -91,6 +94,7 @@ enum Command {
     Role(commands::user::RoleArgs),
     Key(commands::key::KeyArgs),
     Login(commands::login::LoginArgs),
+    Logout(commands::logout::LogoutArgs),
     Session(commands::session::SessionArgs),
     Issuer(commands::issuer::IssuerArgs),
     Policy(commands::policy::PolicyArgs),
@@ -167,6 +171,7 @@ fn main() -> ExitCode {
         Command::Role(args) => commands::user::run_roles(&args),
         Command::Key(args) => commands::key::run(&args),
         Command::Login(args) => commands::login::run(&args),
+        Command::Logout(args) => commands::logout::run(&args),
         Command::Session(args) => commands::session::run(&args),
         Command::Issuer(args) => commands::issuer::run(&args),
         Command::Policy(args) => commands::policy::run(&args),

@@ -100,7 +100,9 @@ pub fn print(values: &[Value], json: bool) -> Result<()> {
         if number > 0 {
             println!();
         }
-        lines(value).iter().for_each(|line| println!("{line}"));
+        lines(value)
+            .iter()
+            .for_each(|line| println!("{}", logs::shown(line)));
     }
     Ok(())
 }
@@ -169,9 +171,9 @@ impl AccountList {
         let (debits, credits) = (amount("debits_posted"), amount("credits_posted"));
         let (ledger, code) = (value["ledger"].to_string(), value["code"].to_string());
         let currency = if scale.is_some() {
-            text("currency")
+            logs::shown(text("currency"))
         } else {
-            "minor"
+            "minor".to_owned()
         };
         println!(
             "{ledger:>10} {code:>6} {debits:>24} {credits:>24} {currency:<8}  {}",

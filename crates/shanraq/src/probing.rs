@@ -56,7 +56,7 @@ impl Probe {
         Self {
             client,
             ledger,
-            accounts: api::probed_accounts(u16::from_be_bytes([hash[0], hash[1]])),
+            accounts: auth::probed_accounts(u16::from_be_bytes([hash[0], hash[1]])),
             rounds: 0,
             last: None,
         }
@@ -121,7 +121,7 @@ impl Probe {
     fn next_transfer(&self) -> Transfer {
         let [debit_account_id, credit_account_id] = self.accounts;
         Transfer {
-            id: api::probed_transfer(rand::random()),
+            id: auth::probed_transfer(rand::random()),
             debit_account_id,
             credit_account_id,
             amount: Amount(1),

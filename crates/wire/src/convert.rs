@@ -251,6 +251,8 @@ pub fn result_to_wire(reply: &TransferReply) -> v1::TransferResult {
             credit_credits_posted: high(credit.credits_posted.0),
         }),
         reason: reply.reason.map_or(0, |reason| i32::from(reason.code())),
+        debit_hidden: false,
+        credit_hidden: false,
     }
 }
 

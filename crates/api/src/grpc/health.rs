@@ -32,7 +32,7 @@ pub(crate) struct Service {
 
 async fn state(edge: &Edge, service: &str) -> ServingStatus {
     let is_well = match service {
-        DEEP => !edge.node.is_stopping() && ailments(edge).await.is_empty(),
+        DEEP => !edge.gateway.is_stopping() && ailments(edge).await.is_empty(),
         _ => is_ready(edge, Role::Any),
     };
     match (service == DEEP || KNOWN.contains(&service), is_well) {

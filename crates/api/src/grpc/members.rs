@@ -45,7 +45,7 @@ impl Members for Service {
         if !self.is_writer() {
             return Err(no_writer().into());
         }
-        let feed = self.edge.node.sealed_feed(Height(request.into_inner().from));
+        let feed = self.edge.gateway.sealed_feed(Height(request.into_inner().from));
         let state = Some((feed, self.edge.stopping.clone()));
         let blocks = futures::stream::unfold(state, |state| async move {
             let (mut feed, mut stopping) = state?;
@@ -73,7 +73,7 @@ impl Members for Service {
         if !cluster.members.confirm().await {
             return Err(no_writer().into());
         }
-        let height = self.edge.node.status().height.0;
+        let height = self.edge.gateway.status().height.0;
         Ok(Response::new(ConfirmReply { height }))
     }
 
@@ -81,7 +81,7 @@ impl Members for Service {
         let Some(cluster) = self.edge.cluster.as_ref() else {
             return Err(no_writer().into());
         };
-        let node = &self.edge.node;
+        let node = &self.edge.gateway;
         let ledger_ns = match self.is_writer() {
             true => node.ledger_time().0,
             false => 0,

@@ -11,8 +11,8 @@ mod submit;
 use crate::call::{Asked, Call};
 use crate::edge::{Edge, check_count};
 use crate::error::{ApiError, Place};
-use crate::keys::RequestKey;
 use crate::stages::{self, Stage};
+use auth::{Filtered, RequestKey, TransferResults};
 use axum::http::HeaderMap;
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
@@ -95,7 +95,11 @@ impl Ledger for Service {
             for (index, account) in (0..).zip(&mut events.events) {
                 fill_id(&mut account.id.0, key.as_ref(), index);
             }
-            let replies = self.edge.create_accounts(&call, events, key.as_ref()).await?;
+            let replies = self
+                .edge
+                .gateway
+                .create_accounts(call.request(), events, key.as_ref())
+                .await?;
             Ok(accounts_reply(&replies))
         })
         .await
@@ -113,7 +117,11 @@ impl Ledger for Service {
             for (index, transfer) in (0..).zip(&mut events.events) {
                 fill_id(&mut transfer.id.0, key.as_ref(), index);
             }
-            let replies = self.edge.create_transfers(&call, events, key.as_ref()).await?;
+            let replies = self
+                .edge
+                .gateway
+                .create_transfers(call.request(), events, key.as_ref())
+                .await?;
             Ok(transfers_reply(&replies))
         })
         .await
@@ -130,7 +138,7 @@ impl Ledger for Service {
             let asked = (RequestKind::Transaction, postings.len());
             let key = self.edge.request_key(&call, headers.as_ref(), asked).await?;
             fill_id(&mut head.id, key.as_ref(), 0);
-            let reply = self
+            let (ids, reply) = self
                 .edge
                 .create_transaction(&call, &head, &postings, metadata, key.as_ref())
                 .await?;
@@ -139,12 +147,8 @@ impl Ledger for Service {
                 committed: repeated || reply.outcome == TransactionOutcome::Committed,
                 repeated,
                 id: Some(head.id.into()),
-                transfer_ids: reply
-                    .transfers
-                    .iter()
-                    .map(|transfer| transfer.id.0.into())
-                    .collect(),
-                results: reply.replies.iter().map(convert::result_to_wire).collect(),
+                transfer_ids: ids.iter().map(|id| id.0.into()).collect(),
+                results: transfers_reply(&reply.results).results,
             })
         })
         .await
@@ -164,7 +168,11 @@ impl Ledger for Service {
     ) -> Answer<v1::DescribeLedgerReply> {
         self.answer(request, |call, request| async move {
             let description = description(request.into_inner())?;
-            let result = self.edge.describe_ledger(&call, description).await?;
+            let result = self
+                .edge
+                .gateway
+                .describe_ledger(call.request(), description)
+                .await?;
             Ok(v1::DescribeLedgerReply {
                 result: i32::from(result.code()),
             })
@@ -329,7 +337,7 @@ fn events<W, E>(
             kept.push((index, json));
         }
     }
-    Ok(edge.events(events, kept))
+    Ok(edge.gateway.events(events, kept))
 }
 
 /// Metadata in the form in which it is kept; in protobuf an empty text is none.
@@ -368,15 +376,20 @@ fn description(request: v1::DescribeLedgerRequest) -> Result<LedgerDescription, 
     convert::description_from_wire(wire).map_err(|error| field(error.field, error.detail))
 }
 
-fn accounts_reply(replies: &[ledger::AccountReply]) -> v1::CreateAccountsReply {
+fn accounts_reply(replies: &Filtered<Vec<ledger::AccountReply>>) -> v1::CreateAccountsReply {
     v1::CreateAccountsReply {
         results: replies.iter().map(convert::account_result_to_wire).collect(),
     }
 }
 
-fn transfers_reply(replies: &[ledger::TransferReply]) -> v1::CreateTransfersReply {
+fn transfers_reply(results: &Filtered<TransferResults>) -> v1::CreateTransfersReply {
+    let results = results.iter().map(|(reply, hidden)| v1::TransferResult {
+        debit_hidden: hidden.debit,
+        credit_hidden: hidden.credit,
+        ..convert::result_to_wire(reply)
+    });
     v1::CreateTransfersReply {
-        results: replies.iter().map(convert::result_to_wire).collect(),
+        results: results.collect(),
     }
 }
 

@@ -4,9 +4,10 @@ use super::{Service, account_ids, field, transfer_ids};
 use crate::call::Call;
 use crate::error::{ApiError, Place};
 use crate::rest::{PageKind, nanoseconds, page_from, page_token};
+use auth::{Filtered, Page, VisibleTransfer, VisibleTrialBalance};
 use history::{Filter, Order};
-use ledger::{AccountId, Code, LedgerId, RowKind, TimestampNs};
-use node::{AccountEntries, AccountView, Page, TransferView};
+use ledger::{AccountId, Code, LedgerId, TimestampNs};
+use node::{AccountEntries, AccountView};
 use tonic::Request;
 use wire::convert;
 use wire::v1;
@@ -18,11 +19,7 @@ impl Service {
         request: Request<v1::LookupRequest>,
     ) -> Result<v1::AccountPage, ApiError> {
         let ids = account_ids(request.get_ref())?;
-        let items = self
-            .edge
-            .by_id(&call, ids.len(), self.edge.node.accounts(ids))
-            .await?;
-        account_page(Page { items, next: None })
+        account_page(self.edge.gateway.lookup_accounts(call.request(), ids).await?)
     }
 
     pub(super) async fn read_transfers(
@@ -31,11 +28,7 @@ impl Service {
         request: Request<v1::LookupRequest>,
     ) -> Result<v1::TransferPage, ApiError> {
         let ids = transfer_ids(request.get_ref())?;
-        let items = self
-            .edge
-            .by_id(&call, ids.len(), self.edge.node.transfers(ids))
-            .await?;
-        transfer_page(Page { items, next: None })
+        transfer_page(self.edge.gateway.lookup_transfers(call.request(), ids).await?)
     }
 
     pub(super) async fn find_accounts(
@@ -48,11 +41,7 @@ impl Service {
             return Err(field("of", "is for transfers only"));
         }
         let filter = filter(query, PageKind::Accounts)?;
-        account_page(
-            self.edge
-                .read(&call, self.edge.node.query_accounts(filter))
-                .await?,
-        )
+        account_page(self.edge.gateway.query_accounts(call.request(), filter).await?)
     }
 
     pub(super) async fn find_transfers(
@@ -75,7 +64,8 @@ impl Service {
         };
         transfer_page(
             self.edge
-                .read(&call, self.edge.node.query_transfers(of, filter))
+                .gateway
+                .query_transfers(call.request(), of, filter)
                 .await?,
         )
     }
@@ -88,11 +78,7 @@ impl Service {
         let request = request.get_ref();
         let account = AccountId(convert::number(request.account_id));
         let at = moment("at", if request.at == 0 { u64::MAX } else { request.at })?;
-        self.edge.judge_account(&call, account).await?;
-        let balance = self
-            .edge
-            .read(&call, self.edge.node.balance_at(account, at))
-            .await?;
+        let balance = self.edge.gateway.balance_at(call.request(), account, at).await?;
         Ok(v1::AccountBalanceReply {
             timestamp: balance.timestamp.0,
             balances: Some(convert::balances_to_wire(&balance.balances)),
@@ -105,10 +91,8 @@ impl Service {
         request: Request<v1::TrialBalanceRequest>,
     ) -> Result<v1::TrialBalanceReply, ApiError> {
         let ledger = LedgerId(request.get_ref().ledger);
-        let trial = self
-            .edge
-            .read(&call, self.edge.node.trial_balance(ledger))
-            .await?;
+        let trial = self.edge.gateway.trial_balance(call.request(), ledger).await?;
+        let VisibleTrialBalance { trial, is_restricted } = trial.into_inner();
         let line = |line: &node::TrialBalanceLine| v1::TrialBalanceLine {
             code: u32::from(line.code.0),
             accounts: line.accounts,
@@ -120,6 +104,7 @@ impl Service {
             timestamp: trial.timestamp.0,
             totals: Some(convert::balances_to_wire(&trial.totals)),
             accounts: trial.accounts,
+            restricted: is_restricted,
             by_code: trial.by_code.iter().map(line).collect(),
         })
     }
@@ -129,7 +114,7 @@ impl Service {
         call: Call,
         _: Request<v1::ListLedgersRequest>,
     ) -> Result<v1::ListLedgersReply, ApiError> {
-        let ledgers = self.edge.read(&call, self.edge.node.ledgers()).await?;
+        let ledgers = self.edge.gateway.ledgers(call.request()).await?;
         Ok(v1::ListLedgersReply {
             ledgers: ledgers.iter().map(convert::description_to_wire).collect(),
         })
@@ -152,7 +137,7 @@ fn filter(query: &v1::QueryRequest, kind: PageKind) -> Result<Filter, ApiError> 
         "" => None,
         token => Some(page_from(token, kind).map_err(|detail| field("page", detail))?),
     };
-    let filter = Filter {
+    let mut filter = Filter {
         account: None,
         user_data_128: convert::number(query.user_data_128),
         user_data_64: query.user_data_64,
@@ -163,8 +148,9 @@ fn filter(query: &v1::QueryRequest, kind: PageKind) -> Result<Filter, ApiError> 
         timestamp_max: moment("timestamp_max", query.timestamp_max)?,
         limit: query.limit,
         order,
-        after,
+        after: None,
     };
+    after.into_iter().for_each(|token| token.continue_in(&mut filter));
     filter.validate().map_err(|error| {
         let name = if error == history::FilterError::Limit {
             "limit"
@@ -184,7 +170,8 @@ pub(super) fn text(json: Option<Vec<u8>>) -> Result<String, ApiError> {
     })
 }
 
-fn account_page(page: Page<AccountView>) -> Result<v1::AccountPage, ApiError> {
+fn account_page(page: Filtered<Page<AccountView>>) -> Result<v1::AccountPage, ApiError> {
+    let page = page.into_inner();
     let next_page = page
         .next
         .map_or(String::new(), |after| page_token(PageKind::Accounts, after));
@@ -201,7 +188,8 @@ fn account_page(page: Page<AccountView>) -> Result<v1::AccountPage, ApiError> {
     })
 }
 
-fn transfer_page(page: Page<TransferView>) -> Result<v1::TransferPage, ApiError> {
+fn transfer_page(page: Filtered<Page<VisibleTransfer>>) -> Result<v1::TransferPage, ApiError> {
+    let page = page.into_inner();
     let next_page = page
         .next
         .map_or(String::new(), |after| page_token(PageKind::Transfers, after));
@@ -213,16 +201,15 @@ fn transfer_page(page: Page<TransferView>) -> Result<v1::TransferPage, ApiError>
 }
 
 /// A row of history.
-pub(super) fn stored_transfer(view: TransferView) -> Result<v1::StoredTransfer, ApiError> {
-    let metadata_json = text(view.metadata)?;
-    let row = &view.row;
+pub(super) fn stored_transfer(row: VisibleTransfer) -> Result<v1::StoredTransfer, ApiError> {
+    let metadata_json = text(row.metadata)?;
     Ok(v1::StoredTransfer {
         transfer: Some(v1::Transfer {
             metadata_json,
             ..convert::transfer_to_wire(&row.transfer)
         }),
-        expired: row.kind == RowKind::Expired,
-        debit_balances: Some(convert::balances_to_wire(&row.debit_balances)),
-        credit_balances: Some(convert::balances_to_wire(&row.credit_balances)),
+        expired: row.is_expiry,
+        debit_balances: row.debit_balances.as_ref().map(convert::balances_to_wire),
+        credit_balances: row.credit_balances.as_ref().map(convert::balances_to_wire),
     })
 }

@@ -7,8 +7,9 @@ use crate::edge::check_count;
 use crate::error::{ApiError, Place};
 use crate::rest::requests::LIMIT_DEFAULT;
 use crate::rest::{scheduled_after, scheduled_page_token};
+use auth::VisibleWaitingTransfer;
 use ledger::{AccountId, TransferId};
-use node::{ScheduledQuery, TransferState, WaitingTransfer};
+use node::{ScheduledQuery, TransferState};
 use tonic::Request;
 use wire::convert;
 use wire::v1::{self, transfer_state};
@@ -22,7 +23,7 @@ impl Service {
         let ids = request.into_inner().ids;
         check_count(ids.len(), || Place::Field("ids".to_owned()))?;
         let ids = ids.into_iter().map(|id| TransferId(id.into())).collect();
-        let results = self.edge.cancel_transfers(&call, ids).await?;
+        let results = self.edge.gateway.cancel_transfers(call.request(), ids).await?;
         Ok(v1::CancelTransfersReply {
             results: results.iter().map(|result| i32::from(result.code())).collect(),
         })
@@ -34,8 +35,12 @@ impl Service {
         request: Request<v1::LookupRequest>,
     ) -> Result<v1::TransferStatesReply, ApiError> {
         let ids = transfer_ids(request.get_ref())?;
-        let states = self.edge.node.transfer_states(ids.clone());
-        let states = self.edge.read(&call, states).await?;
+        let states = self
+            .edge
+            .gateway
+            .transfer_states(call.request(), &ids)
+            .await?
+            .into_inner();
         let states = ids
             .into_iter()
             .zip(states)
@@ -67,8 +72,10 @@ impl Service {
         };
         let page = self
             .edge
-            .read(&call, self.edge.node.scheduled_transfers(query))
-            .await?;
+            .gateway
+            .scheduled_transfers(call.request(), query)
+            .await?
+            .into_inner();
         let transfers = page.items.into_iter().map(waiting_to_wire);
         Ok(v1::ScheduledTransferPage {
             transfers: transfers.collect::<Result<_, _>>()?,
@@ -77,13 +84,15 @@ impl Service {
     }
 }
 
-fn waiting_to_wire(waiting: WaitingTransfer) -> Result<v1::ScheduledTransfer, ApiError> {
+fn waiting_to_wire(visible: VisibleWaitingTransfer) -> Result<v1::ScheduledTransfer, ApiError> {
+    let waiting = visible.waiting;
     Ok(v1::ScheduledTransfer {
         transfer: Some(v1::Transfer {
             metadata_json: text(waiting.metadata)?,
             ..convert::event_to_wire(&waiting.transfer)
         }),
         accepted: waiting.accepted.0,
+        author: visible.author.unwrap_or_default(),
     })
 }
 

@@ -6,14 +6,14 @@
 
 use super::{accounts, accounts_reply, description, field, transfers, transfers_reply};
 use crate::call::Call;
-use crate::edge::{Edge, Pending};
+use crate::edge::Edge;
 use crate::ended::{Ended, Protocol};
 use crate::error::ApiError;
 use crate::stages::Stages;
 use crate::trace::TraceContext;
+use auth::{Pending, Write, WriteResult};
 use futures::Stream;
 use ledger::EVENTS_PER_REQUEST_MAX;
-use node::{Reply, RequestBody};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,7 +50,7 @@ pub(super) fn start(edge: Edge, call: Call, requests: Streaming<v1::SubmitReques
                 Ok(under_way) => {
                     let context = under_way.context.clone();
                     let stages = Stages::new(under_way.begun);
-                    let ((reply, code), stages) = stages.during(answer(under_way)).await;
+                    let ((reply, code), stages) = stages.during(answer(&edge, under_way)).await;
                     let took = stages.begun.elapsed();
                     edge.metrics.grpc(operation, code, took);
                     edge.ended(&Ended {
@@ -104,7 +104,9 @@ async fn read(
         let sequence = request.sequence;
         let begun = Instant::now();
         let context = TraceContext::said(&request.traceparent, &request.tracestate);
-        let answer = submit(&edge, &call, request).await;
+        // Every earlier request holds at least one permit until it has its result.
+        let earlier = async { drop(events.acquire_many(EVENTS_MAX as u32 - permits).await) };
+        let answer = submit(&edge, &call, request, earlier).await;
         place.send(Ok(UnderWay {
             sequence,
             begun,
@@ -123,55 +125,44 @@ fn count(request: &v1::SubmitRequest) -> usize {
     }
 }
 
-async fn submit(edge: &Edge, call: &Call, request: v1::SubmitRequest) -> Result<Pending, ApiError> {
+async fn submit(
+    edge: &Edge,
+    call: &Call,
+    request: v1::SubmitRequest,
+    earlier: impl Future<Output = ()>,
+) -> Result<Pending, ApiError> {
     let timeout = match request.timeout_ms {
         0 => None,
         ms => Some(Duration::from_millis(u64::from(ms))),
     };
-    let deadline = edge.deadline(timeout);
-    let call = Call {
-        deadline,
-        ..call.clone()
+    let asked = auth::Request {
+        deadline: edge.deadline(timeout),
+        ..call.request()
     };
-    let body = match request.body {
-        Some(submit_request::Body::Accounts(request)) => {
-            RequestBody::CreateAccounts(accounts(edge, request)?)
-        }
-        Some(submit_request::Body::Transfers(request)) => {
-            RequestBody::CreateTransfers(transfers(edge, request)?)
-        }
-        Some(submit_request::Body::Ledger(request)) => RequestBody::DescribeLedger(description(request)?),
+    let write = match request.body {
+        Some(submit_request::Body::Accounts(request)) => Write::Accounts(accounts(edge, request)?),
+        Some(submit_request::Body::Transfers(request)) => Write::Transfers(transfers(edge, request)?),
+        Some(submit_request::Body::Ledger(request)) => Write::Ledger(description(request)?),
         None => return Err(field("body", "is missing")),
     };
-    edge.submit(&call, body, None).await
+    Ok(edge.gateway.submit(asked, write, earlier).await?)
 }
 
-async fn answer(under_way: UnderWay) -> (v1::SubmitReply, tonic::Code) {
+async fn answer(edge: &Edge, under_way: UnderWay) -> (v1::SubmitReply, tonic::Code) {
     let answer = match under_way.answer {
-        Ok(pending) => pending.answer().await,
+        Ok(pending) => edge.gateway.result(pending).await.map_err(ApiError::from),
         Err(error) => Err(error),
     };
-    let (body, code) = match answer {
-        Ok(Reply::Accounts(replies)) => (
-            submit_reply::Body::Accounts(accounts_reply(&replies)),
-            tonic::Code::Ok,
-        ),
-        Ok(Reply::Transfers(replies)) => (
-            submit_reply::Body::Transfers(transfers_reply(&replies)),
-            tonic::Code::Ok,
-        ),
-        Ok(Reply::Described(result)) => {
-            let reply = v1::DescribeLedgerReply {
-                result: i32::from(result.code()),
-            };
-            (submit_reply::Body::Ledger(reply), tonic::Code::Ok)
-        }
-        // Nothing else can be asked in a stream.
-        Ok(Reply::Cancelled(_) | Reply::Access(_) | Reply::Activated(_)) => {
-            let fault = ApiError::Fault;
-            (submit_reply::Body::Failure(fault.failure()), fault.grpc_code())
-        }
-        Err(error) => (submit_reply::Body::Failure(error.failure()), error.grpc_code()),
+    let code = answer
+        .as_ref()
+        .map_or_else(ApiError::grpc_code, |_| tonic::Code::Ok);
+    let body = match answer {
+        Ok(WriteResult::Accounts(replies)) => submit_reply::Body::Accounts(accounts_reply(&replies)),
+        Ok(WriteResult::Transfers(results)) => submit_reply::Body::Transfers(transfers_reply(&results)),
+        Ok(WriteResult::Ledger(result)) => submit_reply::Body::Ledger(v1::DescribeLedgerReply {
+            result: i32::from(result.code()),
+        }),
+        Err(error) => submit_reply::Body::Failure(error.failure()),
     };
     (
         v1::SubmitReply {

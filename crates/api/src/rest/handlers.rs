@@ -6,21 +6,18 @@ use super::{openapi, params, views};
 use crate::call::{Asked, Call};
 use crate::edge::Edge;
 use crate::error::ApiError;
-use crate::keys::RequestKey;
 use crate::readiness::{Role, ailments, is_ready};
 use crate::stages::{self, Stage};
 use ::metrics::{Counted, Exposition};
+use auth::RequestKey;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
-use ledger::{
-    AccountId, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs, TransactionOutcome, TransferFlags, TransferId,
-};
-use node::{AccountEntries, Page, TransferView, WriterLocation};
+use ledger::{AccountId, LedgerId, TimestampNs, TransactionOutcome, TransferId};
+use node::{AccountEntries, WriterLocation};
 use serde::Serialize;
-use wire::derive_leg_id;
 use wire::keys::RequestKind;
 
 pub(super) type Answer = Result<Response, ApiError>;
@@ -116,8 +113,11 @@ pub(crate) async fn create_accounts(State(edge): State<Edge>, call: Call, reques
     let asked = (RequestKind::Accounts, batch.events.len());
     let key = input.key(&edge, &call, asked).await?;
     let ids = fill_ids(key.as_ref(), &mut batch, |account, id| account.id = AccountId(id));
-    let events = edge.events(batch.events, batch.metadata);
-    let replies = edge.create_accounts(&call, events, key.as_ref()).await?;
+    let events = edge.gateway.events(batch.events, batch.metadata);
+    let replies = edge
+        .gateway
+        .create_accounts(call.request(), events, key.as_ref())
+        .await?;
     let results = replies
         .iter()
         .zip(ids)
@@ -134,8 +134,11 @@ pub(crate) async fn create_transfers(State(edge): State<Edge>, call: Call, reque
     let ids = fill_ids(key.as_ref(), &mut batch, |transfer, id| {
         transfer.id = TransferId(id);
     });
-    let events = edge.events(batch.events, batch.metadata);
-    let replies = edge.create_transfers(&call, events, key.as_ref()).await?;
+    let events = edge.gateway.events(batch.events, batch.metadata);
+    let replies = edge
+        .gateway
+        .create_transfers(call.request(), events, key.as_ref())
+        .await?;
     let results = replies
         .iter()
         .zip(ids)
@@ -152,7 +155,7 @@ pub(crate) async fn create_transaction(State(edge): State<Edge>, call: Call, req
     if let (false, Some(key)) = (read.has_id, &key) {
         read.head.id = key.id(0);
     }
-    let reply = edge
+    let (ids, reply) = edge
         .create_transaction(&call, &read.head, &read.postings, read.metadata, key.as_ref())
         .await?;
     let (result, failed_transfer) = match reply.outcome {
@@ -160,13 +163,13 @@ pub(crate) async fn create_transaction(State(edge): State<Edge>, call: Call, req
         TransactionOutcome::AlreadyCommitted => ("already_committed", None),
         TransactionOutcome::Refused { index, result } => (result.name(), Some(index)),
     };
-    let legs = reply.replies.iter().zip(&reply.transfers);
+    let legs = reply.results.iter().zip(ids);
     json(&views::TransactionResult {
         result,
         id: views::Text(read.head.id),
         failed_transfer,
         transfers: legs
-            .map(|(reply, transfer)| views::transfer_result(reply, Some(transfer.id.0)))
+            .map(|(reply, id)| views::transfer_result(reply, Some(id.0)))
             .collect(),
     })
 }
@@ -175,23 +178,25 @@ pub(crate) async fn lookup_accounts(State(edge): State<Edge>, call: Call, reques
     let input = Input::read(&edge, &call, request).await?;
     let ids = requests::lookup(&input.body)?;
     let ids: Vec<_> = ids.into_iter().map(AccountId).collect();
-    let items = edge.by_id(&call, ids.len(), edge.node.accounts(ids)).await?;
-    json(&views::accounts(Page { items, next: None })?)
+    json(&views::accounts(
+        edge.gateway.lookup_accounts(call.request(), ids).await?,
+    )?)
 }
 
 pub(crate) async fn lookup_transfers(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
     let ids = requests::lookup(&input.body)?;
     let ids: Vec<_> = ids.into_iter().map(TransferId).collect();
-    let items = edge.by_id(&call, ids.len(), edge.node.transfers(ids)).await?;
-    json(&views::transfers(Page { items, next: None })?)
+    json(&views::transfers(
+        edge.gateway.lookup_transfers(call.request(), ids).await?,
+    )?)
 }
 
 pub(crate) async fn query_accounts(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
     let filter = requests::query(&input.body, Kind::Accounts)?;
     json(&views::accounts(
-        edge.read(&call, edge.node.query_accounts(filter)).await?,
+        edge.gateway.query_accounts(call.request(), filter).await?,
     )?)
 }
 
@@ -199,7 +204,7 @@ pub(crate) async fn query_transfers(State(edge): State<Edge>, call: Call, reques
     let input = Input::read(&edge, &call, request).await?;
     let filter = requests::query(&input.body, Kind::Transfers)?;
     json(&views::transfers(
-        edge.read(&call, edge.node.query_transfers(None, filter)).await?,
+        edge.gateway.query_transfers(call.request(), None, filter).await?,
     )?)
 }
 
@@ -211,7 +216,12 @@ pub(crate) async fn account(
 ) -> Answer {
     let id = AccountId(params::id(&id)?);
     params::query(query.as_deref(), &[])?;
-    let found = edge.by_id(&call, 1, edge.node.accounts(vec![id])).await?;
+    let found = edge
+        .gateway
+        .lookup_accounts(call.request(), vec![id])
+        .await?
+        .into_inner()
+        .items;
     let view = found.into_iter().next().ok_or(ApiError::NoAccount)?;
     json(&views::account(view)?)
 }
@@ -224,13 +234,15 @@ pub(crate) async fn transfer(
 ) -> Answer {
     let id = TransferId(params::id(&id)?);
     params::query(query.as_deref(), &[])?;
-    let found = edge.by_id(&call, 1, edge.node.transfers(vec![id])).await?;
+    let found = edge
+        .gateway
+        .lookup_transfers(call.request(), vec![id])
+        .await?
+        .into_inner()
+        .items;
     let view = found.into_iter().next().ok_or(ApiError::NotFound("transfer"))?;
     json(&views::transfer(view)?)
 }
-
-/// The transfers looked for at first; each further question asks for twice as many.
-const LEGS: u32 = 16;
 
 pub(crate) async fn transaction(
     State(edge): State<Edge>,
@@ -240,31 +252,8 @@ pub(crate) async fn transaction(
 ) -> Answer {
     let id = params::id(&id)?;
     params::query(query.as_deref(), &[])?;
-    let mut legs: Vec<TransferView> = Vec::new();
-    // Each transfer of a transaction but the last is linked to the next.
-    while legs.last().is_none_or(is_linked) {
-        let first = u32::try_from(legs.len()).expect("a transaction has a few thousand transfers");
-        let after = first + first.max(LEGS).min(EVENTS_PER_REQUEST_MAX as u32);
-        let ids: Vec<_> = (first..after)
-            .map(|index| TransferId(derive_leg_id(id, index)))
-            .collect();
-        let found = edge.read(&call, edge.node.transfers(ids.clone())).await?;
-        let mut found = found.into_iter().zip(ids).peekable();
-        if found.peek().is_none() {
-            return Err(ApiError::NotFound("transaction"));
-        }
-        let in_order = found.take_while(|(leg, id)| leg.row.transfer.id == *id);
-        legs.extend(in_order.map(|(leg, _)| leg));
-        // The next one is there, and not for whoever asks to see.
-        if legs.len() == first as usize {
-            return Err(ApiError::NotFound("transaction"));
-        }
-    }
+    let legs = edge.gateway.transaction(call.request(), id).await?;
     json(&views::transaction(id, legs)?)
-}
-
-fn is_linked(leg: &TransferView) -> bool {
-    leg.row.transfer.flags.contains(TransferFlags::LINKED)
 }
 
 pub(crate) async fn account_transfers(
@@ -280,7 +269,7 @@ pub(crate) async fn account_transfers(
         debits,
         credits,
     });
-    let page = edge.read(&call, edge.node.query_transfers(of, filter)).await?;
+    let page = edge.gateway.query_transfers(call.request(), of, filter).await?;
     json(&views::transfers(page)?)
 }
 
@@ -293,16 +282,15 @@ pub(crate) async fn account_balance(
     let id = params::id(&id)?;
     let [at] = params::query(query.as_deref(), &["at"])?;
     let at = params::moment("at", at.as_deref())?.unwrap_or(TimestampNs(u64::MAX));
-    edge.judge_account(&call, AccountId(id)).await?;
-    let balance = edge.read(&call, edge.node.balance_at(AccountId(id), at)).await?;
+    let balance = edge.gateway.balance_at(call.request(), AccountId(id), at).await?;
     json(&views::balance(id, &balance))
 }
 
 pub(crate) async fn ledgers(State(edge): State<Edge>, RawQuery(query): RawQuery, call: Call) -> Answer {
     params::query(query.as_deref(), &[])?;
-    let ledgers = edge.read(&call, edge.node.ledgers()).await?;
+    let ledgers = edge.gateway.ledgers(call.request()).await?;
     json(&views::Ledgers {
-        ledgers: ledgers.into_iter().map(Into::into).collect(),
+        ledgers: ledgers.into_inner().into_iter().map(Into::into).collect(),
     })
 }
 
@@ -315,8 +303,17 @@ pub(crate) async fn describe_ledger(
     let ledger = LedgerId(params::narrow("ledger", &ledger, u32::MAX)?);
     let input = Input::read(&edge, &call, request).await?;
     let asked = requests::description(ledger, &input.body)?;
-    let description = edge.complete(&call, asked).await?;
-    let result = edge.describe_ledger(&call, description).await?;
+    // What the request leaves out stays as it is, or follows from the currency.
+    let stored = match asked.is_complete() {
+        true => None,
+        false => {
+            edge.gateway
+                .description_to_replace(call.request(), ledger)
+                .await?
+        }
+    };
+    let description = asked.complete(stored)?;
+    let result = edge.gateway.describe_ledger(call.request(), description).await?;
     json(&views::Described {
         result: result.name(),
     })
@@ -330,7 +327,7 @@ pub(crate) async fn trial_balance(
 ) -> Answer {
     let ledger = LedgerId(params::narrow("ledger", &ledger, u32::MAX)?);
     params::query(query.as_deref(), &[])?;
-    let trial = edge.read(&call, edge.node.trial_balance(ledger)).await?;
+    let trial = edge.gateway.trial_balance(call.request(), ledger).await?;
     json(&views::Trial::from(trial))
 }
 
@@ -370,7 +367,7 @@ pub(crate) async fn ready(State(edge): State<Edge>, RawQuery(raw): RawQuery) -> 
             retry_after: std::time::Duration::from_secs(1),
         });
     }
-    json(&views::Ready::from(&edge.node.status()))
+    json(&views::Ready::from(&edge.gateway.status()))
 }
 
 pub(crate) async fn status(State(edge): State<Edge>) -> Answer {
@@ -398,7 +395,7 @@ pub(crate) async fn handover(State(edge): State<Edge>, RawQuery(raw): RawQuery) 
     let handed = cluster.members.handover(to.map(std::borrow::Cow::into_owned));
     handed.await.map_err(|reason| ApiError::parameter("to", reason))?;
     json(&views::NodeStatus::new(
-        &edge.node.status(),
+        &edge.gateway.status(),
         Some(cluster.members.name()),
         &cluster.members.writer(),
         edge.config.settings.get(),
@@ -433,14 +430,14 @@ pub(crate) async fn metrics(State(edge): State<Edge>, headers: HeaderMap) -> Res
         .get(header::ACCEPT)
         .and_then(|accept| accept.to_str().ok());
     let mut text = Exposition::accepted(accept.unwrap_or_default());
-    edge.node.write_metrics(&mut text);
+    edge.gateway.write_node_metrics(&mut text);
     edge.metrics.write(&mut text);
     if let Some(cluster) = &edge.cluster {
         cluster
             .sharing
             .write(&mut text, &cluster.members.reads_elsewhere());
     }
-    edge.limits.watch.write(&mut text);
+    edge.gateway.write_abuse_metrics(&mut text);
     if let Some(tracer) = &edge.watch.tracer {
         tracer.write(&mut text);
     }

@@ -46,8 +46,8 @@ async fn no_such_path(headers: HeaderMap) -> Response {
     ApiError::NoSuchPath.into_response()
 }
 
-/// The row that a page token continues after.
-pub(crate) fn page_from(token: &str, kind: PageKind) -> Result<ledger::RowNumber, &'static str> {
+/// The item that a page token continues after.
+pub(crate) fn page_from(token: &str, kind: PageKind) -> Result<auth::PageToken, &'static str> {
     page::parse(token, kind).ok_or(page::BAD_PAGE)
 }
 

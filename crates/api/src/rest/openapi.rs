@@ -11,7 +11,8 @@ mod fields;
 mod login;
 mod schemas;
 
-use crate::operation::{Answer, OPERATIONS, Operation, Permission, Rest};
+use crate::operation::{Answer, OPERATIONS, Operation, Rest};
+use auth::Permission;
 use fields::{choice, id, moment, narrow, page_token, reference};
 use serde_json::{Map, Value, json};
 use std::sync::OnceLock;
@@ -54,7 +55,7 @@ const WITH_BODY: [u16; 2] = [413, 415];
 /// An operation of the table. What is below `/v1` may be refused in the same ways, and waits as long as it is told.
 fn described(operation: &Operation, rest: &Rest) -> Value {
     let is_common = rest.path.starts_with("/v1/");
-    let example = examples::of(operation.name);
+    let example = examples::of(operation.action.name);
     let mut responses = Map::new();
     let (kind, schema) = match rest.answer {
         Answer::Schema(name) => ("application/json", reference(name)),
@@ -72,7 +73,7 @@ fn described(operation: &Operation, rest: &Rest) -> Value {
     };
     let common: &[u16] = if is_common { &COMMON } else { &[] };
     let with_body: &[u16] = if rest.body.is_some() { &WITH_BODY } else { &[] };
-    let guarded: &[u16] = if operation.permission == Permission::Nothing {
+    let guarded: &[u16] = if operation.action.permission == Permission::Nothing {
         &[]
     } else {
         &GUARDED
@@ -86,8 +87,8 @@ fn described(operation: &Operation, rest: &Rest) -> Value {
         .map(|name| json!({ "$ref": format!("#/components/parameters/{name}") }))
         .collect();
     let mut value = json!({
-        "operationId": operation.name, "summary": operation.summary, "responses": responses,
-        "x-permission": operation.permission.name(), "x-audited": operation.is_audited,
+        "operationId": operation.action.name, "summary": operation.summary, "responses": responses,
+        "x-permission": operation.action.permission.name(), "x-audited": operation.is_audited,
     });
     if !parameters.is_empty() {
         value["parameters"] = parameters.into();
@@ -217,7 +218,7 @@ fn parameters() -> Value {
         "SchedulePage": parameter("query", "page", page_token("s1")),
         "RequestTimeout": parameter("header", "Request-Timeout", timeout),
     }));
-    for (name, schema) in schemas::conditions(page_token("t1")) {
+    for (name, schema) in schemas::conditions(page_token("t")) {
         let component = match name {
             "user_data_128" => "UserData128Filter",
             "user_data_64" => "UserData64Filter",

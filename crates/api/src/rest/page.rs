@@ -1,5 +1,6 @@
 //! Page tokens (pure): opaque to clients, versioned, and bound to the kind of list that they continue.
 
+use auth::PageToken;
 use ledger::{RowNumber, TimestampNs, TransferId};
 
 /// What a list holds.
@@ -11,21 +12,28 @@ pub(crate) enum Kind {
 
 pub(crate) const BAD_PAGE: &str = "must be next_page of an earlier answer to the same kind of query";
 
-/// Letter and version.
-const fn prefix(kind: Kind) -> &'static str {
+/// The prefixes of a token that names a row, and of one that names a timestamp.
+const fn prefixes(kind: Kind) -> [&'static str; 2] {
     match kind {
-        Kind::Accounts => "a1.",
-        Kind::Transfers => "t1.",
+        Kind::Accounts => ["a1.", "a2."],
+        Kind::Transfers => ["t1.", "t2."],
     }
 }
 
-pub(crate) fn token(kind: Kind, after: RowNumber) -> String {
-    format!("{}{}", prefix(kind), after.0)
+pub(crate) fn token(kind: Kind, after: PageToken) -> String {
+    match (after, prefixes(kind)) {
+        (PageToken::Row(row), [prefix, _]) => format!("{prefix}{}", row.0),
+        (PageToken::Time(time), [_, prefix]) => format!("{prefix}{}", time.0),
+    }
 }
 
-pub(crate) fn parse(token: &str, kind: Kind) -> Option<RowNumber> {
-    let number = super::body::decimal(token.strip_prefix(prefix(kind))?, u128::from(u64::MAX)).ok()?;
-    u64::try_from(number).ok().map(RowNumber)
+pub(crate) fn parse(token: &str, kind: Kind) -> Option<PageToken> {
+    let [row, time] = prefixes(kind).map(|prefix| {
+        let number = super::body::decimal(token.strip_prefix(prefix)?, u128::from(u64::MAX)).ok()?;
+        u64::try_from(number).ok()
+    });
+    row.map(|row| PageToken::Row(RowNumber(row)))
+        .or(time.map(|time| PageToken::Time(TimestampNs(time))))
 }
 
 /// Continues the schedule, which is ordered by moment and id.
@@ -50,10 +58,15 @@ mod tests {
 
     #[test]
     fn a_token_continues_its_own_kind_of_list_only() {
-        let token = token(Kind::Accounts, RowNumber(u64::MAX));
-        assert_eq!(parse(&token, Kind::Accounts), Some(RowNumber(u64::MAX)));
-        assert_eq!(parse(&token, Kind::Transfers), None);
-        for bad in ["", "a1.", "a2.1", "a1.-1", "a1.01", "a1.18446744073709551616"] {
+        for after in [
+            PageToken::Row(RowNumber(u64::MAX)),
+            PageToken::Time(TimestampNs(7)),
+        ] {
+            let token = token(Kind::Accounts, after);
+            assert_eq!(parse(&token, Kind::Accounts), Some(after));
+            assert_eq!(parse(&token, Kind::Transfers), None);
+        }
+        for bad in ["", "a1.", "a3.1", "a1.-1", "a1.01", "a1.18446744073709551616"] {
             assert_eq!(parse(bad, Kind::Accounts), None, "{bad}");
         }
     }

@@ -122,7 +122,7 @@ pub(crate) fn entries(text: Option<&str>) -> Result<(bool, bool, history::Filter
             history::FilterError::Side.to_string(),
         ));
     }
-    let filter = history::Filter {
+    let mut filter = history::Filter {
         account: None,
         user_data_128: value("user_data_128").map_or(Ok(0), |text| id_of("user_data_128", text))?,
         user_data_64: u64::try_from(wide("user_data_64", u128::from(u64::MAX))?).expect("at most 64 bits"),
@@ -141,12 +141,14 @@ pub(crate) fn entries(text: Option<&str>) -> Result<(bool, bool, history::Filter
             }
             None => history::Order::default(),
         },
-        after: value("page")
-            .map(|text| {
-                page::parse(text, Kind::Transfers).ok_or_else(|| ApiError::parameter("page", page::BAD_PAGE))
-            })
-            .transpose()?,
+        after: None,
     };
+    if let Some(text) = value("page") {
+        let token = page::parse(text, Kind::Transfers);
+        token
+            .ok_or_else(|| ApiError::parameter("page", page::BAD_PAGE))?
+            .continue_in(&mut filter);
+    }
     filter.validate().map_err(|error| {
         let name = if error == history::FilterError::Limit {
             "limit"

@@ -455,7 +455,7 @@ pub(crate) fn query(body: &[u8], kind: Kind) -> Result<history::Filter, ApiError
         }
         None => None,
     };
-    let filter = history::Filter {
+    let mut filter = history::Filter {
         account: None,
         user_data_128: fields.id("user_data_128")?,
         user_data_64: fields.u64("user_data_64")?,
@@ -466,8 +466,9 @@ pub(crate) fn query(body: &[u8], kind: Kind) -> Result<history::Filter, ApiError
         timestamp_max: fields.moment("timestamp_max")?,
         limit,
         order,
-        after,
+        after: None,
     };
+    after.into_iter().for_each(|token| token.continue_in(&mut filter));
     filter.validate()?;
     Ok(filter)
 }

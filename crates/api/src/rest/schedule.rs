@@ -6,9 +6,10 @@ use super::{handlers, page, params, requests};
 use crate::call::Call;
 use crate::edge::{Edge, check_count};
 use crate::error::{ApiError, Place};
+use auth::VisibleWaitingTransfer;
 use axum::extract::{RawQuery, Request, State};
 use ledger::{AccountId, TransferId};
-use node::{ScheduledQuery, TransferState, WaitingTransfer};
+use node::{ScheduledQuery, TransferState};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use wire::flags;
@@ -30,7 +31,11 @@ pub(crate) async fn cancel(State(edge): State<Edge>, call: Call, request: Reques
         results: Vec<Cancelled>,
     }
     let ids = ids(&edge, &call, request).await?;
-    let results = edge.cancel_transfers(&call, ids.clone()).await?;
+    let results = edge
+        .gateway
+        .cancel_transfers(call.request(), ids.clone())
+        .await?
+        .into_inner();
     let results = ids.into_iter().zip(results).map(|(id, result)| Cancelled {
         id: Text(id.0),
         result: result.name(),
@@ -57,7 +62,11 @@ pub(crate) async fn states(State(edge): State<Edge>, call: Call, request: Reques
         states: Vec<Became>,
     }
     let ids = ids(&edge, &call, request).await?;
-    let states = edge.read(&call, edge.node.transfer_states(ids.clone())).await?;
+    let states = edge
+        .gateway
+        .transfer_states(call.request(), &ids)
+        .await?
+        .into_inner();
     let states = ids.into_iter().zip(states).map(|(id, state)| {
         let of = |state| Became {
             id: Text(id.0),
@@ -93,6 +102,8 @@ pub(crate) async fn scheduled(State(edge): State<Edge>, RawQuery(query): RawQuer
         transfers: Vec<T>,
         #[serde(skip_serializing_if = "Option::is_none")]
         next_page: Option<String>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        restricted: bool,
     }
     let [account, limit, after] = params::query(query.as_deref(), &["account_id", "limit", "page"])?;
     let limit = match limit.as_deref() {
@@ -109,10 +120,15 @@ pub(crate) async fn scheduled(State(edge): State<Edge>, RawQuery(query): RawQuer
         after: after.map_err(|detail| ApiError::parameter("page", detail))?,
         limit: limit as usize,
     };
-    let found = edge.read(&call, edge.node.scheduled_transfers(query)).await?;
+    let found = edge
+        .gateway
+        .scheduled_transfers(call.request(), query)
+        .await?
+        .into_inner();
     json(&Page {
         transfers: found.items.into_iter().map(waiting).collect::<Result<_, _>>()?,
         next_page: found.next.map(page::scheduled_token),
+        restricted: found.is_restricted,
     })
 }
 
@@ -124,11 +140,11 @@ pub(crate) async fn activate(state: State<Edge>, RawQuery(query): RawQuery, call
         Some(text) => params::narrow("version", text, known)?,
         None => known,
     };
-    state.activate(&call, version).await?;
+    state.gateway.activate_rules(call.request(), version).await?;
     handlers::status(state).await
 }
 
-fn waiting(waiting: WaitingTransfer) -> Result<impl Serialize, ApiError> {
+fn waiting(visible: VisibleWaitingTransfer) -> Result<impl Serialize, ApiError> {
     #[derive(Serialize)]
     struct Waiting<F: Serialize> {
         id: Text,
@@ -145,8 +161,11 @@ fn waiting(waiting: WaitingTransfer) -> Result<impl Serialize, ApiError> {
         not_before: Text,
         accepted: Text,
         #[serde(skip_serializing_if = "Option::is_none")]
+        author: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         metadata: Option<Box<RawValue>>,
     }
+    let waiting = visible.waiting;
     let transfer = &waiting.transfer;
     Ok(Waiting {
         id: Text(transfer.id.0),
@@ -162,6 +181,7 @@ fn waiting(waiting: WaitingTransfer) -> Result<impl Serialize, ApiError> {
         flags: Names(flags::names_of(transfer.flags.bits(), flags::transfer_names())),
         not_before: text64(transfer.timestamp.0),
         accepted: text64(waiting.accepted.0),
+        author: visible.author,
         metadata: metadata(waiting.metadata)?,
     })
 }

@@ -3,10 +3,9 @@
 use super::page::{self, Kind};
 use crate::error::ApiError;
 use crate::settings::SettingsStatus;
-use ledger::{AccountReply, Balances, LedgerDescription, RowKind, TransferReply};
-use node::{
-    AccountView, BalanceAt, Page, Status, TransferView, TrialBalance, TrialBalanceLine, WriterLocation,
-};
+use auth::{Filtered, HiddenTotals, Page, VisibleTransfer, VisibleTrialBalance};
+use ledger::{AccountReply, Balances, LedgerDescription, TransferReply};
+use node::{AccountView, BalanceAt, Status, TrialBalanceLine, WriterLocation};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 use std::collections::HashMap;
@@ -91,15 +90,18 @@ pub(crate) fn account_result(reply: &AccountReply, id: Option<u128>) -> EventRes
 }
 
 /// As [`account_result`].
-pub(crate) fn transfer_result(reply: &TransferReply, id: Option<u128>) -> EventResult {
+pub(crate) fn transfer_result(
+    (reply, hidden): (&TransferReply, HiddenTotals),
+    id: Option<u128>,
+) -> EventResult {
     use ledger::CreateTransferResult::{Created, Exists};
     let stands = matches!(reply.result, Created | Exists);
     EventResult {
         id: id.map(Text),
         result: reply.result.name(),
         timestamp: text64(reply.timestamp.0),
-        debit_account: stands.then(|| Totals::from(&reply.debit)),
-        credit_account: stands.then(|| Totals::from(&reply.credit)),
+        debit_account: (stands && !hidden.debit).then(|| Totals::from(&reply.debit)),
+        credit_account: (stands && !hidden.credit).then(|| Totals::from(&reply.credit)),
         reason: reply.reason.map(|reason| reason.name()),
     }
 }
@@ -165,7 +167,7 @@ pub(crate) fn account(view: AccountView) -> Result<impl Serialize, ApiError> {
 }
 
 /// A row of history as JSON.
-pub(crate) fn transfer(view: TransferView) -> Result<impl Serialize, ApiError> {
+pub(crate) fn transfer(view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transfer<F: Serialize> {
         kind: &'static str,
@@ -182,18 +184,16 @@ pub(crate) fn transfer(view: TransferView) -> Result<impl Serialize, ApiError> {
         code: u16,
         flags: F,
         timestamp: Text,
-        debit_account: Totals,
-        credit_account: Totals,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        debit_account: Option<Totals>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        credit_account: Option<Totals>,
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata: Option<Box<RawValue>>,
     }
-    let (row, transfer) = (&view.row, &view.row.transfer);
+    let transfer = &view.transfer;
     Ok(Transfer {
-        kind: if row.kind == RowKind::Expired {
-            "expiry"
-        } else {
-            "transfer"
-        },
+        kind: if view.is_expiry { "expiry" } else { "transfer" },
         id: Text(transfer.id.0),
         debit_account_id: Text(transfer.debit_account_id.0),
         credit_account_id: Text(transfer.credit_account_id.0),
@@ -207,8 +207,8 @@ pub(crate) fn transfer(view: TransferView) -> Result<impl Serialize, ApiError> {
         code: transfer.code.0,
         flags: Names(flags::names_of(transfer.flags.bits(), flags::transfer_names())),
         timestamp: text64(transfer.timestamp.0),
-        debit_account: Totals::from(&row.debit_balances),
-        credit_account: Totals::from(&row.credit_balances),
+        debit_account: view.debit_balances.as_ref().map(Totals::from),
+        credit_account: view.credit_balances.as_ref().map(Totals::from),
         metadata: metadata(view.metadata)?,
     })
 }
@@ -223,10 +223,10 @@ struct Posting {
 }
 
 /// What the transfers debited and credited, added up by account and side, in the order in which these first appear.
-fn postings(legs: &[TransferView]) -> Result<Vec<Posting>, ApiError> {
+fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     let mut places = HashMap::new();
     let mut postings: Vec<Posting> = Vec::new();
-    for transfer in legs.iter().map(|leg| &leg.row.transfer) {
+    for transfer in legs.iter().map(|leg| &leg.transfer) {
         let sides = [
             ("debit", transfer.debit_account_id),
             ("credit", transfer.credit_account_id),
@@ -250,7 +250,10 @@ fn postings(legs: &[TransferView]) -> Result<Vec<Posting>, ApiError> {
 }
 
 /// A transaction as JSON, from its transfers in their order; there is at least one.
-pub(crate) fn transaction(id: u128, mut legs: Vec<TransferView>) -> Result<impl Serialize, ApiError> {
+pub(crate) fn transaction(
+    id: u128,
+    legs: Filtered<Vec<VisibleTransfer>>,
+) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transaction<T> {
         id: Text,
@@ -264,10 +267,11 @@ pub(crate) fn transaction(id: u128, mut legs: Vec<TransferView>) -> Result<impl 
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata: Option<Box<RawValue>>,
     }
+    let mut legs = legs.into_inner();
     let postings = postings(&legs)?;
     // It is the transaction's own, kept with its first transfer.
     let described = metadata(legs[0].metadata.take())?;
-    let first = legs[0].row.transfer;
+    let first = legs[0].transfer;
     Ok(Transaction {
         id: Text(id),
         timestamp: text64(first.timestamp.0),
@@ -290,7 +294,8 @@ pub(crate) struct Accounts<A> {
 }
 
 /// Accounts and the way to the next page.
-pub(crate) fn accounts(page: Page<AccountView>) -> Result<Accounts<impl Serialize>, ApiError> {
+pub(crate) fn accounts(page: Filtered<Page<AccountView>>) -> Result<Accounts<impl Serialize>, ApiError> {
+    let page = page.into_inner();
     let next_page = page.next.map(|after| page::token(Kind::Accounts, after));
     Ok(Accounts {
         accounts: page.items.into_iter().map(account).collect::<Result<_, _>>()?,
@@ -307,7 +312,10 @@ pub(crate) struct Transfers<T> {
 }
 
 /// Transfers and the way to the next page.
-pub(crate) fn transfers(page: Page<TransferView>) -> Result<Transfers<impl Serialize>, ApiError> {
+pub(crate) fn transfers(
+    page: Filtered<Page<VisibleTransfer>>,
+) -> Result<Transfers<impl Serialize>, ApiError> {
+    let page = page.into_inner();
     let next_page = page.next.map(|after| page::token(Kind::Transfers, after));
     Ok(Transfers {
         transfers: page.items.into_iter().map(transfer).collect::<Result<_, _>>()?,
@@ -324,7 +332,7 @@ pub(crate) struct Balance {
     totals: Totals,
 }
 
-pub(crate) fn balance(account: u128, at: &BalanceAt) -> Balance {
+pub(crate) fn balance(account: u128, at: &Filtered<BalanceAt>) -> Balance {
     Balance {
         account_id: Text(account),
         timestamp: text64(at.timestamp.0),
@@ -368,6 +376,8 @@ pub(crate) struct Trial {
     accounts: Text,
     totals: Totals,
     by_code: Vec<TrialLine>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    restricted: bool,
 }
 
 #[derive(serde::Serialize)]
@@ -378,8 +388,9 @@ struct TrialLine {
     totals: Totals,
 }
 
-impl From<TrialBalance> for Trial {
-    fn from(trial: TrialBalance) -> Self {
+impl From<Filtered<VisibleTrialBalance>> for Trial {
+    fn from(visible: Filtered<VisibleTrialBalance>) -> Self {
+        let VisibleTrialBalance { trial, is_restricted } = visible.into_inner();
         let line = |line: &TrialBalanceLine| TrialLine {
             code: line.code.0,
             accounts: text64(line.accounts),
@@ -392,6 +403,7 @@ impl From<TrialBalance> for Trial {
             totals: Totals::from(&trial.totals),
             by_code: trial.by_code.iter().map(line).collect(),
             ledger: trial.description.into(),
+            restricted: is_restricted,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Who gets in, and what they may do, over both protocols against a real node.
 
 use crate::support::{Answer, Server};
-use api::opening_words;
+use auth::opening_words;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tonic::{Code, Request};
@@ -302,7 +302,7 @@ async fn policies_reach_down_to_ledgers_amounts_and_what_is_read() {
         ask(&server, &branch, "GET", "/v1/accounts/20/balance", Value::Null)
             .await
             .status,
-        403
+        404
     );
     assert_eq!(
         ask(
@@ -430,7 +430,7 @@ async fn every_role_is_let_into_its_own_operations_and_no_others() {
 }
 
 /// Methods of the service whose operation is called otherwise.
-fn operation_of(method: &str) -> String {
+pub fn operation_of(method: &str) -> String {
     match method {
         "AccountBalance" => "getAccountBalance".to_owned(),
         method => method[..1].to_lowercase() + &method[1..],
@@ -446,7 +446,7 @@ async fn every_role_is_let_into_its_own_methods_of_grpc_and_no_others() {
         .lines()
         .filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
     let methods: Vec<&str> = methods.collect();
-    let actions = api::actions();
+    let actions = api::policy_actions();
     let channel = tonic::transport::Endpoint::from_shared(format!("http://{}", server.address)).unwrap();
     let mut client = tonic::client::Grpc::new(channel.connect().await.unwrap());
     for (role, may) in ROLES {

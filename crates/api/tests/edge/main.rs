@@ -1,6 +1,7 @@
 //! The edges as clients see them, against a real node.
 
 mod access;
+mod authorization;
 #[path = "../../../connect/tests/support/certificates.rs"]
 mod certificates;
 mod connections;

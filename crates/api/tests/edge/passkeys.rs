@@ -287,7 +287,7 @@ async fn a_browsers_session_is_in_a_cookie_that_counts_for_the_ledgers_own_page_
     let json = ("content-type", "application/json");
     let page = ("shanraq-session", "cookie");
     let by = async |origin: &'static str| {
-        let headers = [json, page, ("origin", origin)];
+        let headers = [json, page, ("origin", origin), ("sec-fetch-site", "same-origin")];
         server
             .send("POST", "/v1/access/login", &headers, claim.as_bytes())
             .await

@@ -2,7 +2,7 @@
 
 use crate::access::{ask, closed, program};
 use crate::support::{Answer, Server};
-use api::recovery_words;
+use auth::recovery_words;
 use ledger::TimestampNs;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,7 +21,7 @@ fn recovery(with_keys_of: &Server, name: &str, time: TimestampNs, ends_others: b
     json!({ "name": name, "time": time.to_string(), "proof": proof, "ends_others": ends_others })
 }
 
-async fn recovered(server: &Server, name: &str, ends_others: bool) -> String {
+pub async fn recovered(server: &Server, name: &str, ends_others: bool) -> String {
     let asked = recovery(server, name, now(), ends_others);
     let answer = server.post(PATH, &asked.to_string()).await;
     answer.ok()["key"].as_str().unwrap().to_owned()

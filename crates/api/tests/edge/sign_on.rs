@@ -16,7 +16,7 @@ const REDIRECT: &str = "http://127.0.0.1:1/signed-on";
 const WORD: &str = "known to one command line alone";
 
 /// The provider as this ledger has it.
-async fn believed(server: &Server, root: &str, provider: &Provider, more: Value) {
+async fn trust(server: &Server, root: &str, provider: &Provider, more: Value) {
     let mut issuer = json!({ "url": provider.url, "audiences": ["urn:ledger"], "client": "console",
         "secret": "a secret: with + signs & more, 32 at least", "redirect": REDIRECT, "scopes": ["profile"],
         "name_claim": "preferred_username" });
@@ -60,7 +60,7 @@ async fn me(server: &Server, session: &Value) -> Value {
 async fn people_log_in_at_their_provider_and_are_added_only_where_that_is_wanted() {
     let (server, provider) = (Server::start().await, Provider::start());
     let root = closed(&server).await;
-    believed(&server, &root, &provider, json!({})).await;
+    trust(&server, &root, &provider, json!({})).await;
     let unknown = sign_on(&server, "anna", "").await.problem(422);
     assert!(
         unknown["detail"].as_str().unwrap().contains("anna@bank"),
@@ -86,7 +86,7 @@ async fn people_log_in_at_their_provider_and_are_added_only_where_that_is_wanted
     );
 
     let adding = json!({ "adds_people": true, "roles_claim": "groups", "role_names": { "tills": "teller" } });
-    believed(&server, &root, &provider, adding).await;
+    trust(&server, &root, &provider, adding).await;
     let session = sign_on(&server, "bert", "").await.ok();
     let bert = me(&server, &session).await;
     assert_eq!(
@@ -101,7 +101,7 @@ async fn people_log_in_at_their_provider_and_are_added_only_where_that_is_wanted
 async fn the_ledgers_own_page_gets_its_session_in_a_cookie_and_no_script_sees_it() {
     let (server, provider) = (Server::start().await, Provider::start());
     let root = closed(&server).await;
-    believed(&server, &root, &provider, json!({ "adds_people": true })).await;
+    trust(&server, &root, &provider, json!({ "adds_people": true })).await;
     let page = server.get("/login").await;
     assert!(
         page.text().contains("href=\"/login/bank?page=true\""),
@@ -127,8 +127,8 @@ async fn the_ledgers_own_page_gets_its_session_in_a_cookie_and_no_script_sees_it
 async fn a_command_line_gets_its_session_by_the_word_that_it_alone_knows() {
     let (server, provider) = (Server::start().await, Provider::start());
     let root = closed(&server).await;
-    believed(&server, &root, &provider, json!({ "adds_people": true })).await;
-    let query = format!("?port=4242&challenge={}", api::sign_on_challenge(WORD));
+    trust(&server, &root, &provider, json!({ "adds_people": true })).await;
+    let query = format!("?port=4242&challenge={}", auth::login::challenge(WORD));
     let back = sign_on(&server, "anna", &query).await;
     assert_eq!(back.status, 303, "{}", back.text());
     let ticket = back
@@ -144,7 +144,7 @@ async fn a_command_line_gets_its_session_by_the_word_that_it_alone_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_is_known_by_its_token_as_long_as_its_issuer_is_believed() {
+async fn a_program_is_known_by_its_token_as_long_as_its_issuer_is_trust() {
     let (server, provider) = (Server::start().await, Provider::start());
     let root = closed(&server).await;
     let payroll = json!({ "name": "payroll", "kind": "program", "roles": ["viewer"] });
@@ -159,7 +159,7 @@ async fn a_program_is_known_by_its_token_as_long_as_its_issuer_is_believed() {
         "API-0018",
         "nobody vouches for it"
     );
-    believed(&server, &root, &provider, json!({ "name_claim": "sub" })).await;
+    trust(&server, &root, &provider, json!({ "name_claim": "sub" })).await;
     seen().await.ok();
     let denied = ask(&server, &token, "POST", "/v1/accounts", json!({})).await;
     assert_eq!(denied.status, 403);

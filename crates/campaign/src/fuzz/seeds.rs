@@ -166,6 +166,22 @@ pub fn mappings() -> Vec<Vec<u8>> {
     vec![payments::demo::MAPPING_TOML.into()]
 }
 
+/// Policies with every kind of comparison.
+pub fn policies() -> Vec<Vec<u8>> {
+    let conditions = [
+        r#"context.amount > 1000000 || context.flags.closing && context.code != 7"#,
+        r#"["1", "2"].containsAny([context.debit.id, context.credit.id]) || resource in [Ledger::"840"]"#,
+        r#"principal.hasTag("customer") && context.debit.owner == principal.getTag("customer")"#,
+        r#"if context.time.toTime() < duration("6h") then context.amount * 2 > 9 else context.network.isLoopback()"#,
+    ];
+    let policy = |condition| {
+        format!(
+            "// A comment.\n@id(\"one\")\nforbid (principal in Role::\"teller\", action == Action::\"createTransfers\", resource) when {{ {condition} }};"
+        )
+    };
+    conditions.map(|condition| policy(condition).into_bytes()).into()
+}
+
 /// The body of a block with that many transfers, behind the counts that [`journal::fuzz_decode`] reads in front of it.
 fn block(transfers: u32) -> Vec<u8> {
     // The decoder is told that the first entry stands here.

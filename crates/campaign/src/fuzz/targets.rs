@@ -52,6 +52,33 @@ const XML_WORDS: &[&[u8]] = &[
 const CSV_WORDS: &[&[u8]] = &[
     b"\"", b"\"\"", b";", b",", b"\t", b"\r\n", b"\r", b"EUR", b"KWD", b"JPY",
 ];
+const CEDAR_WORDS: &[&[u8]] = &[
+    b"((((((((((((((((",
+    b"))))))))))))))))",
+    b"[[[[[[[[",
+    b"{a:{a:{a:",
+    b" || true",
+    b" && !!!!",
+    b"if true then ",
+    b" else ",
+    b" + 9223372036854775807",
+    b" * -1",
+    b".a",
+    b"[\"a\"]",
+    b" like \"*\"",
+    b" has a.b",
+    b" is User",
+    b"?principal",
+    b"//",
+    b"\r",
+    b"\\",
+    b"\"",
+    b";",
+    b"@id(\"a\")",
+    b" unless { false }",
+    b"context",
+    b"\\u{0}",
+];
 const TOML_WORDS: &[&[u8]] = &[
     b"[[",
     b"]]",
@@ -103,6 +130,12 @@ pub fn targets() -> Vec<Target> {
             dictionary: TOML_WORDS,
             read: payments::fuzz_mapping,
         },
+        Target {
+            name: "policies",
+            seeds: seeds::policies,
+            dictionary: CEDAR_WORDS,
+            read: read_policies,
+        },
     ]
 }
 
@@ -113,6 +146,31 @@ fn read_block(bytes: &[u8]) {
 fn read_snapshot(bytes: &[u8]) {
     // A refusal is as good an answer as a ledger.
     let _ = Ledger::restore(bytes);
+}
+
+/// Policies that are accepted must load again and decide.
+fn read_policies(bytes: &[u8]) {
+    let (text, actions) = (String::from_utf8_lossy(bytes), api::policy_actions());
+    if policy::Policies::validate(&text, &actions).is_err() {
+        return;
+    }
+    let policies = policy::Policies::load(&text, &actions).expect("accepted policies load");
+    assert_eq!(policies.warnings(), [], "accepted policies have no warnings");
+    let user = serde_json::json!({ "number": 1, "name": "anna", "kind": "person", "roles": ["teller"], "created": 0, "revision": 1 });
+    let user = serde_json::from_value(user)
+        .map(std::sync::Arc::new)
+        .expect("it describes a user");
+    let environment = policy::Environment {
+        network: std::net::Ipv4Addr::LOCALHOST.into(),
+        time_s: 0,
+        second_factor_age_s: None,
+    };
+    for action in &actions {
+        let _ = policies
+            .grant(&user, action, [None, None])
+            .evaluator(environment)
+            .explain(&policy::Event::default());
+    }
 }
 
 /// The first byte chooses the route.

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// OpenID Connect Core, section 2.
+const SUBJECT_BYTES_MAX: usize = 255;
+
 /// Who the bearer of an issuer's tokens is here.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -39,47 +42,58 @@ impl Default for ClaimRules {
 pub struct Identity {
     /// The issuer's address.
     pub issuer: String,
-    /// What the issuer calls them for ever.
+    /// The issuer's permanent id for them (`sub`).
     pub subject: String,
-    /// Their name here.
-    pub name: String,
-    /// Roles here that follow from the token.
-    pub roles: BTreeSet<String>,
+    /// The name claim with the prefix. `None` if the claim is missing, or is an unverified email address.
+    pub name: Option<String>,
+    /// The local roles that follow from the token. `None` if the issuer left the claim out because it was too large.
+    pub roles: Option<BTreeSet<String>>,
     /// From when on the token proves nothing.
     pub ends: TimestampNs,
     /// When they logged in at the issuer, if it says so.
     pub logged_in: Option<TimestampNs>,
     /// By what they did (`amr`, RFC 8176), such as `pwd`, `otp` or `hwk`, if it says so.
     pub methods: BTreeSet<String>,
+    /// The class of their login (`acr`), if the issuer names one.
+    pub class: Option<String>,
 }
 
 impl ClaimRules {
     /// Whom an issuer's checked claims name.
     pub(super) fn identity(&self, issuer: &str, claims: &Map<String, Value>) -> Result<Identity, TokenFault> {
-        let (name, roles) = self.apply(claims)?;
-        let subject = claims.get("sub").and_then(Value::as_str).unwrap_or(&name);
+        let name = self.named(claims);
+        // An access token need not have a `sub`.
+        let subject = claims.get("sub").and_then(Value::as_str).or(name);
+        let subject = subject.filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len()));
         Ok(Identity {
             issuer: issuer.to_owned(),
-            subject: subject.to_owned(),
-            roles,
+            subject: subject.ok_or(TokenFault::Nameless)?.to_owned(),
+            name: name.map(|name| format!("{}{name}", self.prefix)),
+            roles: self.roles_of(claims),
             ends: token::end(claims).ok_or(TokenFault::Expired)?,
             logged_in: token::time(claims, "auth_time"),
             methods: claims.get("amr").map(words).unwrap_or_default(),
-            name,
+            class: claims.get("acr").and_then(Value::as_str).map(str::to_owned),
         })
     }
 
-    /// Their name and roles here.
-    fn apply(&self, claims: &Map<String, Value>) -> Result<(String, BTreeSet<String>), TokenFault> {
-        let name = self.named(claims).ok_or(TokenFault::Nameless)?;
-        let given = self.roles.as_deref().and_then(|path| find(claims, path));
-        let given = given.map(words).unwrap_or_default();
-        let roles = given
-            .iter()
-            .filter_map(|it| self.role_names.get(it))
-            .cloned()
-            .collect();
-        Ok((format!("{}{name}", self.prefix), roles))
+    fn roles_of(&self, claims: &Map<String, Value>) -> Option<BTreeSet<String>> {
+        let Some(path) = &self.roles else {
+            return Some(BTreeSet::new());
+        };
+        let given = match find(claims, path) {
+            Some(given) => words(given),
+            None if is_overage(claims, path) => return None,
+            // Entra ID and Okta omit the claim for a user without groups.
+            None => BTreeSet::new(),
+        };
+        Some(
+            given
+                .iter()
+                .filter_map(|it| self.role_names.get(it))
+                .cloned()
+                .collect(),
+        )
     }
 
     /// Whether the claims that the rules speak of are there.
@@ -92,10 +106,27 @@ impl ClaimRules {
     }
 
     fn named<'a>(&self, claims: &'a Map<String, Value>) -> Option<&'a str> {
-        let is_verified = || claims.get("email_verified") == Some(&Value::Bool(true));
+        // Entra ID sends `xms_edov` in place of `email_verified`, and Cognito's user info has the value as a string.
+        let is_verified = || {
+            ["email_verified", "xms_edov"]
+                .iter()
+                .any(|name| is_true(claims, name))
+        };
         let name = find(claims, &self.name)?.as_str()?;
         (!name.is_empty() && (self.name != "email" || is_verified())).then_some(name)
     }
+}
+
+fn is_true(claims: &Map<String, Value>, name: &str) -> bool {
+    claims
+        .get(name)
+        .is_some_and(|value| *value == true || *value == "true")
+}
+
+/// Whether the issuer says that the claim exists but did not fit, as Entra ID does above 200 groups.
+fn is_overage(claims: &Map<String, Value>, path: &str) -> bool {
+    let elsewhere = claims.get("_claim_names").and_then(|names| names.get(path));
+    elsewhere.is_some() || path == "groups" && is_true(claims, "hasgroups")
 }
 
 /// A claim by its whole name, which may have dots, or else by the way into it.
@@ -125,8 +156,10 @@ mod tests {
 
     fn apply(rules: Value, claims: Value) -> Option<(String, Vec<String>)> {
         let rules: ClaimRules = serde_json::from_value(rules).expect("it has the form");
-        let (name, roles) = rules.apply(claims.as_object().expect("it is one")).ok()?;
-        Some((name, roles.into_iter().collect()))
+        let mut claims = claims.as_object().expect("it is one").clone();
+        claims.insert("exp".to_owned(), json!(1));
+        let identity = rules.identity("", &claims).ok()?;
+        Some((identity.name?, identity.roles?.into_iter().collect()))
     }
 
     #[test]
@@ -172,7 +205,7 @@ mod tests {
         );
         let table = [
             json!({"sub": "1", "email": "anna@bank.example"}),
-            json!({"sub": "1", "email": "anna@bank.example", "email_verified": "true"}),
+            json!({"sub": "1", "email": "anna@bank.example", "email_verified": "false"}),
             json!({"sub": "1", "email": "", "email_verified": true}),
             json!({"sub": "1"}),
         ];

@@ -1,6 +1,7 @@
 //! Single sign-on by OpenID Connect: the code flow with PKCE, state and nonce. Owns: where the browser is sent, and whom the answer that
 //! it comes back with proves. The caller keeps what is pending and gives it back once, to the browser alone that began.
 
+use super::assurance::Assurance;
 use super::claims::Identity;
 use super::exchange::{Endpoint, Question};
 use super::provider::{Issuer, Known};
@@ -31,6 +32,8 @@ pub struct SignOnSettings {
     pub redirect: String,
     /// Besides `openid`, such as `profile` or `email`: what the rules on claims need.
     pub scopes: Vec<String>,
+    /// How recent and how strong the login at the issuer must be.
+    pub assurance: Assurance,
 }
 
 /// Sign-on at one issuer.
@@ -110,6 +113,7 @@ impl SignOn {
             .append_pair("nonce", &pending.nonce)
             .append_pair("code_challenge", &BASE64URL_NOPAD.encode(challenge.as_ref()))
             .append_pair("code_challenge_method", "S256")
+            .extend_pairs(self.settings.assurance.parameters())
             .finish();
         let joint = if at.url().contains('?') { '&' } else { '?' };
         let url = format!("{}{joint}{query}", at.url());
@@ -135,12 +139,21 @@ impl SignOn {
         if claims.get("nonce").and_then(Value::as_str) != Some(&pending.nonce) {
             return Err(IdentityError::Token(TokenFault::Nonce));
         }
+        if !claims.get("sub").is_some_and(Value::is_string) {
+            return Err(IdentityError::Token(TokenFault::Nameless));
+        }
         let claims = self.complete(claims, &tokens, now)?;
         let settings = self.issuer.settings();
-        settings
-            .claims
-            .identity(&settings.url, &claims)
-            .map_err(IdentityError::Token)
+        let identity = settings.claims.identity(&settings.url, &claims);
+        let identity = identity.map_err(IdentityError::Token)?;
+        match self
+            .settings
+            .assurance
+            .is_recent(&identity, TimestampNs(pending.began))
+        {
+            true => Ok(identity),
+            false => Err(IdentityError::SignOn(SignOnFault::OldLogin)),
+        }
     }
 
     /// The code, if this is the answer to that question.
@@ -325,4 +338,6 @@ pub enum SignOnFault {
     OtherIssuer,
     #[error("the issuer let nobody in")]
     Refused,
+    #[error("`auth_time` is missing, or older than `max_age` allows")]
+    OldLogin,
 }

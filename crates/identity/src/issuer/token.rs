@@ -9,7 +9,7 @@ use ledger::TimestampNs;
 use serde_json::{Map, Value};
 
 /// Issuers' clocks and ours differ by so much at most.
-const CLOCKS_DIFFER_NS: u64 = 30 * 1_000_000_000;
+pub(super) const CLOCKS_DIFFER_NS: u64 = 30 * 1_000_000_000;
 
 /// What a token must be.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,11 @@ pub(super) fn check(
     if claims.get("iss").and_then(Value::as_str) != Some(expected.issuer) {
         return Err(TokenFault::UnknownIssuer);
     }
-    let audiences = claims.get("aud").map(audiences).unwrap_or_default();
+    // Cognito's access tokens have no `aud`. They name the client that they were issued to.
+    let client = claims
+        .get("client_id")
+        .filter(|_| claims.get("token_use").is_some_and(|kind| kind == "access"));
+    let audiences = claims.get("aud").or(client).map(audiences).unwrap_or_default();
     if !audiences.iter().any(|it| expected.audiences.contains(it)) {
         return Err(TokenFault::Audience);
     }
@@ -169,6 +173,18 @@ mod tests {
             (json!({"aud": "other"}), Some(TokenFault::Audience)),
             (json!({"aud": "other ledger"}), Some(TokenFault::Audience)),
             (json!({"aud": null}), Some(TokenFault::Audience)),
+            (
+                json!({"aud": null, "token_use": "access", "client_id": "ledger"}),
+                None,
+            ),
+            (
+                json!({"aud": null, "client_id": "ledger"}),
+                Some(TokenFault::Audience),
+            ),
+            (
+                json!({"aud": "other", "token_use": "access", "client_id": "ledger"}),
+                Some(TokenFault::Audience),
+            ),
             (json!({"exp": 970}), Some(TokenFault::Expired)),
             (json!({"exp": null}), Some(TokenFault::Expired)),
             (json!({"exp": "1300"}), Some(TokenFault::Expired)),

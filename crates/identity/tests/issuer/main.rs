@@ -73,7 +73,7 @@ fn a_program_is_known_by_its_token_while_the_issuer_is_away_and_after_it_changed
     assert_eq!(bearers.remembered(&first, now()), None);
     let payroll = bearers.identify(&first, now()).expect("it holds");
     assert_eq!(
-        (payroll.name.as_str(), &payroll.roles),
+        (payroll.name.as_deref().unwrap(), payroll.roles.as_ref().unwrap()),
         ("payroll", &["teller".to_owned()].into())
     );
     assert_eq!(bearers.remembered(&first, now()), Some(payroll.clone()));
@@ -107,6 +107,7 @@ fn sign_on(issuer: Arc<Issuer>, client: &str, secret: Option<&str>) -> SignOn {
         secret: secret.map(Secret::new),
         redirect: REDIRECT.to_owned(),
         scopes: vec!["profile".to_owned()],
+        assurance: Default::default(),
     };
     SignOn::new(issuer, settings).expect("its settings are good")
 }
@@ -133,8 +134,11 @@ fn a_person_signs_on_and_only_the_answer_to_their_own_question_counts() {
 
     let pending = identity::issuer::PendingSignOn::from_text(&annas.pending.to_text()).expect("it opens");
     let anna = console.finish(&pending, &query, now()).expect("it is anna");
-    assert_eq!((anna.subject.as_str(), anna.name.as_str()), ("anna", "anna@bank"));
-    assert_eq!(anna.roles, ["teller".to_owned()].into());
+    assert_eq!(
+        (anna.subject.as_str(), anna.name.as_deref().unwrap()),
+        ("anna", "anna@bank")
+    );
+    assert_eq!(anna.roles, Some(["teller".to_owned()].into()));
     let again = console
         .finish(&pending, &query, now())
         .expect_err("a code is good once");
@@ -153,7 +157,7 @@ fn a_client_without_a_secret_signs_on_by_pkce_and_one_with_a_wrong_secret_does_n
         sign_on.finish(&begun.pending, &query, now())
     };
     let bert = finish(sign_on(people(&provider), "public", None)).expect("it is bert");
-    assert_eq!(bert.name, "bert@bank");
+    assert_eq!(bert.name.as_deref().unwrap(), "bert@bank");
     let error =
         finish(sign_on(people(&provider), "console", Some("wrong"))).expect_err("its secret is wrong");
     assert!(
@@ -206,13 +210,13 @@ fn keycloak_vouches_for_programs_and_people() {
         "profile",
     );
     let payroll = bearers.identify(&token, now()).expect("it holds");
-    assert_eq!(payroll.name, "service-account-payroll");
-    assert_eq!(payroll.roles, ["teller".to_owned()].into());
+    assert_eq!(payroll.name.as_deref().unwrap(), "service-account-payroll");
+    assert_eq!(payroll.roles, Some(["teller".to_owned()].into()));
 
     let console = sign_on(issuer, "console", Some(CONSOLE_SECRET));
     let begun = console.begin(&Seed::draw(), now()).expect("it begins");
     let query = Browser::new().log_in(&begun.url, "anna", REDIRECT);
     let anna = console.finish(&begun.pending, &query, now()).expect("it is anna");
-    assert_eq!(anna.name, "anna");
+    assert_eq!(anna.name.as_deref().unwrap(), "anna");
     assert!(anna.logged_in.is_some_and(|then| then <= now()), "{anna:?}");
 }

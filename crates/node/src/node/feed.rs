@@ -24,7 +24,7 @@ pub struct Feed {
 /// Where blocks are found. A follower's journal shows a block as final only later, and the last one of a term not before the
 /// next term, so what the node was supplied with comes first.
 #[derive(Clone)]
-struct Places {
+pub(super) struct Places {
     supplied: Arc<Recent<Arc<Block>>>,
     sealed: Arc<Recent<Arc<[u8]>>>,
     keys: KeyRing,
@@ -36,17 +36,20 @@ impl Node {
     /// Final blocks from a height on (1 is the first).
     #[must_use]
     pub fn feed(&self, from: Height) -> Feed {
+        Feed {
+            places: self.block_places(),
+            durable: self.inner.shared.durable.subscribe(),
+            next: Height(from.0.max(1)),
+        }
+    }
+
+    pub(super) fn block_places(&self) -> Places {
         let shared = &self.inner.shared;
-        let places = Places {
+        Places {
             supplied: shared.supplied.clone(),
             sealed: shared.recent.clone(),
             keys: self.inner.keys.clone(),
             journal: self.inner.journal.clone(),
-        };
-        Feed {
-            places,
-            durable: shared.durable.subscribe(),
-            next: Height(from.0.max(1)),
         }
     }
 }
@@ -78,7 +81,7 @@ impl Feed {
 
 impl Places {
     /// The block of that height; none when it is not to be had yet.
-    fn find(&self, height: Height) -> Result<Option<Arc<Block>>, ReadError> {
+    pub(super) fn find(&self, height: Height) -> Result<Option<Arc<Block>>, ReadError> {
         if let Some(block) = self.supplied.get(height).or_else(|| self.opened(height)) {
             return Ok(Some(block));
         }

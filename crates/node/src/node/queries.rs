@@ -6,8 +6,8 @@ use crate::reads::{FoundAccount, Read, WholeLedger};
 use crate::{AccountEntries, AccountView, BalanceAt, Page, ReadError, TransferView, TrialBalance, trial};
 use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
 use ledger::{
-    AccountId, AccountNumber, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber, Sealed,
-    TimestampNs, TransferId,
+    Account, AccountId, AccountNumber, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber,
+    Sealed, TimestampNs, TransferId,
 };
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
@@ -124,8 +124,20 @@ impl Node {
     /// # Errors
     /// [`ReadError`].
     pub async fn trial_balance(&self, ledger: LedgerId) -> Result<TrialBalance, ReadError> {
+        self.trial_balance_of(ledger, |_| true).await
+    }
+
+    /// The same over the accounts that `counts` selects.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn trial_balance_of(
+        &self,
+        ledger: LedgerId,
+        counts: impl Fn(&Account) -> bool + Send + 'static,
+    ) -> Result<TrialBalance, ReadError> {
         let state = self.ask(Read::Whole).await?;
-        blocking(move || Ok(trial::balance(&state, ledger))).await
+        blocking(move || Ok(trial::balance(&state, ledger, counts))).await
     }
 
     /// A ledger's description, if it has one.
@@ -137,18 +149,21 @@ impl Node {
         Ok(state.snapshot.description(ledger).cloned())
     }
 
-    /// Every ledger that was described or has an account, by rising id.
+    /// Every ledger that was described or has an account that `counts` selects, by rising id.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn ledgers(&self) -> Result<Vec<LedgerDescription>, ReadError> {
+    pub async fn ledgers_of(
+        &self,
+        counts: impl Fn(&Account) -> bool + Send + 'static,
+    ) -> Result<Vec<LedgerDescription>, ReadError> {
         let state: WholeLedger = self.ask(Read::Whole).await?;
         blocking(move || {
             let mut ledgers = BTreeMap::new();
             for account in state.snapshot.accounts() {
-                ledgers
-                    .entry(account.ledger)
-                    .or_insert_with(|| state.description(account.ledger));
+                if !ledgers.contains_key(&account.ledger) && counts(account) {
+                    ledgers.insert(account.ledger, state.description(account.ledger));
+                }
             }
             for description in state.snapshot.descriptions() {
                 ledgers

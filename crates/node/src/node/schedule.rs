@@ -1,38 +1,32 @@
 //! Reads of the schedule, and of what became of an id. Owns: which of state and history answers, and in which order they are asked.
 
 use super::Node;
-use super::queries::{blocking, check_ids, unreadable};
+use super::queries::{blocking, check_ids};
 use crate::ReadError;
-use crate::handle::{ScheduledPage, ScheduledQuery, TransferState, WaitingTransfer};
+use crate::handle::{ScheduledPage, ScheduledQuery, TransferRecord, WaitingTransfer};
 use crate::reads::{Read, WholeLedger};
-use ledger::{AccountId, Archive, ScheduledTransfer, TimestampNs, TransferId, Used};
+use history::StoredRow;
+use ledger::{AccountId, RowKind, ScheduledTransfer, TimestampNs, TransferId};
 use std::collections::BTreeMap;
 
 impl Node {
-    /// What became of transfers, in the order asked; at most 8,190.
+    /// What the ledger holds under these ids, in the order asked; at most 8,190.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn transfer_states(&self, ids: Vec<TransferId>) -> Result<Vec<TransferState>, ReadError> {
+    pub async fn transfer_records(&self, ids: Vec<TransferId>) -> Result<Vec<TransferRecord>, ReadError> {
         check_ids(ids.len())?;
         let asked = ids.clone();
         // First the schedule: what has left it by now is in the history that is asked behind it.
         let waiting = self.ask(|sender| Read::Scheduled(asked, sender)).await?;
         let question = move |reader: &history::Reader| {
-            let before = reader.published().rows;
-            let used = ids.into_iter().zip(waiting).map(|(id, waiting)| match waiting {
-                Some(not_before) => Ok(TransferState::Scheduled { not_before }),
-                None => reader.find(id, before).map(|used| match used {
-                    None => TransferState::Unused,
-                    Some(Used::Applied { transfer, .. }) => TransferState::Applied {
-                        timestamp: transfer.timestamp,
-                    },
-                    Some(Used::Burnt(reason)) => TransferState::Failed { reason },
-                }),
+            let records = ids.into_iter().zip(waiting).map(|(id, waiting)| match waiting {
+                Some(transfer) => Ok(TransferRecord::Scheduled(transfer)),
+                None => Ok(reader.row_of(id)?.map_or(TransferRecord::Unused, record)),
             });
-            Ok(used.collect::<Result<Vec<_>, _>>())
+            records.collect()
         };
-        self.history(question).await?.map_err(unreadable)
+        self.history(question).await
     }
 
     /// Transfers on the schedule, the first due first.
@@ -60,6 +54,17 @@ impl Node {
             items: items.collect::<Result<_, ReadError>>()?,
             next,
         })
+    }
+}
+
+fn record(stored: StoredRow) -> TransferRecord {
+    match stored.row.kind {
+        RowKind::Burnt => TransferRecord::Failed {
+            reason: stored.row.reason(),
+            row: stored.number,
+            after: stored.row.transfer.timestamp,
+        },
+        _ => TransferRecord::Applied(stored.row.transfer, stored.number),
     }
 }
 

@@ -38,7 +38,7 @@ pub struct BenchArgs {
     /// Where the temporary directory is made; it must be on the disk to be measured.
     #[arg(long)]
     pub directory: Option<PathBuf>,
-    /// Whether the server of its own speaks TLS.
+    /// Whether the benchmark's own server uses TLS, a key and ten policies.
     #[arg(long, value_enum, default_value_t = TlsMode::Off, conflicts_with = "address")]
     pub tls: TlsMode,
     /// Whether the server of its own is watched; default: as a server is that is started by hand.
@@ -61,11 +61,11 @@ pub struct BenchArgs {
 /// What is measured of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TlsMode {
-    /// A server in clear.
+    /// Without TLS or authentication.
     Off,
-    /// One that speaks TLS.
+    /// With TLS, a key and ten policies.
     On,
-    /// Both in turns, three times each, and what TLS costs.
+    /// Both in turns, three times each, and what the protection costs.
     Turns,
 }
 

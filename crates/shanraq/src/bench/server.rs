@@ -86,7 +86,7 @@ impl Server {
         if let Some(watched) = watched.as_mut().filter(|_| is_watched == Some(true)) {
             watched.ask(&listening.address)?;
         }
-        Ok(Self {
+        let server = Self {
             place: Place {
                 address: listening.address,
                 tls,
@@ -99,7 +99,11 @@ impl Server {
                 certificates,
                 _watched: watched,
             }),
-        })
+        };
+        if args.tls == TlsMode::On {
+            turns::apply_policies(&server.place)?;
+        }
+        Ok(server)
     }
 
     /// Where it is.

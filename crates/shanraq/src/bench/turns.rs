@@ -1,11 +1,14 @@
-//! What TLS and keys cost: a workload without and with them in turns, so that whatever else the machine does meets both alike. Owns: the
-//! certificates of the server under test, and the comparison.
+//! Measures what TLS, a key and ten policies cost. Runs with and without them alternate, so that noise affects both alike. Owns: the
+//! certificates and policies of the server under test, and the comparison.
 
+use super::server::Place;
 use super::{BenchArgs, BenchReport, TlsMode, workloads};
+use crate::administration::Administration;
 use anyhow::{Context, Result};
 use connect::tls::{Credentials, TlsPaths};
 use connect::{Secret, Tls, Token};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use serde_json::json;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use storage::{FileSystem, KeptKey, KeyRing, make_access_key};
@@ -53,6 +56,16 @@ pub fn protect(directory: &Path, config: Option<&Path>, data: &Path) -> Result<(
         ..TlsPaths::default()
     })?;
     Ok((Tls::On(credentials), Token::Key(Secret::new(key_to_show))))
+}
+
+/// Applies the ten policies to a server that was started with the files of [`protect`].
+pub fn apply_policies(place: &Place) -> Result<()> {
+    let ledger = Administration::at(place.address.parse()?, place.tls.clone());
+    let policies = json!({ "policies": include_str!("policies.cedar") });
+    ledger
+        .known_by(place.token.clone())
+        .put("/v1/access/policies", &policies)?;
+    Ok(())
 }
 
 /// Of an odd number of figures.

@@ -86,7 +86,7 @@ fn by_key_file(remote: &RemoteArgs) -> Result<Administration> {
 fn open(ledger: &Administration, init: &Init, json: bool) -> Result<bool> {
     let keys = KeyRing::read_file(&FileSystem, &init.key_file).context("--key-file")?;
     let time_s = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let proofs = storage::opening_proofs(&keys, &api::opening_words(&init.name, time_s));
+    let proofs = storage::opening_proofs(&keys, &auth::opening_words(&init.name, time_s));
     let asked = json!({ "name": init.name, "time": time_s.to_string(), "proof": proofs[0] });
     let given = ledger.post("/v1/access/open", &asked)?;
     if !json {
@@ -102,7 +102,7 @@ fn recover(ledger: &Administration, lost: &Recover, json: bool) -> Result<bool> 
     let keys = KeyRing::read_file(&FileSystem, &lost.key_file).context("--key-file")?;
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let time = TimestampNs(u64::try_from(since_1970.as_nanos())?);
-    let words = api::recovery_words(&lost.name, time, lost.end_others);
+    let words = auth::recovery_words(&lost.name, time, lost.end_others);
     let proofs = storage::recovery_proofs(&keys, &words);
     let asked = json!({ "name": lost.name, "time": time.to_string(), "proof": proofs[0], "ends_others": lost.end_others });
     let given = ledger.post("/v1/access/recover", &asked)?;

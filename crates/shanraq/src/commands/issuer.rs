@@ -23,9 +23,9 @@ pub struct IssuerArgs {
 enum Action {
     /// List them.
     List,
-    /// Believe one from now on, or change all that is said of it.
+    /// Trust one, or replace all of its settings.
     Set(Box<Set>),
-    /// Believe one no more. Sessions that it led to go on until they end.
+    /// Stop trusting one, and revoke the sessions that began there.
     Remove {
         /// Its name here.
         name: String,
@@ -54,7 +54,7 @@ struct Set {
     /// Take tokens of programs that are made for this audience.
     #[arg(long = "audience", value_name = "AUDIENCE")]
     audiences: Vec<String>,
-    /// The claim that is somebody's name here. Default: sub.
+    /// The claim that names a user at their first sign-on. Default: sub.
     #[arg(long, value_name = "CLAIM")]
     name_claim: Option<String>,
     /// Stands before each name, so that nobody there is taken for somebody here.
@@ -69,6 +69,15 @@ struct Set {
     /// Add people as they come, and keep their roles as the claims say.
     #[arg(long)]
     add_people: bool,
+    /// Require a login at the provider within so many seconds. Default: 12 hours are requested, but not enforced.
+    #[arg(long, value_name = "SECONDS", requires = "client")]
+    max_age: Option<u32>,
+    /// An `acr` value that proves a second factor. It is requested as `acr_values`. May be repeated.
+    #[arg(long, value_name = "VALUE", requires = "client")]
+    second_factor_acr: Vec<String>,
+    /// An `amr` value that proves a second factor. May be repeated.
+    #[arg(long, value_name = "VALUE", requires = "client")]
+    second_factor_amr: Vec<String>,
     /// A file on the nodes with the authorities that vouch for its address. Default: those that the system trusts.
     #[arg(long, value_name = "FILE")]
     issuer_authorities: Option<PathBuf>,
@@ -93,11 +102,11 @@ pub fn run(args: &IssuerArgs) -> Result<bool> {
                 &format!("/v1/access/issuers/{}", segment(&set.name)),
                 &asked(set)?,
             )?;
-            told(args.remote.json, &format!("{} is believed", set.name));
+            told(args.remote.json, &format!("{} is trusted", set.name));
         }
         Action::Remove { name } => {
             ledger.post(&format!("/v1/access/issuers/{}/end", segment(name)), &json!({}))?;
-            told(args.remote.json, &format!("{name} is believed no more"));
+            told(args.remote.json, &format!("{name} is no longer trusted"));
         }
     }
     Ok(true)
@@ -111,6 +120,12 @@ fn asked(set: &Set) -> Result<Value> {
         "role_names": set.roles.iter().cloned().collect::<BTreeMap<_, _>>(),
         "adds_people": set.add_people,
     });
+    // A node of the previous release refuses these fields, so they are sent only when they are used.
+    if set.max_age.is_some() || !set.second_factor_acr.is_empty() || !set.second_factor_amr.is_empty() {
+        asked["max_age"] = json!(set.max_age);
+        asked["second_factor_acr"] = json!(set.second_factor_acr);
+        asked["second_factor_amr"] = json!(set.second_factor_amr);
+    }
     let secret = set.secret_file.as_ref().map(|file| {
         let secret = std::fs::read_to_string(file);
         secret.with_context(|| format!("--secret-file: {}", file.display()))

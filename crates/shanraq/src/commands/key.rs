@@ -10,6 +10,9 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// A hundred years. Timestamps end in 2262.
+const DAYS_MAX: i64 = 36_500;
+
 /// Keys: what a program shows with every request.
 #[derive(Debug, Args)]
 pub struct KeyArgs {
@@ -32,7 +35,7 @@ enum Action {
         /// Its id, between the two `_` of a key.
         id: String,
         /// Not at once, but after so many hours.
-        #[arg(long, default_value_t = 0)]
+        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=24 * DAYS_MAX))]
         after_hours: u32,
     },
 }
@@ -42,7 +45,7 @@ struct Add {
     /// Whose.
     name: String,
     /// It ends after so many days. Default: never.
-    #[arg(long)]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(..=DAYS_MAX))]
     days: Option<u32>,
     /// A permission or operation that it is good for. Default: all that its owner has.
     #[arg(long = "scope", value_name = "PERMISSION")]
@@ -60,10 +63,10 @@ struct Rotate {
     /// The old key's id.
     id: String,
     /// The new one ends after so many days. Default: it is good for as long as the old one was.
-    #[arg(long)]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(..=DAYS_MAX))]
     days: Option<u32>,
     /// How long the old one goes on, in hours.
-    #[arg(long, default_value_t = 24)]
+    #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(..=24 * DAYS_MAX))]
     overlap_hours: u32,
     /// Keep the new one for the command line in place of printing it.
     #[arg(long)]
@@ -77,8 +80,8 @@ fn after(time: Duration) -> Result<String> {
         .to_string())
 }
 
-fn hours(hours: u32) -> Duration {
-    Duration::from_secs(3_600 * u64::from(hours))
+fn hours(hours: u64) -> Duration {
+    Duration::from_secs(3_600 * hours)
 }
 
 /// Runs the command.
@@ -92,7 +95,7 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
         Action::Add(add) => {
             let mut asked = json!({ "name": add.name });
             if let Some(days) = add.days {
-                asked["ends"] = after(hours(24 * days))?.into();
+                asked["ends"] = after(hours(24 * u64::from(days)))?.into();
             }
             if !add.scope.is_empty() {
                 asked["scope"] = json!(add.scope);
@@ -113,7 +116,10 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
                     asked[field] = old[field].clone();
                 }
             }
-            let lasts = rotate.days.map(|days| hours(24 * days)).or(lifetime(&old));
+            let lasts = rotate
+                .days
+                .map(|days| hours(24 * u64::from(days)))
+                .or(lifetime(&old));
             if let Some(lasts) = lasts {
                 asked["ends"] = after(lasts)?.into();
                 eprintln!("the new key ends in {} days", lasts.as_secs().div_ceil(86_400));
@@ -121,11 +127,11 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
             let given = ledger.post("/v1/access/keys", &asked)?;
             // First the new one, which nobody can show again.
             hand_over(&given, !rotate.keep, json)?;
-            end(&ledger, &rotate.id, hours(rotate.overlap_hours))?;
+            end(&ledger, &rotate.id, hours(rotate.overlap_hours.into()))?;
             Ok(true)
         }
         Action::End { id, after_hours } => {
-            end(&ledger, id, hours(*after_hours))?;
+            end(&ledger, id, hours((*after_hours).into()))?;
             told(json, &format!("{id} ends"));
             Ok(true)
         }

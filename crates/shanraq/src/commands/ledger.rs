@@ -64,7 +64,10 @@ fn list(remote: &mut Remote, json: bool) -> Result<bool> {
     for it in &ledgers {
         println!(
             "{:>10} {:<16} {:>8}  {}",
-            it.ledger, it.currency, it.scale, it.name
+            it.ledger,
+            logs::shown(&it.currency),
+            it.scale,
+            logs::shown(&it.name)
         );
     }
     Ok(true)

@@ -44,7 +44,9 @@ pub fn run(args: &LoginArgs) -> Result<bool> {
     if let Some(device) = session["device"].as_str() {
         key_file::keep(&key_file::device()?, device)?;
     }
-    hand_over(&session, false, args.remote.json)
+    hand_over(&session, false, args.remote.json)?;
+    key_file::mark_as_session()?;
+    Ok(true)
 }
 
 fn by_password(ledger: Administration, name: &str) -> Result<Value> {
@@ -112,7 +114,7 @@ fn by_browser(ledger: &Administration, issuer: &str) -> Result<Value> {
         TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("no port for the browser to come back to")?;
     let port = listener.local_addr()?.port();
     let word = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-    let challenge = api::sign_on_challenge(&word);
+    let challenge = auth::login::challenge(&word);
     let link = format!(
         "{}/login/{}?port={port}&challenge={challenge}",
         ledger.url(),

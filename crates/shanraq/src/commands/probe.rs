@@ -112,7 +112,7 @@ async fn watch(config: ProbeConfig, protection: &Protection, file: &Path) -> Res
         ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)
     };
     let router = Router::new().route("/metrics", get(show));
-    let probe = Probe::new(client, api::PROBED_LEDGER, &config.name);
+    let probe = Probe::new(client, auth::PROBED_LEDGER, &config.name);
     tokio::select! {
         served = api::serve_router(listener, router, protection.server(Callers::Clients).api) => served.context("listen"),
         () = super::serve::stop_signal()? => Ok(()),

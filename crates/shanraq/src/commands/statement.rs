@@ -124,6 +124,13 @@ fn write(
 ) -> Result<()> {
     let bar = Bar::new("statement");
     let mut show = |progress| bar.show(progress);
+    if args.output.is_none() && std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+        // It holds texts of other users, which `print!` escapes.
+        let mut text = Vec::new();
+        write_statement_in(zone, port, request, format, &mut text, &mut show)?;
+        print!("{}", String::from_utf8_lossy(&text));
+        return Ok(());
+    }
     let Some(path) = &args.output else {
         let mut output = BufWriter::new(std::io::stdout().lock());
         write_statement_in(zone, port, request, format, &mut output, &mut show)?;

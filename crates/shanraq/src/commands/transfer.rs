@@ -231,6 +231,9 @@ fn scheduled(remote: &mut Remote, account: u128, limit: u32, json: bool) -> Resu
             "not_before": wire.not_before.to_string(),
             "accepted": waiting.accepted.to_string(),
         });
+        if !waiting.author.is_empty() {
+            value["author"] = waiting.author.into();
+        }
         output::describe(&mut value, transfer.ledger.0, &descriptions);
         Ok(value)
     };

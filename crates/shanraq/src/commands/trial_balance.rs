@@ -2,7 +2,7 @@
 
 use crate::output;
 use crate::remote::{Remote, RemoteArgs};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use ledger::{Amount, Balances};
 use serde_json::{Value, json};
@@ -31,6 +31,11 @@ pub fn run(args: &TrialBalanceArgs) -> Result<bool> {
     } else {
         print_table(&trials);
     }
+    let is_unknown = |trial: &proto::TrialBalanceReply| trial.restricted && !is_balanced(trial);
+    ensure!(
+        !trials.iter().any(is_unknown),
+        "the sums cover only the accounts that you may read, so they cannot show whether the ledger balances"
+    );
     Ok(trials.iter().all(is_balanced))
 }
 
@@ -72,6 +77,7 @@ pub fn json_of(trial: &proto::TrialBalanceReply) -> Value {
         "height": trial.height.to_string(),
         "accounts": trial.accounts,
         "balanced": is_balanced(trial),
+        "restricted": trial.restricted,
         "totals": output::balances(&balances_from_wire(trial.totals.as_ref())),
         "by_code": trial.by_code.iter().map(line).collect::<Vec<_>>(),
     })
@@ -85,7 +91,9 @@ pub fn print_table(trials: &[proto::TrialBalanceReply]) {
         let amount = |minor: Amount| payments::format_minor(minor.0, scale);
         println!(
             "\nledger {} {} {}",
-            description.ledger, description.currency, description.name
+            description.ledger,
+            logs::shown(&description.currency),
+            logs::shown(&description.name)
         );
         println!(
             "{:>8} {:>9} {:>24} {:>24} {:>18} {:>18}",
@@ -114,10 +122,10 @@ pub fn print_table(trials: &[proto::TrialBalanceReply]) {
         );
         println!(
             "{}",
-            if is_balanced(trial) {
-                "balanced"
-            } else {
-                "NOT BALANCED"
+            match (trial.restricted, is_balanced(trial)) {
+                (true, _) => "only the accounts that you may read are counted",
+                (false, true) => "balanced",
+                (false, false) => "NOT BALANCED",
             }
         );
     }

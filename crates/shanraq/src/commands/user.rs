@@ -2,6 +2,7 @@
 
 use crate::administration::{Administration, segment};
 use crate::commands::access::hand_over;
+use crate::commands::{policy::stored_policies, user_schedule};
 use crate::output;
 use crate::remote::RemoteArgs;
 use anyhow::{Context, Result, bail};
@@ -31,10 +32,32 @@ enum Action {
     },
     /// Other roles or attributes, in place of those that were.
     Set(Set),
-    /// Keep somebody out; their keys and sessions end at once.
+    /// Disable a user and revoke their keys and sessions. Lists their scheduled transfers, which still run.
     Disable {
         /// Who.
         name: String,
+        /// Cancel their scheduled transfers. You need the rights to read and to cancel them.
+        #[arg(long)]
+        cancel_scheduled: bool,
+    },
+    /// Link a user to their account at an identity provider.
+    Link {
+        /// Who.
+        name: String,
+        /// The provider, as `shanraq issuer list` names it.
+        #[arg(long)]
+        issuer: String,
+        /// The `sub` claim of their tokens. A refused sign-on shows it.
+        #[arg(long, allow_hyphen_values = true, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        subject: String,
+    },
+    /// Remove such a link, and revoke the sessions that began with it.
+    Unlink {
+        /// Who.
+        name: String,
+        /// The provider, as `shanraq user list` names it.
+        #[arg(long)]
+        issuer: String,
     },
     /// Let somebody in again, with new keys.
     Enable {
@@ -68,6 +91,12 @@ struct Set {
     /// All attributes that they have from now on.
     #[arg(long = "attribute", value_name = "NAME=VALUE", value_parser = attribute)]
     attributes: Vec<(String, String)>,
+    /// Remove all roles.
+    #[arg(long, conflicts_with = "roles")]
+    no_roles: bool,
+    /// Remove all attributes.
+    #[arg(long, conflicts_with = "attributes")]
+    no_attributes: bool,
 }
 
 fn attribute(text: &str) -> Result<(String, String), String> {
@@ -95,6 +124,7 @@ pub fn run(args: &UserArgs) -> Result<bool> {
             let asked =
                 json!({ "name": add.name, "kind": kind, "roles": add.roles, "attributes": attributes });
             ledger.post("/v1/access/actors", &asked)?;
+            warn_of_unused_roles(&ledger, &add.roles);
             told(args.remote.json, &format!("{} is known", add.name));
         }
         Action::Invite { name } => {
@@ -107,21 +137,40 @@ pub fn run(args: &UserArgs) -> Result<bool> {
         }
         Action::Set(set) => {
             let mut asked = json!({});
-            if !set.roles.is_empty() {
+            if !set.roles.is_empty() || set.no_roles {
                 asked["roles"] = json!(set.roles);
             }
-            if !set.attributes.is_empty() {
+            if !set.attributes.is_empty() || set.no_attributes {
                 asked["attributes"] = json!(set.attributes.iter().cloned().collect::<BTreeMap<_, _>>());
             }
             if asked == json!({}) {
-                bail!("nothing is to change: name --role or --attribute");
+                bail!("nothing is to change: give --role, --attribute, --no-roles or --no-attributes");
             }
             change(&set.name, asked)?;
+            warn_of_unused_roles(&ledger, &set.roles);
             told(args.remote.json, &format!("{} is changed", set.name));
         }
-        Action::Disable { name } => {
+        Action::Disable {
+            name,
+            cancel_scheduled,
+        } => {
             change(name, json!({ "disabled": true }))?;
-            told(args.remote.json, &format!("{name} is kept out"));
+            if !args.remote.json {
+                eprintln!("{name} is disabled");
+            }
+            return user_schedule::review(&ledger, name, *cancel_scheduled, args.remote.json);
+        }
+        Action::Link {
+            name,
+            issuer,
+            subject,
+        } => {
+            change(name, json!({ "links": { issuer: subject } }))?;
+            told(args.remote.json, &format!("{name} is linked to {issuer}"));
+        }
+        Action::Unlink { name, issuer } => {
+            change(name, json!({ "links": { issuer: "" } }))?;
+            told(args.remote.json, &format!("{name} is not linked to {issuer}"));
         }
         Action::Enable { name } => {
             change(name, json!({ "disabled": false }))?;
@@ -132,6 +181,20 @@ pub fn run(args: &UserArgs) -> Result<bool> {
         }
     }
     Ok(true)
+}
+
+/// A role that is neither built in nor named by a policy gives no rights, so it may be misspelt.
+fn warn_of_unused_roles(ledger: &Administration, roles: &[String]) {
+    let mut custom = roles
+        .iter()
+        .filter(|role| !policy::ROLE_NAMES.contains(&role.as_str()))
+        .peekable();
+    let Some(Ok(policies)) = custom.peek().map(|_| stored_policies(ledger)) else {
+        return;
+    };
+    for role in custom.filter(|role| !policies.roles().contains(role.as_str())) {
+        eprintln!("warning: {role} is not a built-in role, and no policy names it");
+    }
 }
 
 /// Says that it is done.
@@ -160,18 +223,11 @@ enum RoleAction {
 /// Runs the command; it needs no node.
 pub fn run_roles(args: &RoleArgs) -> Result<bool> {
     let RoleAction::List = args.action;
-    let permissions: std::collections::BTreeSet<_> = api::actions().iter().map(|it| it.permission).collect();
-    let policies = policy::Policies::new("", &api::actions())?;
-    let may = |role: &str| {
-        let allowed = permissions
-            .iter()
-            .filter(|permission| policies.role_has(role, permission));
-        allowed.copied().filter(|it| *it != "nothing").collect::<Vec<_>>()
-    };
+    let may = super::policy::permissions_of_role;
     let rows: Vec<Value> = policy::ROLE_NAMES
         .iter()
-        .map(|role| json!({ "role": role, "permissions": may(role).join(" ") }))
-        .collect();
+        .map(|role| Ok(json!({ "role": role, "permissions": may(role)?.join(" ") })))
+        .collect::<Result<_>>()?;
     output::print(&rows, args.remote.json)?;
     Ok(true)
 }

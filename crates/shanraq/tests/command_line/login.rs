@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ChildStderr, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const PASSWORD: &str = "nine herons over Tengiz";
+pub const PASSWORD: &str = "nine herons over Tengiz";
 
 /// What an app that holds this secret shows, so many half minutes from now (RFC 6238).
 fn app(secret: &str, later: i64) -> String {
@@ -23,10 +23,18 @@ fn app(secret: &str, later: i64) -> String {
 }
 
 /// Somebody at their own machine.
-struct Person(PathBuf);
+pub struct Person(pub PathBuf);
 
 impl Person {
-    fn command(&self, node: &Node, line: &str) -> Command {
+    /// The key in their key file.
+    pub fn key(&self) -> String {
+        std::fs::read_to_string(&self.0)
+            .expect("a key file")
+            .trim()
+            .to_owned()
+    }
+
+    pub fn command(&self, node: &Node, line: &str) -> Command {
         let mut command = shanraq();
         command
             .args(line.split(' '))
@@ -36,7 +44,7 @@ impl Person {
     }
 
     #[track_caller]
-    fn does(&self, node: &Node, line: &str) -> Said {
+    pub fn does(&self, node: &Node, line: &str) -> Said {
         let said = Said::of(&mut self.command(node, line));
         assert_eq!(said.code, 0, "{line}: {said:#?}");
         said
@@ -44,7 +52,7 @@ impl Person {
 
     /// Answers what is asked; `then` answers what depends on what was said so far.
     #[track_caller]
-    fn answers(
+    pub fn answers(
         &self,
         node: &Node,
         line: &str,
@@ -102,7 +110,8 @@ fn who_lost_the_only_administrators_key_gets_back_in_with_the_ledgers_key_file()
     assert!(log.contains("API-0023"), "{log}");
 }
 
-fn closed(data: &Path, folder: &Path) -> (Node, Person) {
+/// A node with authentication enabled, and its administrator.
+pub fn closed(data: &Path, folder: &Path) -> (Node, Person) {
     let (node, root) = (Node::at(data), Person(folder.join("root")));
     let keys = data.join("keys");
     root.does(&node, &format!("access init --key-file {}", keys.display()));

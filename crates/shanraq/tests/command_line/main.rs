@@ -1,6 +1,8 @@
 //! The command line as people use it, by the real binary: what they mistype, and the files that they save.
 
 mod addresses;
+mod administration;
+mod agreement;
 mod amounts;
 mod backups;
 #[path = "../../../identity/tests/issuer/browser.rs"]

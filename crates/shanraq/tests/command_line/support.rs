@@ -121,6 +121,25 @@ impl Node {
         said
     }
 
+    /// Sends a REST request with a key, and returns the status and the body.
+    pub fn request(&self, key: &str, method: &str, path: &str, body: &Value) -> (u16, Value) {
+        let request = ureq::http::Request::builder()
+            .method(method)
+            .uri(format!("http://{}{path}", self.address))
+            .header("authorization", format!("Bearer {key}"))
+            .header("content-type", "application/json");
+        let request = request.body(body.to_string()).expect("a valid request");
+        let agent = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None);
+        let mut response = agent.build().new_agent().run(request).expect("a response");
+        let body = response.body_mut().read_to_string().expect("a body");
+        (
+            response.status().as_u16(),
+            serde_json::from_str(&body).expect("JSON"),
+        )
+    }
+
     /// What the REST interface has there.
     #[track_caller]
     pub fn get(&self, path: &str) -> Value {

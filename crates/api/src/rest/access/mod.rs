@@ -1,6 +1,5 @@
 //! Operations on people, programs, keys and policies. Owns: what of them is told, and that a key is shown once.
 
-pub(crate) mod key_file;
 pub(crate) mod requests;
 
 use super::handlers::{Answer, Input, json};
@@ -8,56 +7,65 @@ use super::params;
 use super::views::{Text, text64};
 use crate::call::Call;
 use crate::edge::Edge;
-use crate::error::{ApiError, Place};
-use crate::login;
 use crate::operation::OPERATIONS;
-use crate::rights::actions;
-use access::{Access, Actor, ActorKind, Change, Key};
+use access::{Access, Actor, ActorKind, Key};
+use auth::{AuthError, IssuedKey, issuer_name_of, login};
 use axum::extract::{Path, RawQuery, Request, State};
 use node::SystemClock;
-use policy::Policies;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) async fn create_key(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
+pub(crate) async fn open(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
-    let asked = requests::new_key(&input.body)?;
-    let known = |name: &String| {
-        OPERATIONS
-            .iter()
-            .any(|row| row.name == name || row.permission.name() == name)
-    };
-    if let Some(unknown) = asked.scope.iter().flatten().find(|name| !known(name)) {
-        let detail = format!("{unknown} is neither an operation nor a permission; /openapi.json has both");
-        return Err(ApiError::field(Place::Pointer("/scope".to_owned()), detail));
-    }
-    if asked.ends.is_some_and(|end| end <= SystemClock::wall().0) {
-        return Err(ApiError::field(
-            Place::Pointer("/ends".to_owned()),
-            "is in the past",
-        ));
-    }
-    let made = edge.gate.make_key();
-    let key = Key {
-        ends: asked.ends,
-        scope: asked.scope,
-        note: asked.note,
-        ..Key::new(made.id.clone(), made.verifier)
-    };
-    let name = asked.name;
-    edge.change_access(&call, vec![Change::AddKey { name, key }])
-        .await?;
-    shown(made.id, made.text)
+    shown(
+        edge.gateway
+            .open_access(call.request(), requests::opening(&input.body)?)
+            .await?,
+    )
 }
 
-/// A key that nobody can show again.
-fn shown(id: String, key: String) -> Answer {
+pub(crate) async fn recover(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
+    let input = Input::read(&edge, &call, request).await?;
+    shown(
+        edge.gateway
+            .recover_access(call.request(), requests::recovery(&input.body)?)
+            .await?,
+    )
+}
+
+pub(crate) async fn create_key(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
+    let input = Input::read(&edge, &call, request).await?;
+    shown(
+        edge.gateway
+            .create_key(call.request(), requests::new_key(&input.body)?)
+            .await?,
+    )
+}
+
+pub(crate) async fn invite(
+    State(edge): State<Edge>,
+    call: Call,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Answer {
+    params::query(query.as_deref(), &[])?;
+    shown(edge.gateway.invite(call.request(), name).await?)
+}
+
+/// A key that cannot be shown again.
+fn shown(issued: IssuedKey) -> Answer {
     #[derive(Serialize)]
     struct Given {
         id: String,
         key: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends: Option<Text>,
     }
-    json(&Given { id, key })
+    json(&Given {
+        id: issued.id,
+        key: issued.text,
+        ends: issued.ends.map(text64),
+    })
 }
 
 pub(crate) async fn end_key(
@@ -67,20 +75,20 @@ pub(crate) async fn end_key(
     request: Request,
 ) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
-    let at = requests::key_end(&input.body)?;
-    done(edge.change_access(&call, vec![Change::EndKey { id, at }]).await)
+    done(
+        edge.gateway
+            .revoke_key(call.request(), id, requests::key_end(&input.body)?)
+            .await,
+    )
 }
 
 pub(crate) async fn create_actor(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
-    let asked = requests::new_actor(&input.body)?;
-    let change = Change::AddActor {
-        name: asked.name,
-        kind: asked.kind,
-        roles: asked.roles,
-        attributes: asked.attributes,
-    };
-    done(edge.change_access(&call, vec![change]).await)
+    done(
+        edge.gateway
+            .add_user(call.request(), requests::new_actor(&input.body)?)
+            .await,
+    )
 }
 
 pub(crate) async fn change_actor(
@@ -90,40 +98,39 @@ pub(crate) async fn change_actor(
     request: Request,
 ) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
-    let asked = requests::actor_change(&input.body)?;
-    let change = Change::ChangeActor {
-        name,
-        revision: asked.revision,
-        roles: asked.roles,
-        attributes: asked.attributes,
-        is_disabled: asked.is_disabled,
-    };
-    done(edge.change_access(&call, vec![change]).await)
+    done(
+        edge.gateway
+            .change_user(call.request(), &name, requests::actor_change(&input.body)?)
+            .await,
+    )
 }
 
 pub(crate) async fn set_policies(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
     let asked = requests::policies(&input.body)?;
-    if let Err(error) = Policies::new(&asked.text, &actions()) {
-        return Err(ApiError::field(
-            Place::Pointer("/policies".to_owned()),
-            error.to_string(),
-        ));
-    }
-    let change = Change::SetPolicies {
-        instead_of: asked.instead_of,
-        text: asked.text,
-    };
-    done(edge.change_access(&call, vec![change]).await)
+    let warnings = edge
+        .gateway
+        .set_policies(call.request(), asked.text, asked.instead_of)
+        .await?;
+    json(&Done {
+        result: "done",
+        warnings,
+    })
 }
 
-pub(in crate::rest) fn done(changed: Result<(), ApiError>) -> Answer {
-    #[derive(Serialize)]
-    struct Done {
-        result: &'static str,
-    }
+#[derive(Serialize)]
+struct Done {
+    result: &'static str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+pub(in crate::rest) fn done(changed: Result<(), AuthError>) -> Answer {
     changed?;
-    json(&Done { result: "done" })
+    json(&Done {
+        result: "done",
+        warnings: Vec::new(),
+    })
 }
 
 #[derive(Serialize)]
@@ -134,6 +141,9 @@ struct ToldActor<'a> {
     attributes: &'a BTreeMap<String, String>,
     /// By what they prove who they are; never what is kept of it.
     credentials: BTreeSet<&'a str>,
+    /// Subjects by the issuer's name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    links: BTreeMap<&'a str, &'a str>,
     disabled: bool,
     created: Text,
     revision: Text,
@@ -142,13 +152,17 @@ struct ToldActor<'a> {
 }
 
 impl<'a> ToldActor<'a> {
-    fn new(actor: &'a Actor) -> Self {
+    fn new(access: &'a Access, actor: &'a Actor) -> Self {
         Self {
             name: &actor.name,
             kind: actor.kind,
             roles: &actor.roles,
             attributes: &actor.attributes,
             credentials: actor.credentials.keys().map(|kind| login::factor(kind)).collect(),
+            links: actor
+                .links()
+                .map(|(url, subject)| (issuer_name_of(access, url), subject))
+                .collect(),
             disabled: actor.is_disabled,
             created: text64(actor.created),
             revision: text64(actor.revision),
@@ -163,9 +177,12 @@ pub(crate) async fn actors(State(edge): State<Edge>, RawQuery(query): RawQuery, 
         actors: Vec<ToldActor<'a>>,
     }
     params::query(query.as_deref(), &[])?;
-    let access = edge.node.access();
+    let access = edge.gateway.access();
     json(&Actors {
-        actors: access.actors().map(|actor| ToldActor::new(actor)).collect(),
+        actors: access
+            .actors()
+            .map(|actor| ToldActor::new(&access, actor))
+            .collect(),
     })
 }
 
@@ -180,7 +197,7 @@ pub(in crate::rest) fn told_keys(edge: &Edge, is_asked_for: impl Fn(&Key) -> boo
     struct Keys<'a> {
         keys: Vec<ToldKey<'a>>,
     }
-    let access: &Access = &edge.node.access();
+    let access: &Access = &edge.gateway.access();
     let now = SystemClock::wall();
     let keys = access
         .keys()
@@ -234,11 +251,15 @@ pub(crate) async fn policies(State(edge): State<Edge>, RawQuery(query): RawQuery
     struct InForce<'a> {
         policies: &'a str,
         roles: &'a str,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        warnings: Vec<String>,
     }
     params::query(query.as_deref(), &[])?;
+    let access = edge.gateway.access();
     json(&InForce {
-        policies: edge.node.access().policies(),
+        policies: access.policies(),
         roles: policy::ROLES,
+        warnings: edge.gateway.policy_warnings(&access),
     })
 }
 
@@ -253,17 +274,17 @@ pub(crate) async fn me(State(edge): State<Edge>, RawQuery(query): RawQuery, call
         closed: bool,
     }
     params::query(query.as_deref(), &[])?;
-    let access = edge.node.access();
+    let access = edge.gateway.access();
     let actor = call.caller.actor();
-    let may =
-        |row: &&'static crate::operation::Operation| edge.rights.admit(&access, &call.caller, row).is_ok();
+    let actions = OPERATIONS.iter().map(|row| &row.action);
+    let allowed = actions.filter(|action| edge.gateway.admit(&call.caller, action).is_ok());
     json(&Me {
         name: actor.map(|actor| actor.name.as_str()),
         roles: actor
             .iter()
             .flat_map(|actor| actor.roles.iter().map(String::as_str))
             .collect(),
-        operations: OPERATIONS.iter().filter(may).map(|row| row.name).collect(),
+        operations: allowed.map(|action| action.name).collect(),
         closed: access.is_closed(),
     })
 }

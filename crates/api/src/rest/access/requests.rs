@@ -4,28 +4,20 @@ use super::super::body::{Path, Value, parse};
 use super::super::requests::Reader;
 use crate::error::ApiError;
 use access::ActorKind;
+use auth::{NewKey, NewUser, Opening, Recovery, UserChange};
 use ledger::TimestampNs;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const OPENING: [&str; 3] = ["name", "time", "proof"];
 pub(crate) const RECOVERY: [&str; 4] = ["name", "time", "proof", "ends_others"];
 pub(crate) const NEW_ACTOR: [&str; 4] = ["name", "kind", "roles", "attributes"];
-pub(crate) const ACTOR_CHANGE: [&str; 4] = ["roles", "attributes", "disabled", "revision"];
+pub(crate) const ACTOR_CHANGE: [&str; 5] = ["roles", "attributes", "disabled", "revision", "links"];
 pub(crate) const NEW_KEY: [&str; 4] = ["name", "ends", "scope", "note"];
 pub(crate) const KEY_END: [&str; 1] = ["ends"];
 pub(crate) const POLICIES: [&str; 2] = ["policies", "instead_of"];
 
 const ENTRIES_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 256;
-
-/// The first administrator.
-#[derive(Debug)]
-pub(crate) struct Opening {
-    pub name: String,
-    /// In seconds since the epoch.
-    pub time_s: u64,
-    pub proof: String,
-}
 
 pub(crate) fn opening(body: &[u8]) -> Result<Opening, ApiError> {
     let fields = Reader::new(parse(body)?, Path::Root, &OPENING)?;
@@ -34,15 +26,6 @@ pub(crate) fn opening(body: &[u8]) -> Result<Opening, ApiError> {
         time_s: fields.u64("time")?,
         proof: text(&fields, "proof")?,
     })
-}
-
-/// A new key for an administrator.
-#[derive(Debug)]
-pub(crate) struct Recovery {
-    pub name: String,
-    pub time: TimestampNs,
-    pub proof: String,
-    pub ends_others: bool,
 }
 
 pub(crate) fn recovery(body: &[u8]) -> Result<Recovery, ApiError> {
@@ -57,16 +40,7 @@ pub(crate) fn recovery(body: &[u8]) -> Result<Recovery, ApiError> {
     })
 }
 
-/// Somebody new.
-#[derive(Debug)]
-pub(crate) struct NewActor {
-    pub name: String,
-    pub kind: ActorKind,
-    pub roles: BTreeSet<String>,
-    pub attributes: BTreeMap<String, String>,
-}
-
-pub(crate) fn new_actor(body: &[u8]) -> Result<NewActor, ApiError> {
+pub(crate) fn new_actor(body: &[u8]) -> Result<NewUser, ApiError> {
     let fields = Reader::new(parse(body)?, Path::Root, &NEW_ACTOR)?;
     let (kind, at) = fields.required("kind")?;
     let kind = match &*kind.string(&at)? {
@@ -74,7 +48,7 @@ pub(crate) fn new_actor(body: &[u8]) -> Result<NewActor, ApiError> {
         "program" => ActorKind::Program,
         _ => return Err(at.fail("must be person or program")),
     };
-    Ok(NewActor {
+    Ok(NewUser {
         name: text(&fields, "name")?,
         kind,
         roles: names(&fields, "roles")?.unwrap_or_default(),
@@ -82,36 +56,19 @@ pub(crate) fn new_actor(body: &[u8]) -> Result<NewActor, ApiError> {
     })
 }
 
-/// What is to be otherwise of somebody.
-#[derive(Debug)]
-pub(crate) struct ActorChange {
-    pub roles: Option<BTreeSet<String>>,
-    pub attributes: Option<BTreeMap<String, String>>,
-    pub is_disabled: Option<bool>,
-    pub revision: Option<u64>,
-}
-
-pub(crate) fn actor_change(body: &[u8]) -> Result<ActorChange, ApiError> {
+pub(crate) fn actor_change(body: &[u8]) -> Result<UserChange, ApiError> {
     let fields = Reader::new(parse(body)?, Path::Root, &ACTOR_CHANGE)?;
     let is_disabled = fields.value("disabled").map(|(value, at)| value.boolean(&at));
-    Ok(ActorChange {
+    Ok(UserChange {
         roles: names(&fields, "roles")?,
         attributes: attributes(&fields)?,
         is_disabled: is_disabled.transpose()?,
+        links: links(&fields)?,
         revision: match fields.value("revision") {
             Some(_) => Some(fields.u64("revision")?),
             None => None,
         },
     })
-}
-
-/// A key for somebody.
-#[derive(Debug)]
-pub(crate) struct NewKey {
-    pub name: String,
-    pub ends: Option<u64>,
-    pub scope: Option<BTreeSet<String>>,
-    pub note: String,
 }
 
 pub(crate) fn new_key(body: &[u8]) -> Result<NewKey, ApiError> {
@@ -186,10 +143,7 @@ fn names<const N: usize>(
     for (index, value) in values.into_iter().enumerate() {
         let here = Path::Index(&at, index);
         let name = short(value, &here)?;
-        if !name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-        {
+        if !access::is_role_name(&name) {
             return Err(here.fail("must be a name of letters, digits and _"));
         }
         names.insert(name);
@@ -210,6 +164,9 @@ fn attributes<const N: usize>(
     let mut attributes = BTreeMap::new();
     for (name, value) in entries {
         let here = Path::Key(&at, &name);
+        if !(1..=TEXT_BYTES_MAX).contains(&name.len()) {
+            return Err(at.fail("has a name that does not have from 1 to 256 bytes"));
+        }
         let value = short(value, &here)?;
         if attributes.contains_key(&*name) {
             return Err(here.fail("is given twice"));
@@ -217,4 +174,24 @@ fn attributes<const N: usize>(
         attributes.insert(name.clone().into_owned(), value);
     }
     Ok(Some(attributes))
+}
+
+/// Subjects by the issuer's name. An empty one removes the link.
+fn links<const N: usize>(fields: &Reader<'_, '_, N>) -> Result<BTreeMap<String, Option<String>>, ApiError> {
+    let Some((value, at)) = fields.value("links") else {
+        return Ok(BTreeMap::new());
+    };
+    let entries = value.entries(&at)?;
+    if entries.len() > ENTRIES_MAX {
+        return Err(at.fail("may hold at most 64"));
+    }
+    let links = entries.into_iter().map(|(issuer, value)| {
+        let here = Path::Key(&at, &issuer);
+        let subject = match value.string(&here)?.is_empty() {
+            true => None,
+            false => Some(short(value, &here)?),
+        };
+        Ok((issuer.clone().into_owned(), subject))
+    });
+    links.collect()
 }

@@ -6,19 +6,16 @@ use super::super::body::{Path as Place, parse};
 use super::super::handlers::{Answer, Input, json};
 use super::super::params;
 use super::super::requests::Reader;
-use super::waiting;
 use crate::call::Call;
 use crate::edge::Edge;
 use crate::error::{self, ApiError};
-use crate::login::{IssuerSetting, SETTING, SignOnSetting, written_issuers};
-use access::Change;
+use auth::login::{IssuerSetting, SignOnSetting, written_issuers};
 use axum::extract::{Path, RawQuery, Request, State};
-use identity::IdentityError;
-use identity::issuer::{ClaimRules, IssuerSettings};
+use identity::issuer::{Assurance, ClaimRules, IssuerSettings};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-pub(crate) const ISSUER: [&str; 12] = [
+pub(crate) const ISSUER: [&str; 15] = [
     "url",
     "audiences",
     "name_claim",
@@ -31,10 +28,13 @@ pub(crate) const ISSUER: [&str; 12] = [
     "redirect",
     "scopes",
     "adds_people",
+    "max_age",
+    "second_factor_acr",
+    "second_factor_amr",
 ];
 const ENTRIES_MAX: usize = 256;
 
-type Fields<'a, 'p> = Reader<'a, 'p, 12>;
+type Fields<'a, 'p> = Reader<'a, 'p, 15>;
 
 pub(crate) async fn set_issuer(
     State(edge): State<Edge>,
@@ -50,36 +50,12 @@ pub(crate) async fn set_issuer(
             "must have 1 to 32 lower-case letters, digits and -",
         ));
     }
-    let (mut setting, secret) = read(&input.body)?;
-    setting.set_by = u64::try_from(call.actor.0).map_err(|_| ApiError::Fault)?;
-    if let (Some(sign_on), Some(secret)) = (&mut setting.sign_on, secret) {
-        sign_on.secret = Some(edge.logins.seal_secret(&name, &secret));
-    }
-    let at = name.clone();
-    let setting = waiting(&edge, move |logins, access, _| {
-        logins
-            .check_issuer(access, &at, &setting)
-            .map_err(|error| wrong(&error))?;
-        Ok(setting)
-    })
-    .await?;
-    let change = Change::Set {
-        name: format!("{SETTING}{name}"),
-        value: Some(setting.written()),
-    };
-    done(edge.change_access(&call, vec![change]).await)
-}
-
-/// A setting by the name that it has in a request.
-fn wrong(error: &IdentityError) -> ApiError {
-    let IdentityError::Setting { field, reason } = error else {
-        return ApiError::AccessRefused(error.to_string());
-    };
-    let field = match *field {
-        "claims.name" => "name_claim",
-        field => field,
-    };
-    ApiError::field(error::Place::Pointer(format!("/{field}")), reason.clone())
+    let (setting, secret) = read(&input.body)?;
+    done(
+        edge.gateway
+            .set_issuer(call.request(), name, setting, secret)
+            .await,
+    )
 }
 
 /// What is asked of an issuer, and the secret beside it, which is to be sealed.
@@ -100,16 +76,25 @@ fn read(body: &[u8]) -> Result<(IssuerSetting, Option<String>), ApiError> {
     };
     let adds_people = fields.value("adds_people").map(|(value, at)| value.boolean(&at));
     let (client, redirect) = (fields.text("client")?, fields.text("redirect")?);
+    let max_age_s = fields
+        .value("max_age")
+        .map(|(value, at)| value.narrow(&at, u32::MAX));
+    let assurance = Assurance {
+        max_age_s: max_age_s.transpose()?,
+        second_factor_acr: texts(&fields, "second_factor_acr")?,
+        second_factor_amr: texts(&fields, "second_factor_amr")?,
+    };
     let sign_on = match (client, redirect) {
         (Some(client), Some(redirect)) => Some(SignOnSetting {
             client,
             secret: None,
             redirect,
             scopes: texts(&fields, "scopes")?,
+            assurance,
         }),
-        (None, None) => None,
+        (None, None) if assurance.is_default() => None,
         (Some(_), None) => return Err(missing("/redirect")),
-        (None, Some(_)) => return Err(missing("/client")),
+        (None, _) => return Err(missing("/client")),
     };
     let setting = IssuerSetting {
         issuer,
@@ -163,15 +148,7 @@ pub(crate) async fn end_issuer(
     RawQuery(query): RawQuery,
 ) -> Answer {
     params::query(query.as_deref(), &[])?;
-    let setting = format!("{SETTING}{name}");
-    if edge.node.access().setting(&setting).is_none() {
-        return Err(ApiError::NotFound("identity provider"));
-    }
-    let change = Change::Set {
-        name: setting,
-        value: None,
-    };
-    done(edge.change_access(&call, vec![change]).await)
+    done(edge.gateway.remove_issuer(call.request(), &name).await)
 }
 
 #[derive(Serialize)]
@@ -192,7 +169,7 @@ pub(crate) async fn issuers(State(edge): State<Edge>, RawQuery(query): RawQuery,
         issuers: Vec<Told<'a>>,
     }
     params::query(query.as_deref(), &[])?;
-    let access = edge.node.access();
+    let access = edge.gateway.access();
     let told = written_issuers(&access).filter_map(|(name, text)| {
         let setting = IssuerSetting::read(text).ok()?;
         let (client, redirect) = setting.sign_on.map(|it| (it.client, it.redirect)).unzip();

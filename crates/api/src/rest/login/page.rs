@@ -4,8 +4,8 @@
 use super::Answer;
 use crate::edge::Edge;
 use crate::error::ApiError;
-use crate::login::{IssuerSetting, written_issuers};
 use crate::rest::params;
+use auth::login::{IssuerSetting, written_issuers};
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
@@ -31,7 +31,7 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 
 pub(crate) async fn show(State(edge): State<Edge>, RawQuery(query): RawQuery) -> Answer {
     params::query(query.as_deref(), &[])?;
-    let access = edge.node.access();
+    let access = edge.gateway.access();
     let places = written_issuers(&access).filter(|(_, text)| {
         let setting = IssuerSetting::read(text);
         setting.is_ok_and(|setting| setting.sign_on.is_some())

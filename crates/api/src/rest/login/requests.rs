@@ -4,7 +4,7 @@ use super::super::access::requests::text;
 use super::super::body::{Path, parse};
 use super::super::requests::Reader;
 use crate::error::ApiError;
-use crate::login::Shown;
+use auth::login::{OwnLogin, PasswordLogin, Shown};
 
 pub(crate) const LOGIN: [&str; 6] = ["name", "password", "code", "question", "answer", "device"];
 pub(crate) const NAMED: [&str; 1] = ["name"];
@@ -21,18 +21,9 @@ pub(crate) const OWN_LOGIN: [&str; 7] = [
     "code",
 ];
 
-/// Somebody who wants to log in.
-pub(crate) struct Login {
-    pub name: String,
-    pub password: String,
-    pub code: Option<String>,
-    pub passkey: Option<Shown>,
-    pub device: Option<String>,
-}
-
-pub(crate) fn login(body: &[u8]) -> Result<Login, ApiError> {
+pub(crate) fn login(body: &[u8]) -> Result<PasswordLogin, ApiError> {
     let fields = Reader::new(parse(body)?, Path::Root, &LOGIN)?;
-    Ok(Login {
+    Ok(PasswordLogin {
         name: text(&fields, "name")?,
         password: text(&fields, "password")?,
         code: given(&fields, "code")?,
@@ -72,19 +63,6 @@ fn shown<const N: usize>(fields: &Reader<'_, '_, N>) -> Result<Shown, ApiError> 
         question: question.string(&question_at)?.into_owned(),
         answer: answer.whole_object(&answer_at)?,
     })
-}
-
-/// What somebody changes of how they log in.
-pub(crate) struct OwnLogin {
-    pub password: Option<String>,
-    pub current_password: Option<String>,
-    pub current_code: Option<String>,
-    /// In place of that code.
-    pub passkey: Option<Shown>,
-    /// What setting up an app began with.
-    pub factor: Option<String>,
-    /// Of that app.
-    pub code: Option<String>,
 }
 
 pub(crate) fn own_login(body: &[u8]) -> Result<OwnLogin, ApiError> {

@@ -12,6 +12,10 @@ fn attributes() -> Value {
         "description": "What policies may ask for, such as a department." })
 }
 
+fn links(of: &str) -> Value {
+    json!({ "type": "object", "additionalProperties": { "type": "string" }, "description": of })
+}
+
 pub(super) fn yes_or_no(of: &str) -> Value {
     json!({ "type": "boolean", "description": of })
 }
@@ -64,6 +68,12 @@ fn requests() -> Vec<Field> {
         (
             "revision",
             wide_64("The one that was seen: where there is another, nothing is changed."),
+        ),
+        (
+            "links",
+            links(
+                "Subjects (`sub`) to link, by the issuer's name. An empty subject removes the link; other links stay.",
+            ),
         ),
     ];
     let key = vec![
@@ -171,7 +181,17 @@ fn answers() -> Vec<Field> {
         ),
     ];
     vec![
-        ("StoredActor", answer("A person or program.", actor, vec![])),
+        (
+            "StoredActor",
+            answer(
+                "A person or program.",
+                actor,
+                vec![(
+                    "links",
+                    links("Their subjects at identity providers, by the issuer's name."),
+                )],
+            ),
+        ),
         (
             "ActorList",
             answer(
@@ -197,7 +217,7 @@ fn answers() -> Vec<Field> {
                     ("id", text("Its public part.")),
                     ("key", text("For `Authorization: Bearer`.")),
                 ],
-                vec![],
+                vec![("ends", wide_64("Nanoseconds since 1970; never, when left out."))],
             ),
         ),
         (
@@ -205,7 +225,10 @@ fn answers() -> Vec<Field> {
             answer(
                 "It is in force.",
                 vec![("result", choice(&["done"], "Always the same."))],
-                vec![],
+                vec![(
+                    "warnings",
+                    names("What may not be intended. The change was made all the same."),
+                )],
             ),
         ),
         (
@@ -216,7 +239,10 @@ fn answers() -> Vec<Field> {
                     ("policies", text("Your own.")),
                     ("roles", text("Those of the roles, which stay.")),
                 ],
-                vec![],
+                vec![(
+                    "warnings",
+                    names("What is doubtful in them, or would be refused today. They apply all the same."),
+                )],
             ),
         ),
         ("Me", answer("Who you are here.", me, vec![])),

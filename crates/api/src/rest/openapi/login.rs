@@ -105,6 +105,20 @@ fn issuer() -> serde_json::Value {
             "name_claim",
             text("The claim that is somebody's name here; `sub` when left out."),
         ),
+        (
+            "max_age",
+            super::fields::narrow(
+                "A login at the issuer that is older than this many seconds must be repeated.",
+            ),
+        ),
+        (
+            "second_factor_acr",
+            names("The `acr` values that prove a second factor. They are requested as `acr_values`."),
+        ),
+        (
+            "second_factor_amr",
+            names("The `amr` values of which one proves a second factor."),
+        ),
         ("name_prefix", text("Stands before each name.")),
         ("roles_claim", text("The claim with groups or roles.")),
         (

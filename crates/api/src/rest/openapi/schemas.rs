@@ -188,8 +188,8 @@ fn questions() -> Vec<Field> {
             "Lookup",
             request("What is looked up.", vec![("ids", ids)], vec![]),
         ),
-        ("QueryAccounts", query("a1")),
-        ("QueryTransfers", query("t1")),
+        ("QueryAccounts", query("a[12]")),
+        ("QueryTransfers", query("t[12]")),
     ]
 }
 
@@ -250,6 +250,10 @@ fn next_page() -> Vec<Field> {
         "next_page",
         text("Give this as `page` for what follows. Left out when there is no more."),
     )]
+}
+
+fn restricted(meaning: &str) -> Vec<Field> {
+    vec![("restricted", super::access::yes_or_no(meaning))]
 }
 
 fn accounts() -> Vec<Field> {
@@ -393,9 +397,9 @@ fn transfers() -> Vec<Field> {
         (
             "StoredTransfer",
             answer(
-                "A transfer as it was applied, and both accounts after it.",
-                with(with(transfer, user_data(wide)), both_accounts()),
-                vec![("metadata", any_object(METADATA))],
+                "A transfer as it was applied, and the totals after it of each account that you may read.",
+                with(transfer, user_data(wide)),
+                with(both_accounts(), vec![("metadata", any_object(METADATA))]),
             ),
         ),
         (
@@ -513,7 +517,13 @@ fn schedule() -> Vec<Field> {
             answer(
                 "A transfer on the schedule.",
                 with(waiting, user_data(wide)),
-                vec![("metadata", any_object(METADATA))],
+                vec![
+                    (
+                        "author",
+                        text("The user who scheduled it. Absent for an anonymous client."),
+                    ),
+                    ("metadata", any_object(METADATA)),
+                ],
             ),
         ),
         (
@@ -521,7 +531,10 @@ fn schedule() -> Vec<Field> {
             answer(
                 "Transfers on the schedule, and the way to more.",
                 vec![("transfers", list("ScheduledTransfer", "The transfers."))],
-                next_page(),
+                with(
+                    next_page(),
+                    restricted("True if your policies can hide scheduled transfers from you."),
+                ),
             ),
         ),
     ]
@@ -687,7 +700,13 @@ fn ledgers() -> Vec<Field> {
         ),
         (
             "TrialBalance",
-            answer("A ledger's totals at one height.", with(ledger(), trial), vec![]),
+            answer(
+                "A ledger's totals at one height.",
+                with(ledger(), trial),
+                restricted(
+                    "True if your policies can hide accounts of this ledger. Only the readable ones are counted, so the sums need not balance.",
+                ),
+            ),
         ),
         (
             "TrialBalanceLine",

@@ -121,11 +121,16 @@ impl<'a> AuthenticatorData<'a> {
     const PRESENT: u8 = 1;
     const VERIFIED: u8 = 1 << 2;
     const MAY_BE_COPIED: u8 = 1 << 3;
+    const IS_COPIED: u8 = 1 << 4;
     const HAS_KEY: u8 = 1 << 6;
 
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, PasskeyFault> {
         let (party, rest) = bytes.split_at_checked(32).ok_or(PasskeyFault::Malformed)?;
         let (&[flags, a, b, c, d], rest) = rest.split_first_chunk().ok_or(PasskeyFault::Malformed)?;
+        // Web Authentication 3, sections 7.1 and 7.2: only a key that may be backed up can be backed up.
+        if flags & Self::IS_COPIED != 0 && flags & Self::MAY_BE_COPIED == 0 {
+            return Err(PasskeyFault::Malformed);
+        }
         Ok(Self {
             party,
             flags,

@@ -246,7 +246,11 @@ impl RelyingParty {
         let passkey = passkeys.iter().find(|passkey| passkey.id == id);
         let passkey = passkey.ok_or(PasskeyFault::Unknown)?;
         let answer = answer.response;
-        if answer.user_handle.is_some_and(|it| it.0 != handle.as_bytes()) {
+        // Safari sends an empty handle for a security key that stores none.
+        if answer
+            .user_handle
+            .is_some_and(|it| !it.0.is_empty() && it.0 != handle.as_bytes())
+        {
             return Err(PasskeyFault::Unknown);
         }
         self.check_page(pending, "webauthn.get", &answer.client_data.0, now)?;

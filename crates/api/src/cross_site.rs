@@ -1,0 +1,34 @@
+//! Refuses unsafe requests that a browser sends on behalf of another site.
+//!
+//! A page of any site can make a browser send a `POST` without a preflight. The browser adds its client certificate by itself, and a
+//! node without authentication needs no credential at all. Browsers mark such requests with `Sec-Fetch-Site` or, if they are old,
+//! with `Origin`. Other clients send neither header.
+
+use crate::error::ApiError;
+use axum::http::{HeaderValue, Request, header};
+use identity::local::RelyingParty;
+
+/// `party` is the address at which browsers open the ledger, if one is configured.
+pub(crate) fn check<B>(request: &Request<B>, party: Option<&RelyingParty>) -> Result<(), ApiError> {
+    let headers = request.headers();
+    let is_own = |origin: &HeaderValue| {
+        let origin = origin.to_str().unwrap_or_default();
+        let host = request.uri().authority().map(|authority| authority.as_str());
+        let host = host.or_else(|| headers.get(header::HOST)?.to_str().ok());
+        let is_host = origin
+            .split_once("://")
+            .zip(host)
+            .is_some_and(|((_, from), host)| from.eq_ignore_ascii_case(host));
+        is_host || party.is_some_and(|party| party.origin() == origin)
+    };
+    let is_same_origin = || match headers.get("sec-fetch-site") {
+        Some(site) => site == "same-origin" || site == "none",
+        None => headers.get(header::ORIGIN).is_none_or(is_own),
+    };
+    match request.method().is_safe() || is_same_origin() {
+        true => Ok(()),
+        false => Err(ApiError::Forbidden(
+            "a page of another site may not send this request",
+        )),
+    }
+}

@@ -1,0 +1,110 @@
+//! Whatever another user books, a retry gets the ids of its first attempt.
+
+use super::bank::{Bank, transfer};
+use crate::access::closed;
+use crate::support::Server;
+use ledger::ActorId;
+use serde_json::{Value, json};
+use wire::keys::{RequestKind, mark_of_key};
+use wire::{derive_id, derive_leg_id};
+
+/// The payer's number: the administrator and the probe come first.
+const PAYER: ActorId = ActorId(3);
+
+async fn pay(server: &Server, credential: Option<&str>, idempotency_key: &str) -> Value {
+    let postings = [("1", "debit"), ("2", "credit")]
+        .map(|(account, side)| json!({ "account_id": account, "ledger": 978, "side": side, "amount": 250 }));
+    let bearer = credential.map(|key| format!("Bearer {key}"));
+    let mut headers = vec![
+        ("content-type", "application/json"),
+        ("idempotency-key", idempotency_key),
+    ];
+    headers.extend(bearer.as_deref().map(|bearer| ("authorization", bearer)));
+    let body = json!({ "code": 1, "postings": postings }).to_string();
+    server
+        .send("POST", "/v1/transactions", &headers, body.as_bytes())
+        .await
+        .ok()
+}
+
+/// Uses up every id that any derivation of the key `salary` could look at. Half of them are applied and half of them fail.
+async fn occupy_ids(bank: &Bank, clients: &[ActorId]) {
+    let mut transfers = Vec::new();
+    for (client, spelling) in clients
+        .iter()
+        .flat_map(|client| [(*client, &b"salary"[..]), (*client, b"\"salary\"")])
+    {
+        transfers.push(transfer(
+            mark_of_key(client, spelling, RequestKind::Transaction),
+            11,
+            19,
+            0,
+            Value::Null,
+        ));
+        transfers.push(transfer(
+            derive_leg_id(derive_id(client, spelling, 0), 1),
+            11,
+            12,
+            0,
+            Value::Null,
+        ));
+    }
+    assert_ne!(bank.book(&bank.root, &transfers).await, "403");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_that_others_book_never_change_those_of_a_retry() {
+    for sent in ["salary", "\"salary\""] {
+        let bank = Bank::open().await;
+        let payer = bank.program("payroll", &["teller"]).await;
+        assert_eq!(pay(&bank.server, Some(&payer), sent).await["result"], "committed");
+        occupy_ids(&bank, &[ActorId(0), PAYER]).await;
+        assert_eq!(
+            pay(&bank.server, Some(&payer), sent).await["result"],
+            "already_committed",
+            "{sent}"
+        );
+        assert_eq!(bank.credited(2).await, 250);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn anonymous_ids_that_are_booked_after_authentication_was_enabled_claim_no_key() {
+    let bank = Bank::open().await;
+    let payer = bank.program("payroll", &["teller"]).await;
+    bank.book(&bank.root, &[transfer(1, 11, 12, 1, Value::Null)])
+        .await;
+    occupy_ids(&bank, &[ActorId(0)]).await;
+    let paid = pay(&bank.server, Some(&payer), "salary").await;
+    assert_eq!(
+        (&paid["result"], &paid["id"]),
+        (
+            &json!("committed"),
+            &json!(derive_id(PAYER, b"salary", 0).to_string())
+        )
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_that_straddles_enabling_authentication_books_once_whatever_others_book() {
+    let server = Server::start().await;
+    let accounts = [(1, 978), (2, 978), (11, 840), (12, 840)]
+        .map(|(id, ledger)| json!({ "id": id, "ledger": ledger, "code": 1 }));
+    server
+        .post("/v1/accounts", &json!({ "accounts": accounts }).to_string())
+        .await
+        .ok();
+    assert_eq!(pay(&server, None, "\"salary\"").await["result"], "committed");
+    let root = closed(&server).await;
+    let bank = Bank { server, root };
+    let payer = bank.program("payroll", &["teller"]).await;
+    let quoted_mark = mark_of_key(ActorId(0), b"\"salary\"", RequestKind::Transaction);
+    bank.book(&bank.root, &[transfer(quoted_mark, 11, 19, 0, Value::Null)])
+        .await;
+    occupy_ids(&bank, &[PAYER]).await;
+    assert_eq!(
+        pay(&bank.server, Some(&payer), "\"salary\"").await["result"],
+        "already_committed"
+    );
+    assert_eq!(bank.credited(2).await, 250);
+}

@@ -1,0 +1,10 @@
+//! Every route is subject to the same authorization.
+
+mod bank;
+mod effects;
+mod idempotency;
+mod non_interference;
+mod privileges;
+mod providers;
+mod reading;
+mod streams;

@@ -1,0 +1,629 @@
+//! Two ledgers that differ only in data hidden from a user give that user the same responses, apart from timestamps, heights, hashes
+//! and `/metrics`. Every row of the operation table is requested, over each protocol that it has.
+//!
+//! The user's writes name only ids and accounts that are used in both ledgers or in neither: `docs/threats.md` lists why.
+
+use super::bank::{Bank, LATER, transfer, wire_transfer, with_key};
+use crate::access::ask;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use wire::v1::{self, feed_entry, submit_request};
+
+/// What is hidden, and how.
+struct Scenario {
+    policies: &'static str,
+    roles: &'static [&'static str],
+    scope: Option<&'static [&'static str]>,
+    /// The ledger of the hidden accounts. Their code is 77.
+    hidden_ledger: u32,
+}
+
+#[rustfmt::skip]
+const SCENARIOS: [Scenario; 5] = [
+    Scenario { roles: &["accountant", "auditor"], scope: None, hidden_ledger: 840,
+        policies: r#"forbid (principal == User::"user", action, resource) when { resource in [Ledger::"840", Ledger::"826"] };"# },
+    Scenario { roles: &["till"], scope: None, hidden_ledger: 840,
+        policies: r#"permit (principal in Role::"till", action, resource == Ledger::"978");"# },
+    Scenario { roles: &["accountant"], scope: None, hidden_ledger: 978,
+        policies: r#"forbid (principal == User::"user", action, resource) when { context.account.code == 77 || context.debit.code == 77 };"# },
+    Scenario { roles: &["accountant"], scope: Some(&["post", "manage_accounts"]), hidden_ledger: 840,
+        policies: r#"forbid (principal == User::"user", action, resource == Ledger::"840");"# },
+    Scenario { roles: &["operator"], scope: None, hidden_ledger: 978,
+        policies: r#"forbid (principal in Role::"teller", action in Action::"post", resource) when { context.amount > 5 };"# },
+];
+
+/// A hidden account, hold and failed transfer that both ledgers have, with different contents.
+const PAYEE: u64 = 50;
+const HOLD: u64 = 598;
+const FAILED: u64 = 599;
+/// The last transfer before the user reads the feed.
+const LAST: u64 = 999;
+
+/// One part of the books: the readable one or the hidden one.
+struct Part {
+    random: StdRng,
+    ledger: u32,
+    accounts: Vec<u64>,
+    first_id: u64,
+}
+
+impl Part {
+    fn id(&mut self) -> u64 {
+        self.first_id + self.random.random_range(0..30)
+    }
+
+    fn account(&mut self) -> u64 {
+        self.accounts[self.random.random_range(0..self.accounts.len())]
+    }
+
+    /// A request that is applied, refused, scheduled or cancelled, as chance has it.
+    fn request(&mut self) -> (&'static str, Value) {
+        let (debit, credit) = (
+            self.account(),
+            if self.random.random_ratio(1, 8) {
+                49
+            } else {
+                self.account()
+            },
+        );
+        let (id, other, amount) = (self.id(), self.id(), self.random.random_range(1..90u32));
+        let mut event = transfer(
+            id.into(),
+            debit.into(),
+            credit.into(),
+            amount.into(),
+            json!({ "ledger": self.ledger, "metadata": { "note": amount } }),
+        );
+        match self.random.random_range(0..10) {
+            0..3 => {}
+            3 | 4 => event["flags"] = json!(["pending"]),
+            5 | 6 => event["not_before"] = LATER.into(),
+            7 => return ("/v1/transfers/cancel", json!({ "ids": [id, other, self.id()] })),
+            8 => {
+                let posting = |account, side| json!({ "account_id": account, "ledger": self.ledger, "side": side, "amount": amount });
+                return (
+                    "/v1/transactions",
+                    json!({ "id": id, "code": 1, "postings": [posting(debit, "debit"), posting(credit, "credit")] }),
+                );
+            }
+            _ => {
+                let hold = transfer(
+                    (id + 40).into(),
+                    debit.into(),
+                    self.accounts[0].into(),
+                    90,
+                    json!({ "ledger": self.ledger, "flags": ["pending"] }),
+                );
+                let post = json!({ "id": other + 70, "pending_id": id + 40, "amount": amount, "flags": ["post_pending_transfer"] });
+                let is_valid = debit != self.accounts[0];
+                return (
+                    "/v1/transfers",
+                    json!({ "transfers": if is_valid { vec![hold, post] } else { vec![hold] } }),
+                );
+            }
+        }
+        ("/v1/transfers", json!({ "transfers": [event] }))
+    }
+}
+
+/// A ledger whose readable part follows from `seed`, and whose hidden part follows from `secret`. Returns the user's key too.
+async fn ledger(scenario: &Scenario, seed: u64, secret: u64) -> (Bank, String) {
+    let bank = Bank::empty().await;
+    let root = async |path: &str, body: Value| {
+        assert_ne!(bank.post(&bank.root, path, body).await.status, 400, "{path}")
+    };
+    let mut visible = Part {
+        random: StdRng::seed_from_u64(seed),
+        ledger: 978,
+        accounts: vec![1, 2, 3],
+        first_id: 100,
+    };
+    let mut hidden = Part {
+        random: StdRng::seed_from_u64(secret),
+        ledger: scenario.hidden_ledger,
+        accounts: vec![PAYEE],
+        first_id: 600,
+    };
+    for id in [1, 2, 3] {
+        let other = 50 + 3 * id + hidden.random.random_range(0..3);
+        hidden.accounts.push(other);
+        let mut accounts = vec![
+            json!({ "id": id, "ledger": 978, "code": 10 }),
+            json!({ "id": other, "ledger": hidden.ledger, "code": 77 }),
+        ];
+        accounts.extend(
+            hidden
+                .random
+                .random::<bool>()
+                .then(|| json!({ "id": other + 20, "ledger": 826, "code": 77 })),
+        );
+        root("/v1/accounts", json!({ "accounts": accounts })).await;
+    }
+    root("/v1/accounts", json!({ "accounts": [{ "id": PAYEE, "ledger": hidden.ledger, "code": 77, "user_data_32": secret % 2 }] })).await;
+    if hidden.ledger == 840 && secret.is_multiple_of(2) {
+        bank.put(&bank.root, "/v1/ledgers/840", json!({ "currency": "USD" }))
+            .await
+            .ok();
+    }
+    let (debit, in_ledger) = (
+        hidden.accounts[1].into(),
+        json!({ "ledger": hidden.ledger, "flags": ["pending"] }),
+    );
+    let failing = if secret.is_multiple_of(2) {
+        (debit, 49)
+    } else {
+        (PAYEE.into(), 48)
+    };
+    let shared = [
+        transfer(
+            HOLD.into(),
+            debit,
+            PAYEE.into(),
+            (5 + secret % 2).into(),
+            in_ledger.clone(),
+        ),
+        transfer(FAILED.into(), failing.0, failing.1, 5, in_ledger),
+    ];
+    assert_eq!(
+        bank.book(&bank.root, &shared).await,
+        "created credit_account_not_found"
+    );
+    for _ in 0..25 {
+        let (path, body) = visible.request();
+        root(path, body).await;
+        for _ in 0..hidden.random.random_range(0..3) {
+            let (path, body) = hidden.request();
+            root(path, body).await;
+        }
+    }
+    bank.program("user", scenario.roles).await;
+    bank.policies(scenario.policies).await;
+    let mut key = json!({ "name": "user" });
+    if let Some(scope) = scenario.scope {
+        key["scope"] = json!(scope);
+    }
+    let key = bank.key(key).await;
+    (bank, key)
+}
+
+/// Replaces timestamps, which are the only numbers of 19 digits that begin with 1 or 2, and the values of fields that hold heights.
+fn without_times(text: &str) -> String {
+    let mut kept = String::new();
+    let mut rest = text;
+    while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
+        let end = rest[start..]
+            .find(|letter: char| !letter.is_ascii_digit())
+            .map_or(rest.len(), |length| start + length);
+        let (before, number) = (&rest[..start], &rest[start..end]);
+        let field = before.trim_end_matches([':', '"', ' ']);
+        let is_time =
+            number.len() == 19 && number < "3" || field.ends_with("height") || field.ends_with("indexed");
+        kept.extend([before, if is_time { "_" } else { number }]);
+        rest = &rest[end..];
+    }
+    kept + rest
+}
+
+/// What one user has been told, by operation.
+struct Transcript<'a> {
+    bank: &'a Bank,
+    key: &'a str,
+    lines: Vec<(String, String)>,
+}
+
+impl Transcript<'_> {
+    fn note(&mut self, operation: &str, response: &str) {
+        self.lines.push((operation.to_owned(), without_times(response)));
+    }
+
+    async fn rest(&mut self, operation: &str, method: &str, path: &str, body: Value) -> Value {
+        let answer = ask(&self.bank.server, self.key, method, path, body).await;
+        self.note(operation, &format!("{path} {} {}", answer.status, answer.text()));
+        serde_json::from_slice(&answer.body).unwrap_or_default()
+    }
+
+    /// Follows a list to its end.
+    async fn pages(&mut self, operation: &str, path: &str, query: Value) {
+        let mut token = Value::Null;
+        loop {
+            let page = match (&query, token.as_str()) {
+                (Value::Null, Some(token)) => {
+                    self.rest(operation, "GET", &format!("{path}&page={token}"), Value::Null)
+                        .await
+                }
+                (Value::Null, None) => self.rest(operation, "GET", path, Value::Null).await,
+                _ => {
+                    let mut query = query.clone();
+                    query["page"] = token;
+                    self.rest(operation, "POST", path, query).await
+                }
+            };
+            token = page["next_page"].clone();
+            if token.is_null() {
+                return;
+            }
+        }
+    }
+
+    fn grpc<T: std::fmt::Debug>(
+        &mut self,
+        operation: &str,
+        response: Result<tonic::Response<T>, tonic::Status>,
+    ) {
+        let response = response
+            .map(tonic::Response::into_inner)
+            .map_err(|status| (status.code(), status.message().to_owned()));
+        self.note(&format!("{operation} over gRPC"), &format!("{response:?}"));
+    }
+
+    async fn write(&mut self) {
+        // The second transfer and account guess at hidden ones, and are right in one of the two ledgers.
+        let mut client = self.bank.grpc().await;
+        let accounts = json!({ "accounts": [{ "id": 4, "ledger": 978, "code": 10 }, { "id": PAYEE, "ledger": 978, "code": 10, "user_data_32": 1 }] });
+        self.rest("createAccounts", "POST", "/v1/accounts", accounts)
+            .await;
+        let account = v1::Account {
+            id: PAYEE,
+            ledger: 978,
+            code: 10,
+            ..Default::default()
+        };
+        self.grpc(
+            "createAccounts",
+            client
+                .create_accounts(with_key(
+                    self.key,
+                    v1::CreateAccountsRequest {
+                        accounts: vec![account],
+                    },
+                ))
+                .await,
+        );
+        let guess = |id: u64, debit: u128| {
+            transfer(
+                id.into(),
+                debit,
+                PAYEE.into(),
+                5,
+                json!({ "ledger": 978, "flags": ["pending"] }),
+            )
+        };
+        for guessed in [
+            vec![
+                transfer(900, 1, PAYEE.into(), 5, Value::Null),
+                guess(HOLD, 1),
+                guess(FAILED, 1),
+            ],
+            vec![json!({ "id": 901, "pending_id": HOLD, "flags": ["void_pending_transfer"] })],
+        ] {
+            self.rest(
+                "createTransfers",
+                "POST",
+                "/v1/transfers",
+                json!({ "transfers": guessed }),
+            )
+            .await;
+        }
+        let transfers = |id| v1::CreateTransfersRequest {
+            transfers: [id, HOLD, FAILED].map(|id| wire_transfer(id, 1, PAYEE, 5)).into(),
+        };
+        self.grpc(
+            "createTransfers",
+            client.create_transfers(with_key(self.key, transfers(902))).await,
+        );
+        let reply = async {
+            let mut stream = self.bank.submit(self.key).await?;
+            stream.send(submit_request::Body::Transfers(transfers(903))).await;
+            Ok(tonic::Response::new(stream.reply().await))
+        };
+        let reply = reply.await;
+        self.grpc("submit", reply);
+        let postings = [(1, "debit"), (PAYEE, "credit")].map(
+            |(account, side)| json!({ "account_id": account, "ledger": 978, "side": side, "amount": 5 }),
+        );
+        self.rest(
+            "createTransaction",
+            "POST",
+            "/v1/transactions",
+            json!({ "id": 904, "code": 1, "postings": postings }),
+        )
+        .await;
+        let postings = [(1, 1), (PAYEE, 2)].map(|(account, side)| v1::Posting {
+            account_id: Some(u128::from(account).into()),
+            ledger: 978,
+            side,
+            amount: Some(5.into()),
+        });
+        let retry = v1::CreateTransactionRequest {
+            id: Some(904.into()),
+            code: 1,
+            postings: postings.into(),
+            ..Default::default()
+        };
+        self.grpc(
+            "createTransaction",
+            client.create_transaction(with_key(self.key, retry)).await,
+        );
+        self.rest(
+            "cancelTransfers",
+            "POST",
+            "/v1/transfers/cancel",
+            json!({ "ids": (100..110).chain(598..615).collect::<Vec<_>>() }),
+        )
+        .await;
+        let ids = (110..115).chain(615..700).map(v1::Uint128::from).collect();
+        self.grpc(
+            "cancelTransfers",
+            client
+                .cancel_transfers(with_key(self.key, v1::CancelTransfersRequest { ids }))
+                .await,
+        );
+        for ledger in [978, 840] {
+            self.rest(
+                "describeLedger",
+                "PUT",
+                &format!("/v1/ledgers/{ledger}"),
+                json!({ "name": "Renamed" }),
+            )
+            .await;
+        }
+        let description = Some(v1::LedgerDescription {
+            ledger: 978,
+            ..Default::default()
+        });
+        self.grpc(
+            "describeLedger",
+            client
+                .describe_ledger(with_key(self.key, v1::DescribeLedgerRequest { description }))
+                .await,
+        );
+    }
+
+    async fn read(&mut self) {
+        let mut client = self.bank.grpc().await;
+        let ids: Vec<u32> = (1..1_000).collect();
+        let lookup = |key| {
+            with_key(
+                key,
+                v1::LookupRequest {
+                    ids: ids.iter().map(|id| u128::from(*id).into()).collect(),
+                },
+            )
+        };
+        for (operation, path) in [
+            ("lookupAccounts", "accounts/lookup"),
+            ("lookupTransfers", "transfers/lookup"),
+            ("transferStates", "transfers/states"),
+        ] {
+            self.rest(operation, "POST", &format!("/v1/{path}"), json!({ "ids": ids }))
+                .await;
+        }
+        self.grpc("lookupAccounts", client.lookup_accounts(lookup(self.key)).await);
+        self.grpc("lookupTransfers", client.lookup_transfers(lookup(self.key)).await);
+        self.grpc("transferStates", client.transfer_states(lookup(self.key)).await);
+        for query in [
+            json!({ "limit": 2 }),
+            json!({ "limit": 3, "order": "oldest_first" }),
+            json!({ "limit": 1, "ledger": 840 }),
+            json!({ "limit": 1, "code": 77 }),
+        ] {
+            self.pages("queryAccounts", "/v1/accounts/query", query.clone())
+                .await;
+            self.pages("queryTransfers", "/v1/transfers/query", query).await;
+        }
+        self.grpc(
+            "queryAccounts",
+            client
+                .query_accounts(with_key(
+                    self.key,
+                    v1::QueryRequest {
+                        limit: 4,
+                        ..Default::default()
+                    },
+                ))
+                .await,
+        );
+        for id in [0, 1, 50, 53, 54, 55, 56] {
+            self.rest("getAccount", "GET", &format!("/v1/accounts/{id}"), Value::Null)
+                .await;
+            self.rest(
+                "getAccountBalance",
+                "GET",
+                &format!("/v1/accounts/{id}/balance"),
+                Value::Null,
+            )
+            .await;
+            self.pages(
+                "getAccountTransfers",
+                &format!("/v1/accounts/{id}/transfers?limit=4"),
+                Value::Null,
+            )
+            .await;
+            self.pages(
+                "scheduledTransfers",
+                &format!("/v1/transfers/scheduled?limit=1&account_id={id}"),
+                Value::Null,
+            )
+            .await;
+            let account_id = Some(v1::Uint128::from(id));
+            self.grpc(
+                "getAccountBalance",
+                client
+                    .account_balance(with_key(
+                        self.key,
+                        v1::AccountBalanceRequest { account_id, at: 0 },
+                    ))
+                    .await,
+            );
+            let of = account_id.filter(|_| id != 0).map(|id| v1::AccountSides {
+                account_id: Some(id),
+                debits: true,
+                credits: true,
+            });
+            self.grpc(
+                "queryTransfers",
+                client
+                    .query_transfers(with_key(
+                        self.key,
+                        v1::QueryRequest {
+                            limit: 5,
+                            of,
+                            ..Default::default()
+                        },
+                    ))
+                    .await,
+            );
+            let request = v1::ScheduledTransfersRequest {
+                account_id,
+                limit: 2,
+                page: String::new(),
+            };
+            self.grpc(
+                "scheduledTransfers",
+                client.scheduled_transfers(with_key(self.key, request)).await,
+            );
+        }
+        for id in (100..105).chain(598..630) {
+            self.rest("getTransfer", "GET", &format!("/v1/transfers/{id}"), Value::Null)
+                .await;
+            self.rest(
+                "getTransaction",
+                "GET",
+                &format!("/v1/transactions/{id}"),
+                Value::Null,
+            )
+            .await;
+        }
+        for ledger in [978, 840, 826] {
+            self.rest(
+                "trialBalance",
+                "GET",
+                &format!("/v1/ledgers/{ledger}/trial-balance"),
+                Value::Null,
+            )
+            .await;
+            self.grpc(
+                "trialBalance",
+                client
+                    .trial_balance(with_key(self.key, v1::TrialBalanceRequest { ledger }))
+                    .await,
+            );
+        }
+        self.rest("listLedgers", "GET", "/v1/ledgers", Value::Null).await;
+        self.grpc(
+            "listLedgers",
+            client
+                .list_ledgers(with_key(self.key, v1::ListLedgersRequest {}))
+                .await,
+        );
+        self.grpc(
+            "status",
+            client.status(with_key(self.key, v1::StatusRequest {})).await,
+        );
+    }
+
+    async fn feed(&mut self) {
+        self.bank
+            .book(&self.bank.root, &[transfer(LAST.into(), 1, 2, 1, Value::Null)])
+            .await;
+        let mut feed = match self.bank.feed(self.key).await {
+            Ok(feed) => feed,
+            Err(refusal) => return self.grpc::<()>("feed", Err(refusal)),
+        };
+        let is_last = |entry: &v1::FeedEntry| matches!(&entry.body, Some(feed_entry::Body::Transfers(it)) if it.transfers[0].id == LAST);
+        loop {
+            let entries = feed.message().await.unwrap().unwrap().entries;
+            self.note("feed over gRPC", &format!("{entries:?}"));
+            if entries.iter().any(is_last) {
+                return;
+            }
+        }
+    }
+
+    /// Requests every operation that is not about the books, with the example of the OpenAPI description.
+    async fn others(&mut self, description: &Value) {
+        for (path, methods) in description["paths"].as_object().unwrap() {
+            for (method, operation) in methods.as_object().unwrap() {
+                let name = operation["operationId"].as_str().unwrap();
+                if ["read_books", "post", "manage_accounts"]
+                    .contains(&operation["x-permission"].as_str().unwrap())
+                {
+                    continue;
+                }
+                let body = operation["requestBody"]["content"]["application/json"]["example"].clone();
+                let path = path.replace("{name}", "nobody").replace("{id}", "nothing");
+                let answer = ask(&self.bank.server, self.key, &method.to_uppercase(), &path, body).await;
+                // These have random ids or challenges, or are the documented exception.
+                let is_compared =
+                    !["listKeys", "listOwnKeys", "beginPasskeyLogin", "metrics"].contains(&name);
+                self.note(
+                    name,
+                    &format!(
+                        "{} {}",
+                        answer.status,
+                        if is_compared { answer.text() } else { "" }
+                    ),
+                );
+            }
+        }
+    }
+}
+
+/// Each operation with each of its protocols, as a transcript names them.
+fn every_row(description: &Value) -> BTreeSet<String> {
+    let methods = description["paths"]
+        .as_object()
+        .unwrap()
+        .values()
+        .flat_map(|methods| methods.as_object().unwrap().values());
+    let rest = methods.map(|operation| operation["operationId"].as_str().unwrap().to_owned());
+    let service = include_str!("../../../../wire/proto/shanraq/v1/ledger.proto");
+    let calls = service
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
+    rest.chain(calls.map(|call| format!("{} over gRPC", crate::access::operation_of(call))))
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_data_changes_no_response() {
+    let description: Value = serde_json::from_str(api::openapi_json()).unwrap();
+    let seeds: u64 = std::env::var("SHANRAQ_SEEDS").map_or(10, |count| count.parse().unwrap());
+    for seed in 0..seeds {
+        let scenario = &SCENARIOS[seed as usize % SCENARIOS.len()];
+        let transcript = async |secret| {
+            let (bank, key) = ledger(scenario, seed, secret).await;
+            let everything = bank
+                .post(&bank.root, "/v1/transfers/query", json!({ "limit": 1_000 }))
+                .await;
+            let mut transcript = Transcript {
+                bank: &bank,
+                key: &key,
+                lines: Vec::new(),
+            };
+            transcript.write().await;
+            transcript.read().await;
+            transcript.feed().await;
+            transcript.others(&description).await;
+            (transcript.lines, without_times(everything.text()))
+        };
+        let ((one, books_of_one), (other, books_of_other)) =
+            tokio::join!(transcript(2 * seed + 1_000), transcript(2 * seed + 1_001));
+        assert_ne!(
+            books_of_one, books_of_other,
+            "seed {seed}: the ledgers must differ"
+        );
+        assert_eq!(
+            one.iter()
+                .map(|(operation, _)| operation.clone())
+                .collect::<BTreeSet<_>>(),
+            every_row(&description)
+        );
+        for (one, other) in one.iter().zip(&other) {
+            assert_eq!(one, other, "seed {seed}");
+        }
+        assert_eq!(one.len(), other.len(), "seed {seed}");
+    }
+}

@@ -1,0 +1,396 @@
+//! Which user a token is, for the token shapes of common identity providers.
+//!
+//! The provider is a stand-in on loopback that signs any claims. `sign_on` runs against a real OpenID provider.
+
+use super::bank::{Bank, wire_transfer};
+use crate::login::{invited, text};
+use crate::support::Answer;
+use access::{Change, Key, KeyVerifier, Session};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use data_encoding::BASE64URL_NOPAD;
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex};
+
+struct Provider {
+    url: String,
+    key: EcdsaKeyPair,
+    /// What every path returns.
+    response: Arc<Mutex<Value>>,
+}
+
+fn merged(mut base: Value, more: Value) -> Value {
+    base.as_object_mut()
+        .unwrap()
+        .extend(more.as_object().unwrap().clone());
+    base
+}
+
+fn now_s() -> u64 {
+    node::SystemClock::wall().0 / 1_000_000_000
+}
+
+impl Provider {
+    async fn start() -> Self {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).unwrap();
+        let [x, y] = [1..33, 33..65].map(|range| BASE64URL_NOPAD.encode(&key.public_key().as_ref()[range]));
+        let response = Arc::new(Mutex::new(
+            json!({ "issuer": url, "jwks_uri": url, "authorization_endpoint": url, "token_endpoint": url,
+            "keys": [{ "kty": "EC", "crv": "P-256", "x": x, "y": y }] }),
+        ));
+        let current = response.clone();
+        let router = axum::Router::new()
+            .fallback(move |_: String| std::future::ready(current.lock().unwrap().to_string()));
+        tokio::spawn(api::serve_router(listener, router, None));
+        Self { url, key, response }
+    }
+
+    fn token(&self, claims: Value) -> String {
+        let claims = merged(json!({ "iss": self.url, "exp": now_s() + 3_600 }), claims);
+        let encoded = |value: Value| BASE64URL_NOPAD.encode(value.to_string().as_bytes());
+        let signed = format!("{}.{}", encoded(json!({ "alg": "ES256" })), encoded(claims));
+        let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
+        format!("{signed}.{}", BASE64URL_NOPAD.encode(signature.as_ref()))
+    }
+
+    fn settings(&self, more: Value) -> Value {
+        let settings = json!({ "url": self.url, "audiences": ["ledger"], "client": "console", "redirect": "http://localhost/login/bank/back",
+            "name_claim": "preferred_username" });
+        merged(settings, more)
+    }
+
+    async fn trust(&self, bank: &Bank, more: Value) {
+        bank.put(&bank.root, "/v1/access/issuers/bank", self.settings(more))
+            .await
+            .ok();
+    }
+
+    async fn sign_on(&self, bank: &Bank, claims: Value) -> Answer {
+        let begun = bank.server.get("/login/bank").await;
+        let parameter = |name: &str| {
+            begun
+                .header("location")
+                .unwrap()
+                .split('&')
+                .find_map(|pair| pair.strip_prefix(name))
+                .unwrap()
+        };
+        assert!(parameter("max_age=").parse::<u32>().is_ok());
+        let claims = merged(json!({ "aud": "console", "nonce": parameter("nonce=") }), claims);
+        self.response.lock().unwrap()["id_token"] = self.token(claims).into();
+        let cookie = begun.header("set-cookie").unwrap().split(';').next().unwrap();
+        let back = format!("/login/bank/back?code=c&state={}", parameter("state="));
+        bank.server.send("GET", &back, &[("cookie", cookie)], b"").await
+    }
+
+    /// The user that a subject with this name becomes, or the status of the refusal.
+    async fn becomes(&self, bank: &Bank, subject: &str, name: &str) -> String {
+        match self
+            .sign_on(bank, json!({ "sub": subject, "preferred_username": name }))
+            .await
+        {
+            answer if answer.status == 200 => who(bank, text(&answer.json()["key"])).await,
+            refused => refused.status.to_string(),
+        }
+    }
+}
+
+async fn who(bank: &Bank, credential: &str) -> String {
+    let answer = bank.get(credential, "/v1/access/me").await;
+    answer.json()["name"]
+        .as_str()
+        .map_or_else(|| answer.status.to_string(), str::to_owned)
+}
+
+async fn add_person(bank: &Bank, name: &str, role: &str) {
+    bank.post(
+        &bank.root,
+        "/v1/access/actors",
+        json!({ "name": name, "kind": "person", "roles": [role] }),
+    )
+    .await
+    .ok();
+}
+
+async fn link(bank: &Bank, name: &str, subject: &str) -> u16 {
+    bank.put(
+        &bank.root,
+        &format!("/v1/access/actors/{name}"),
+        json!({ "links": { "bank": subject } }),
+    )
+    .await
+    .status
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_claims_only_an_ordinary_person_who_never_had_a_credential() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    provider.trust(&bank, json!({})).await;
+    for (name, role) in [("aida", "teller"), ("boss", "administrator"), ("bela", "teller")] {
+        add_person(&bank, name, role).await;
+    }
+    let key = bank.key(json!({ "name": "bela" })).await;
+    bank.post(
+        &key,
+        &format!("/v1/access/me/keys/{}/end", key.split('_').nth(1).unwrap()),
+        json!({}),
+    )
+    .await
+    .ok();
+    invited(&bank.server, &bank.root, "cora", &["teller"]).await;
+    for name in ["root", "boss", "bela", "cora"] {
+        assert_eq!(provider.becomes(&bank, "9", name).await, "422", "{name}");
+    }
+    assert_eq!(provider.becomes(&bank, "1", "Aida").await, "aida");
+    assert_eq!(
+        provider.becomes(&bank, "2", "aida").await,
+        "422",
+        "the name was given to someone else"
+    );
+    assert_eq!(
+        provider.becomes(&bank, "1", "root").await,
+        "aida",
+        "she was renamed at the provider"
+    );
+    assert_eq!(
+        [link(&bank, "boss", "1").await, link(&bank, "boss", "9").await],
+        [422, 200]
+    );
+    assert_eq!(provider.becomes(&bank, "9", "anything").await, "boss");
+
+    let session = provider.sign_on(&bank, json!({ "sub": "1" })).await.ok();
+    assert_eq!(link(&bank, "aida", "").await, 200);
+    assert_eq!(bank.get(text(&session["key"]), "/v1/ledgers").await.status, 401);
+    assert_eq!(provider.becomes(&bank, "1", "aida").await, "422");
+    let session = provider.sign_on(&bank, json!({ "sub": "9" })).await.ok();
+    bank.post(&bank.root, "/v1/access/issuers/bank/end", json!({}))
+        .await
+        .ok();
+    assert_eq!(bank.get(text(&session["key"]), "/v1/ledgers").await.status, 401);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_who_signed_on_before_links_existed_keeps_their_login() {
+    // These are the commands that the release wrote: two administrators with a lasting key, of whom one signed on and logged out.
+    let (server, provider) = (crate::support::Server::start().await, Provider::start().await);
+    let root = storage::make_access_key();
+    let kept = storage::KeptKey::of(&root, server.node.keys()).unwrap();
+    let key = |id: &str| {
+        Key::new(
+            id.to_owned(),
+            KeyVerifier {
+                data_key: kept.data_key,
+                mac: kept.mac.clone(),
+            },
+        )
+    };
+    let administrator = |name: &str| Change::AddActor {
+        name: name.to_owned(),
+        kind: access::ActorKind::Person,
+        roles: ["administrator".to_owned()].into(),
+        attributes: Default::default(),
+    };
+    let setting = json!({ "issuer": { "url": provider.url, "claims": { "name": "preferred_username" } }, "adds_people": false, "set_by": 1,
+        "sign_on": { "client": "console", "secret": null, "redirect": "http://localhost/login/bank/back", "scopes": [] } });
+    let session = Session {
+        factors: ["issuer.bank".to_owned()].into(),
+        second_factor: None,
+        network: String::new(),
+    };
+    let bank = Bank { server, root };
+    bank.store(vec![
+        administrator("root"),
+        administrator("boss"),
+        Change::AddKey {
+            name: "root".to_owned(),
+            key: key(&kept.id),
+        },
+        Change::Set {
+            name: "issuer.bank".to_owned(),
+            value: Some(setting.to_string()),
+        },
+        Change::AddKey {
+            name: "boss".to_owned(),
+            key: Key {
+                session: Some(session),
+                ..key("session")
+            },
+        },
+        Change::EndKey {
+            id: "session".to_owned(),
+            at: 0,
+        },
+    ])
+    .await;
+    assert_eq!(provider.becomes(&bank, "1", "root").await, "422");
+    provider.trust(&bank, json!({ "name_claim": "nickname" })).await;
+    assert_eq!(
+        provider
+            .sign_on(&bank, json!({ "sub": "2", "nickname": "boss" }))
+            .await
+            .status,
+        422,
+        "another claim names other people"
+    );
+    provider.trust(&bank, json!({})).await;
+    assert_eq!(provider.becomes(&bank, "3", "boss").await, "boss");
+    assert_eq!(provider.becomes(&bank, "4", "boss").await, "422");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_id_tokens_of_common_providers_add_people_with_their_roles() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    #[rustfmt::skip]
+    let shapes = [
+        ("Entra ID", "preferred_username", "groups", "anna.lee@localhost",
+            json!({ "sub": "AAAAAAAAAAAAAAAAAAAAAIkzqFVrSaSaFHy782bbtaQ", "preferred_username": "Anna.Lee@localhost", "groups": ["tills"] })),
+        ("Entra ID", "email", "roles", "bo@localhost", json!({ "sub": "b-_Q", "email": "Bo@localhost", "xms_edov": true, "roles": ["tills"] })),
+        ("Okta", "sub", "groups", "00uid4bxxw6i6tv4m0g3", json!({ "sub": "00uid4BxXw6I6TV4m0g3", "groups": ["Everyone", "tills"] })),
+        ("Auth0", "sub", "http://localhost/roles", "auth0-5f7c8ec7-", json!({ "sub": "auth0|5f7c8ec7", "http://localhost/roles": ["tills"] })),
+        ("Keycloak", "preferred_username", "realm_access.roles", "kim",
+            json!({ "sub": "f:1:kim", "azp": "console", "preferred_username": "kim", "realm_access": { "roles": ["tills"] } })),
+        ("Cognito", "cognito:username", "cognito:groups", "lee",
+            json!({ "sub": "7d8ca528-4931-4254-9273-ea5ee853f271", "token_use": "id", "cognito:username": "Lee", "cognito:groups": ["tills"] })),
+    ];
+    for (product, name_claim, roles_claim, name, claims) in shapes {
+        provider.trust(&bank, json!({ "name_claim": name_claim, "roles_claim": roles_claim, "role_names": { "tills": "teller" }, "adds_people": true })).await;
+        let session = provider.sign_on(&bank, claims).await.ok();
+        let me = bank.get(text(&session["key"]), "/v1/access/me").await.ok();
+        assert!(
+            text(&me["name"]).starts_with(name) && me["roles"] == json!(["teller"]),
+            "{product}: {me}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_overage_is_refused_and_removes_no_role() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    provider
+        .trust(
+            &bank,
+            json!({ "roles_claim": "groups", "role_names": { "tills": "teller" }, "adds_people": true }),
+        )
+        .await;
+    let sign_on = async |more| {
+        provider
+            .sign_on(
+                &bank,
+                merged(json!({ "sub": "1", "preferred_username": "anna" }), more),
+            )
+            .await
+    };
+    let session = sign_on(json!({ "groups": ["tills"] })).await.ok();
+    let roles = async || bank.get(text(&session["key"]), "/v1/access/me").await.ok()["roles"].clone();
+    for overage in [
+        json!({ "_claim_names": { "groups": "src1" } }),
+        json!({ "hasgroups": true }),
+    ] {
+        assert_eq!(sign_on(overage).await.problem(422)["code"], "API-0021");
+        assert_eq!(roles().await, json!(["teller"]));
+    }
+    sign_on(json!({})).await.ok();
+    assert_eq!(roles().await, json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acr_amr_and_max_age_decide_how_recent_a_second_factor_is() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    add_person(&bank, "anna", "teller").await;
+    bank.policies(r#"forbid (principal in Role::"teller", action, resource) when { context.second_factor_age > 3600 };"#).await;
+    let (recently, yesterday) = (now_s(), now_s() - 86_400);
+    #[rustfmt::skip]
+    let table = [
+        (json!({}), json!({ "auth_time": recently, "amr": ["pwd", "otp"] }), 200),
+        (json!({}), json!({ "auth_time": recently, "amr": ["mfa"] }), 200),
+        (json!({}), json!({ "auth_time": recently, "acr": "urn:okta:loa:2fa:any" }), 200),
+        (json!({}), json!({ "auth_time": recently, "amr": ["otp"] }), 403),
+        (json!({}), json!({ "auth_time": yesterday, "amr": ["mfa"] }), 403),
+        (json!({ "second_factor_acr": ["gold"] }), json!({ "auth_time": recently, "acr": "gold" }), 200),
+        (json!({ "second_factor_acr": ["gold"] }), json!({ "auth_time": recently, "acr": "1", "amr": ["mfa"] }), 403),
+        (json!({ "second_factor_amr": ["hwk"] }), json!({ "auth_time": recently, "amr": ["hwk"] }), 200),
+        (json!({ "max_age": 3_600 }), json!({ "auth_time": yesterday, "amr": ["mfa"] }), 401),
+        (json!({ "max_age": 3_600 }), json!({ "amr": ["mfa"] }), 401),
+    ];
+    for (settings, claims, expected) in table {
+        provider.trust(&bank, settings.clone()).await;
+        let mut answer = provider
+            .sign_on(
+                &bank,
+                merged(
+                    json!({ "sub": "1", "preferred_username": "anna" }),
+                    claims.clone(),
+                ),
+            )
+            .await;
+        if answer.status == 200 {
+            answer = bank.get(text(&answer.json()["key"]), "/v1/ledgers").await;
+        }
+        assert_eq!(answer.status, expected, "{settings} {claims}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_issuer_grants_no_more_than_the_user_who_configured_it_can_now() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    let deputy = bank.program("deputy", &["administrator"]).await;
+    let settings = provider.settings(
+        json!({ "roles_claim": "groups", "role_names": { "chiefs": "administrator" }, "adds_people": true }),
+    );
+    bank.put(&deputy, "/v1/access/issuers/bank", settings).await.ok();
+    let chief = |name: &str| json!({ "sub": name, "preferred_username": name, "groups": ["chiefs"] });
+    provider.sign_on(&bank, chief("first")).await.ok();
+    bank.put(
+        &bank.root,
+        "/v1/access/actors/deputy",
+        json!({ "roles": ["security_officer"] }),
+    )
+    .await
+    .ok();
+    assert_eq!(provider.sign_on(&bank, chief("second")).await.status, 422);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_access_token_is_a_service_account_by_link_or_by_name_but_never_an_administrator_by_name() {
+    let (bank, provider) = (Bank::open().await, Provider::start().await);
+    provider.trust(&bank, json!({ "name_claim": "sub" })).await;
+    for (name, role) in [
+        ("payroll", "teller"),
+        ("0oabc", "teller"),
+        ("ops", "administrator"),
+    ] {
+        bank.program(name, &[role]).await;
+    }
+    let token = |subject: &str| provider.token(json!({ "aud": "ledger", "sub": subject }));
+    let cognito = provider.token(json!({ "token_use": "access", "client_id": "ledger", "sub": "payroll" }));
+    assert_eq!(
+        [
+            who(&bank, &cognito).await,
+            who(&bank, &token("0oAbC")).await,
+            who(&bank, &token("ops")).await
+        ],
+        ["payroll", "0oabc", "401"]
+    );
+    assert_eq!(link(&bank, "ops", "Xy|7@clients").await, 200);
+    assert_eq!(who(&bank, &token("Xy|7@clients")).await, "ops");
+    assert_eq!(
+        bank.post(
+            &token("Xy|7@clients"),
+            "/v1/access/keys",
+            json!({ "name": "ops" })
+        )
+        .await
+        .status,
+        403,
+        "a token expires"
+    );
+
+    let mut stream = bank.submit(&cognito).await.unwrap();
+    assert_eq!(stream.book(wire_transfer(1, 1, 2, 5)).await, "Created");
+    bank.post(&bank.root, "/v1/access/issuers/bank/end", json!({}))
+        .await
+        .ok();
+    assert_eq!(stream.book(wire_transfer(2, 1, 2, 5)).await, "API-0018");
+}

@@ -1,0 +1,155 @@
+//! The read filter leaves a restricted user everything that they may read. `non_interference` checks that it leaves no more.
+
+use super::bank::{Bank, LATER, transfer};
+use serde_json::{Value, json};
+
+const PLAIN: Value = Value::Null;
+
+/// A customer who reads account 1 and its transfers.
+async fn customer() -> (Bank, String) {
+    let bank = Bank::open().await;
+    bank.policies(
+        r#"permit (principal in Role::"customer", action in [Action::"read_books", Action::"post"], resource)
+           when { [context.account.owner, context.debit.owner, context.credit.owner].contains("101") };"#,
+    )
+    .await;
+    let key = bank.program("customer", &["customer"]).await;
+    (bank, key)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transfer_comes_with_the_totals_of_readable_accounts_only() {
+    let (bank, key) = customer().await;
+    let booked = bank
+        .post(
+            &key,
+            "/v1/transfers",
+            json!({ "transfers": [transfer(1, 1, 2, 5, PLAIN)] }),
+        )
+        .await
+        .ok();
+    for shown in [
+        &booked["results"][0],
+        &bank.get(&key, "/v1/transfers/1").await.ok(),
+    ] {
+        assert_eq!(
+            (&shown["debit_account"]["debits_posted"], &shown["credit_account"]),
+            (&json!("5"), &Value::Null)
+        );
+    }
+    assert_eq!(
+        bank.book(&key, &[transfer(1, 1, 2, 6, PLAIN)]).await,
+        "exists_with_different_amount"
+    );
+    assert_eq!(bank.get(&key, "/v1/accounts/2/transfers").await.status, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_full_and_complete_however_much_is_hidden_between_their_items() {
+    let (bank, key) = customer().await;
+    let transfers: Vec<Value> = (1..=100)
+        .map(|id| transfer(id, if id % 20 == 0 { 1 } else { 3 }, 2, 5, PLAIN))
+        .collect();
+    bank.book(&bank.root, &transfers).await;
+    for (order, expected) in [
+        ("oldest_first", "20 40, 60 80, 100"),
+        ("newest_first", "100 80, 60 40, 20"),
+    ] {
+        let (mut query, mut pages) = (json!({ "limit": 2, "order": order }), Vec::new());
+        loop {
+            let page = bank.post(&key, "/v1/transfers/query", query.clone()).await.ok();
+            let ids = page["transfers"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|it| it["id"].as_str().unwrap());
+            pages.push(ids.collect::<Vec<_>>().join(" "));
+            let Some(token) = page.get("next_page") else { break };
+            query["page"] = token.clone();
+        }
+        assert_eq!(pages.join(", "), expected);
+    }
+    // A position among all rows would let the customer count the hidden ones.
+    assert_eq!(
+        bank.post(&key, "/v1/transfers/query", json!({ "page": "t1.50" }))
+            .await
+            .status,
+        400
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restricted_user_learns_why_their_own_transfers_failed() {
+    let (bank, key) = customer().await;
+    bank.book(
+        &key,
+        &[
+            transfer(1, 1, 9, 5, PLAIN),
+            transfer(2, 1, 2, 5, json!({ "not_before": LATER })),
+        ],
+    )
+    .await;
+    bank.book(
+        &bank.root,
+        &[transfer(3, 2, 3, 5, PLAIN), transfer(4, 2, 9, 5, PLAIN)],
+    )
+    .await;
+    bank.post(&bank.root, "/v1/transfers/cancel", json!({ "ids": ["2"] }))
+        .await
+        .ok();
+    let states = bank
+        .post(
+            &key,
+            "/v1/transfers/states",
+            json!({ "ids": ["1", "2", "3", "4"] }),
+        )
+        .await
+        .ok();
+    let expected = json!([
+        { "id": "1", "state": "failed", "reason": "credit_account_not_found" },
+        { "id": "2", "state": "failed", "reason": "scheduled_transfer_cancelled" },
+        { "id": "3", "state": "unused" },
+        { "id": "4", "state": "unused" },
+    ]);
+    assert_eq!(states["states"], expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trial_balance_counts_readable_accounts_and_says_so() {
+    let bank = Bank::open().await;
+    bank.book(
+        &bank.root,
+        &[transfer(1, 1, 2, 5, PLAIN), transfer(2, 1, 3, 7, PLAIN)],
+    )
+    .await;
+    bank.policies(
+        r#"forbid (principal in Role::"viewer", action, resource) when { context.account.id == "2" };"#,
+    )
+    .await;
+    let viewer = bank.program("vera", &["viewer"]).await;
+    for (key, credits, restricted) in [(&viewer, "7", json!(true)), (&bank.root, "12", Value::Null)] {
+        let trial = bank.get(key, "/v1/ledgers/978/trial-balance").await.ok();
+        assert_eq!(
+            (&trial["totals"]["credits_posted"], &trial["restricted"]),
+            (&json!(credits), &restricted)
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn states_count_as_probing_and_a_reconciliation_that_mostly_finds_does_not() {
+    let bank = Bank::open().await;
+    let transfers: Vec<Value> = (1..=2_000).map(|id| transfer(id, 1, 2, 1, PLAIN)).collect();
+    bank.book(&bank.root, &transfers).await;
+    let ids = |first: u32, count: u32| json!({ "ids": (first..first + count).collect::<Vec<_>>() });
+    for (name, found, expected) in [("prober", 1, 429), ("reconciler", 2_000, 200)] {
+        let key = bank.program(name, &["viewer"]).await;
+        bank.post(&key, "/v1/transfers/lookup", ids(1, found)).await.ok();
+        for _ in 0..3 {
+            bank.post(&key, "/v1/transfers/states", ids(1_000_000, 8_000))
+                .await
+                .ok();
+        }
+        assert_eq!(bank.get(&key, "/v1/accounts/1").await.status, expected, "{name}");
+    }
+}

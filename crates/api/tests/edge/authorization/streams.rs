@@ -1,0 +1,163 @@
+//! Open streams and sessions follow every change of rights.
+
+use super::bank::{Bank, transfer, wire_transfer};
+use crate::access::ask;
+use crate::login::{invited, log_in, text};
+use serde_json::{Value, json};
+use tonic::Code;
+
+/// Ways to take a right away, as method, path and body, with the error code and gRPC status that follow.
+fn revocations(key: &str) -> [(&'static str, String, Value, &'static str, Code); 5] {
+    let user = || "/v1/access/actors/shop".to_owned();
+    let id = key.split('_').nth(1).unwrap();
+    let policies = json!({ "policies": r#"forbid (principal == User::"shop", action, resource);"# });
+    [
+        (
+            "POST",
+            format!("/v1/access/keys/{id}/end"),
+            json!({}),
+            "API-0018",
+            Code::Unauthenticated,
+        ),
+        (
+            "PUT",
+            user(),
+            json!({ "disabled": true }),
+            "API-0018",
+            Code::Unauthenticated,
+        ),
+        (
+            "PUT",
+            user(),
+            json!({ "roles": [] }),
+            "API-0019",
+            Code::PermissionDenied,
+        ),
+        (
+            "PUT",
+            user(),
+            json!({ "attributes": { "suspended": "yes" } }),
+            "API-0019",
+            Code::PermissionDenied,
+        ),
+        (
+            "PUT",
+            "/v1/access/policies".to_owned(),
+            policies,
+            "API-0019",
+            Code::PermissionDenied,
+        ),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_revocation_stops_an_open_submit_stream_and_ends_an_idle_feed() {
+    for index in 0..5 {
+        let bank = Bank::open().await;
+        bank.policies(r#"forbid (principal, action, resource) when { principal.hasTag("suspended") };"#)
+            .await;
+        let key = bank.program("shop", &["teller"]).await;
+        let (mut stream, mut feed) = (bank.submit(&key).await.unwrap(), bank.feed(&key).await.unwrap());
+        assert_eq!(stream.book(wire_transfer(1, 1, 2, 5)).await, "Created");
+        let (method, path, body, code, status) = revocations(&key)[index].clone();
+        ask(&bank.server, &bank.root, method, &path, body).await.ok();
+        assert_eq!(stream.book(wire_transfer(2, 1, 2, 5)).await, code, "{path}");
+        bank.book(
+            &bank.root,
+            &[transfer(
+                3,
+                1,
+                2,
+                5,
+                json!({ "metadata": { "note": "afterwards" } }),
+            )],
+        )
+        .await;
+        let end = loop {
+            match feed.message().await {
+                Ok(block) => assert!(!format!("{:?}", block.unwrap()).contains("afterwards"), "{path}"),
+                Err(end) => break end,
+            }
+        };
+        assert_eq!(end.code(), status, "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_feed_ends_when_its_key_expires_although_no_block_arrives() {
+    let bank = Bank::open().await;
+    bank.program("reports", &["viewer"]).await;
+    let key = bank.key(json!({ "name": "reports" })).await;
+    let mut feed = bank.feed(&key).await.unwrap();
+    let soon = json!({ "ends": (node::SystemClock::wall().0 + 300_000_000).to_string() });
+    bank.post(
+        &bank.root,
+        &format!("/v1/access/keys/{}/end", key.split('_').nth(1).unwrap()),
+        soon,
+    )
+    .await
+    .ok();
+    let end = loop {
+        if let Err(end) = feed.message().await {
+            break end;
+        }
+    };
+    assert_eq!(end.code(), Code::Unauthenticated);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_with_a_password_alone_never_does_more_than_a_viewer() {
+    const PASSWORD: &str = "plum kettle on a far shore";
+    let bank = Bank::open().await;
+    let invitation = invited(&bank.server, &bank.root, "vera", &["viewer"]).await;
+    bank.post(
+        &invitation,
+        "/v1/access/me/login",
+        json!({ "password": PASSWORD }),
+    )
+    .await
+    .ok();
+    let session = log_in(&bank.server, "vera", PASSWORD, json!({})).await.ok();
+    let session = text(&session["key"]);
+    bank.policies(r#"permit (principal == User::"vera", action in Action::"post", resource);"#)
+        .await;
+    assert_eq!(bank.get(session, "/v1/accounts/1").await.status, 200);
+    assert_eq!(
+        bank.book(session, &[transfer(1, 1, 2, 5, Value::Null)]).await,
+        "403"
+    );
+    bank.put(
+        &bank.root,
+        "/v1/access/actors/vera",
+        json!({ "roles": ["teller"] }),
+    )
+    .await
+    .ok();
+    assert_eq!(bank.get(session, "/v1/accounts/1").await.status, 403);
+    assert_eq!(bank.get(session, "/v1/access/me/factor").await.status, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_of_another_site_cannot_send_an_unsafe_request() {
+    let server = crate::support::Server::start().await;
+    for (method, header, expected) in [
+        ("POST", ("sec-fetch-site", "cross-site"), 403),
+        ("POST", ("sec-fetch-site", "same-site"), 403),
+        ("POST", ("origin", "http://127.0.0.1:1"), 403),
+        ("POST", ("origin", "null"), 403),
+        ("POST", ("origin", "http://localhost"), 200),
+        ("POST", ("sec-fetch-site", "same-origin"), 200),
+        ("GET", ("sec-fetch-site", "cross-site"), 200),
+    ] {
+        let path = if method == "GET" {
+            "/login"
+        } else {
+            "/cluster/activate"
+        };
+        assert_eq!(
+            server.send(method, path, &[header], b"").await.status,
+            expected,
+            "{method} {header:?}"
+        );
+    }
+}

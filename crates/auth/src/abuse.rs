@@ -1,0 +1,89 @@
+//! Detects brute-force and enumeration attempts, and assigns each request to a caller's share of the write queue.
+
+mod rules;
+mod table;
+mod watch;
+
+use crate::{AuthError, Caller};
+use http::{HeaderMap, header};
+use node::Share;
+use std::hash::{BuildHasher, RandomState};
+use std::net::{IpAddr, Ipv6Addr};
+use watch::Watch;
+
+#[derive(Default)]
+pub(crate) struct Abuse {
+    /// Keyed, so that clients cannot tell which callers share a queue.
+    hasher: RandomState,
+    pub watch: Watch,
+}
+
+/// What tells one caller from the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Client<'a> {
+    Key(&'a str),
+    /// A user with a certificate or a token.
+    User(u64),
+    Network(IpAddr),
+}
+
+impl Abuse {
+    fn number(&self, caller: &Caller) -> u64 {
+        self.hasher.hash_one(match (caller.key(), caller.actor()) {
+            (Some(key), _) => Client::Key(&key.id),
+            (None, Some(actor)) => Client::User(actor.number),
+            (None, None) => Client::Network(network(caller.network)),
+        })
+    }
+
+    /// The share that these events count against.
+    pub(crate) fn share(&self, caller: &Caller, events: usize) -> Share {
+        let number = self.number(caller);
+        self.watch.wrote(number, events);
+        Share::of(number)
+    }
+
+    /// Blocks, for a time, networks that guess keys and sessions that are used from several networks.
+    pub(crate) fn check(&self, caller: &Caller, headers: &HeaderMap) -> Result<(), AuthError> {
+        if matches!(caller.identity, crate::Identity::Unknown) {
+            let presented = headers.get(header::AUTHORIZATION);
+            let presented = self.hasher.hash_one(presented.map(|value| value.as_bytes()));
+            return self.watch.unknown_key(network(caller.network), presented);
+        }
+        match caller.key().is_some_and(|key| key.session.is_some()) {
+            true => self.watch.session(self.number(caller), caller.network),
+            false => Ok(()),
+        }
+    }
+
+    /// A wrong proof of the key file counts as an unknown key.
+    pub(crate) fn wrong_proof(&self, caller: &Caller, proof: &str) -> Result<(), AuthError> {
+        self.watch
+            .unknown_key(network(caller.network), self.hasher.hash_one(proof))
+    }
+
+    /// Refuses a user who is blocked for probing ids.
+    pub(crate) fn may_read(&self, caller: &Caller) -> Result<(), AuthError> {
+        match caller.actor() {
+            Some(_) => self.watch.may_look_up(self.number(caller)),
+            None => Ok(()),
+        }
+    }
+
+    /// Counts a lookup by id. A hidden record counts as not found.
+    pub(crate) fn looked_up(&self, caller: &Caller, asked: usize, found: usize) {
+        if caller.actor().is_some() {
+            let missed = asked.saturating_sub(found);
+            self.watch
+                .looked_up(self.number(caller), caller.network, missed, found);
+        }
+    }
+}
+
+/// An address of IPv6 is one of 2^64 that its owner may choose from.
+pub(crate) fn network(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(_) => address,
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
+    }
+}

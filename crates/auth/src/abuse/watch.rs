@@ -1,0 +1,218 @@
+//! Whoever tries doors is noticed, and kept off for a time. Owns: what is remembered for that, the log's word of it, its metrics.
+//! Must not: keep out anybody who shows a good key because of what others behind the same address do.
+
+use super::rules::{Logins, LookUps, Places, TriedKeys};
+use super::table::Table;
+use crate::AuthError;
+use metrics::Exposition;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// What may be noticed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rule {
+    KeyGuessing,
+    LoginSpraying,
+    IdProbing,
+    SessionJumping,
+}
+
+impl Rule {
+    const ALL: [Self; 4] = [
+        Self::KeyGuessing,
+        Self::LoginSpraying,
+        Self::IdProbing,
+        Self::SessionJumping,
+    ];
+
+    /// As metrics and the log have it.
+    fn name(self) -> &'static str {
+        match self {
+            Self::KeyGuessing => "key_guessing",
+            Self::LoginSpraying => "login_spraying",
+            Self::IdProbing => "id_probing",
+            Self::SessionJumping => "session_jumping",
+        }
+    }
+
+    /// For how long it keeps off.
+    fn block_s(self) -> u64 {
+        match self {
+            Self::KeyGuessing | Self::IdProbing => 60,
+            Self::LoginSpraying | Self::SessionJumping => 600,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Counts {
+    noticed: AtomicU64,
+    refused: AtomicU64,
+}
+
+/// Remembers what each node saw for itself. Networks are as [`super::network`] gives them.
+pub(crate) struct Watch {
+    begun: Instant,
+    keys: Table<IpAddr, TriedKeys>,
+    logins: Table<IpAddr, Logins>,
+    /// By a hash of the account.
+    look_ups: Table<u64, LookUps>,
+    /// By a hash of the session.
+    sessions: Table<u64, Places>,
+    counts: [Counts; Rule::ALL.len()],
+}
+
+impl Default for Watch {
+    fn default() -> Self {
+        Self {
+            begun: Instant::now(),
+            keys: Table::default(),
+            logins: Table::default(),
+            look_ups: Table::default(),
+            sessions: Table::default(),
+            counts: Default::default(),
+        }
+    }
+}
+
+impl Watch {
+    fn now_s(&self) -> u64 {
+        self.begun.elapsed().as_secs()
+    }
+
+    fn notice(&self, rule: Rule, from: IpAddr) {
+        self.counts[rule as usize].noticed.fetch_add(1, Ordering::Relaxed);
+        let (code, what, blocked_s) = ("API-0022", rule.name(), rule.block_s());
+        tracing::warn!(code, what, %from, blocked_s, "somebody tries doors: they are kept off for a time");
+    }
+
+    fn refuse(&self, rule: Rule, left_s: Option<u64>) -> Result<(), AuthError> {
+        let Some(left_s) = left_s else { return Ok(()) };
+        self.counts[rule as usize].refused.fetch_add(1, Ordering::Relaxed);
+        Err(match rule {
+            Rule::SessionJumping => {
+                AuthError::Credentials("this session is used from several networks at once: log in again")
+            }
+            _ => AuthError::Blocked {
+                retry_after: Duration::from_secs(left_s),
+            },
+        })
+    }
+
+    /// Somebody shows a key that nobody has; `key` is a hash of it.
+    pub(crate) fn unknown_key(&self, network: IpAddr, key: u64) -> Result<(), AuthError> {
+        let (rule, at_s) = (Rule::KeyGuessing, self.now_s());
+        self.refuse(rule, self.keys.blocked_s(&network, at_s))?;
+        if self
+            .keys
+            .notices(network, at_s, rule.block_s(), |keys| keys.add(at_s, key))
+        {
+            self.notice(rule, network);
+        }
+        Ok(())
+    }
+
+    /// A session is used from there.
+    pub(crate) fn session(&self, session: u64, address: IpAddr) -> Result<(), AuthError> {
+        let (rule, at_s) = (Rule::SessionJumping, self.now_s());
+        let noticed = self
+            .sessions
+            .notices(session, at_s, rule.block_s(), |places| places.add(at_s, address));
+        if noticed {
+            self.notice(rule, address);
+        }
+        self.refuse(rule, self.sessions.blocked_s(&session, at_s))
+    }
+
+    /// Whether somebody may read now.
+    pub(crate) fn may_look_up(&self, account: u64) -> Result<(), AuthError> {
+        self.refuse(Rule::IdProbing, self.look_ups.blocked_s(&account, self.now_s()))
+    }
+
+    /// Somebody looked up ids, and so many of them were not there for them.
+    pub(crate) fn looked_up(&self, account: u64, from: IpAddr, missed: usize, found: usize) {
+        let (rule, at_s) = (Rule::IdProbing, self.now_s());
+        let add = |look_ups: &mut LookUps| look_ups.add(at_s, missed as u64, found as u64);
+        if self.look_ups.notices(account, at_s, rule.block_s(), add) {
+            self.notice(rule, from);
+        }
+    }
+
+    /// Somebody books.
+    pub(crate) fn wrote(&self, account: u64, events: usize) {
+        let at_s = self.now_s();
+        self.look_ups
+            .change(&account, |look_ups| look_ups.wrote(at_s, events as u64));
+    }
+
+    /// Whether somebody may try to log in from there now: to be asked before a password is looked at.
+    pub(crate) fn may_log_in(&self, network: IpAddr) -> Result<(), AuthError> {
+        let network = super::network(network);
+        self.refuse(Rule::LoginSpraying, self.logins.blocked_s(&network, self.now_s()))
+    }
+
+    /// Somebody failed to log in from there.
+    pub(crate) fn failed_login(&self, network: IpAddr) {
+        self.login(network, false);
+    }
+
+    /// Somebody logged in from there.
+    pub(crate) fn logged_in(&self, network: IpAddr) {
+        self.login(network, true);
+    }
+
+    fn login(&self, network: IpAddr, is_in: bool) {
+        let (rule, at_s, network) = (Rule::LoginSpraying, self.now_s(), super::network(network));
+        let add = |logins: &mut Logins| logins.add(at_s, is_in);
+        if self.logins.notices(network, at_s, rule.block_s(), add) {
+            self.notice(rule, network);
+        }
+    }
+
+    /// Writes its metrics.
+    pub(crate) fn write(&self, text: &mut Exposition) {
+        let by_rule = |count: fn(&Counts) -> &AtomicU64| {
+            let rules = Rule::ALL.iter().zip(&self.counts);
+            rules.map(move |(rule, counts)| (rule.name(), count(counts).load(Ordering::Relaxed)))
+        };
+        let help = "Callers, networks and sessions that were found to try doors.";
+        let mut noticed = text.counter("shanraq_guard_noticed_total", help);
+        for (rule, count) in by_rule(|counts| &counts.noticed) {
+            noticed.labelled(&[("what", rule)], count);
+        }
+        let mut refused = text.counter("shanraq_guard_refused_total", "Requests refused because of that.");
+        for (rule, count) in by_rule(|counts| &counts.refused) {
+            refused.labelled(&[("what", rule)], count);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_network_that_sprays_names_waits_and_others_do_not() {
+        let watch = Watch::default();
+        let at = |text: &str| text.parse::<IpAddr>().unwrap();
+        (0..49).for_each(|_| watch.failed_login(at("fd00::1")));
+        watch.logged_in(at("10.1.0.1"));
+        assert_eq!(watch.may_log_in(at("fd00::1")), Ok(()));
+        watch.failed_login(at("fd00::2"));
+        let refused = watch.may_log_in(at("fd00::3")).unwrap_err();
+        assert!(matches!(refused, AuthError::Blocked { retry_after } if retry_after.as_secs() > 500));
+        assert_eq!(watch.may_log_in(at("fd00:1::1")), Ok(()));
+        assert_eq!(watch.may_log_in(at("10.1.0.1")), Ok(()));
+    }
+
+    #[test]
+    fn a_session_in_two_places_is_blocked_for_a_time_in_both() {
+        let watch = Watch::default();
+        let [one, other] = ["10.1.0.1", "10.2.0.1"].map(|text| text.parse::<IpAddr>().unwrap());
+        let noticed = (0..100).position(|index| watch.session(1, [one, other][index % 2]).is_err());
+        assert_eq!(noticed, Some(12));
+        assert!(watch.session(1, one).is_err() && watch.session(1, other).is_err());
+        assert_eq!(watch.session(2, one), Ok(()), "who logs in anew");
+    }
+}

@@ -1,0 +1,156 @@
+//! What authorization needs to know about an operation. The operation table of the API holds one [`Action`] per row.
+
+use policy::Control;
+pub use policy::Target;
+
+/// A group of operations that roles, policies and key scopes can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// No permission is required. Used by health checks and login.
+    Nothing,
+    /// Read accounts, transfers and balances.
+    ReadBooks,
+    /// Book transfers and cancel scheduled ones.
+    Post,
+    /// Create accounts and describe ledgers.
+    ManageAccounts,
+    /// Read users, keys, sessions and policies.
+    ReadAccess,
+    /// Change them.
+    ManageAccess,
+    /// Read and change one's own password, second factors and sessions. Every user has it.
+    OwnAccess,
+    /// Change how the cluster works.
+    Operate,
+    /// See how the cluster works.
+    Watch,
+}
+
+impl Permission {
+    /// The name in policies, scopes and `/openapi.json`. It never changes.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Nothing => "nothing",
+            Self::ReadBooks => "read_books",
+            Self::Post => "post",
+            Self::ManageAccounts => "manage_accounts",
+            Self::ReadAccess => "read_access",
+            Self::ManageAccess => "manage_access",
+            Self::OwnAccess => "own_access",
+            Self::Operate => "operate",
+            Self::Watch => "watch",
+        }
+    }
+}
+
+/// A special credential that may use an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OpenTo {
+    /// The monitoring key. For the books, only in the probe's own ledger.
+    Monitor,
+    /// An invitation, which can do nothing else.
+    Invitation,
+    /// A key that was just recovered with the key file, whatever the policies say.
+    RecoveredKey,
+}
+
+/// An operation, as far as authorization is concerned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Action {
+    /// The operation id. It never changes.
+    pub name: &'static str,
+    pub permission: Permission,
+    /// The kinds of record that it reads or writes. Each record gets its own decision.
+    pub targets: &'static [Target],
+    pub open_to: Option<OpenTo>,
+    /// Another operation with the same effect. A `forbid` that names that one applies to this one too.
+    pub equivalent: Option<&'static Self>,
+    /// For a stream of requests: the operations that these may be. Each request is authorized as its own operation.
+    pub carries: &'static [Self],
+}
+
+impl Action {
+    #[must_use]
+    pub const fn new(permission: Permission, name: &'static str) -> Self {
+        Self {
+            name,
+            permission,
+            targets: &[],
+            open_to: None,
+            equivalent: None,
+            carries: &[],
+        }
+    }
+
+    #[must_use]
+    pub const fn on(self, targets: &'static [Target]) -> Self {
+        Self { targets, ..self }
+    }
+
+    #[must_use]
+    pub const fn open_to(self, credential: OpenTo) -> Self {
+        Self {
+            open_to: Some(credential),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub const fn equivalent_to(self, other: &'static Self) -> Self {
+        Self {
+            equivalent: Some(other),
+            ..self
+        }
+    }
+
+    /// The operation as policies see it.
+    #[must_use]
+    pub fn for_policies(&self) -> policy::Action {
+        policy::Action {
+            name: self.name,
+            permission: self.permission.name(),
+            control: match self.permission {
+                Permission::Nothing | Permission::OwnAccess => Control::Exempt,
+                // The replicated state accepts these changes only from an administrator or a security officer.
+                Permission::ManageAccess => Control::BuiltInRoles,
+                _ => Control::Policies,
+            },
+            targets: self.targets,
+        }
+    }
+}
+
+pub const ACCOUNTS: &[Target] = &[Target::Account];
+pub const TRANSFERS: &[Target] = &[Target::Transfer];
+/// Transfers, which may be selected by an account.
+pub const ACCOUNTS_AND_TRANSFERS: &[Target] = &[Target::Account, Target::Transfer];
+/// Ledgers, whose totals or existence follow from accounts.
+pub const LEDGERS_AND_ACCOUNTS: &[Target] = &[Target::Ledger, Target::Account];
+pub const EVERYTHING: &[Target] = &[Target::Ledger, Target::Account, Target::Transfer];
+
+// The operations below take part in the decisions for other operations.
+
+pub const CREATE_ACCOUNTS: Action = Action::new(Permission::ManageAccounts, "createAccounts")
+    .on(ACCOUNTS)
+    .open_to(OpenTo::Monitor);
+pub const CREATE_TRANSFERS: Action = Action::new(Permission::Post, "createTransfers")
+    .on(TRANSFERS)
+    .open_to(OpenTo::Monitor);
+pub const DESCRIBE_LEDGER: Action =
+    Action::new(Permission::ManageAccounts, "describeLedger").on(&[Target::Ledger]);
+pub const SUBMIT: Action = Action {
+    carries: &[CREATE_TRANSFERS, CREATE_ACCOUNTS, DESCRIBE_LEDGER],
+    ..Action::new(Permission::Post, "submit").on(TRANSFERS)
+};
+/// Also decides whether an account's totals may appear in the response to another operation.
+pub const LOOKUP_ACCOUNTS: Action = Action::new(Permission::ReadBooks, "lookupAccounts")
+    .on(ACCOUNTS)
+    .open_to(OpenTo::Monitor);
+/// Also decides whether the result of a write may describe a stored transfer.
+pub const LOOKUP_TRANSFERS: Action = Action::new(Permission::ReadBooks, "lookupTransfers")
+    .on(TRANSFERS)
+    .open_to(OpenTo::Monitor);
+/// Its prohibitions also apply to any other query for the transfers of one account.
+pub const GET_ACCOUNT_TRANSFERS: Action =
+    Action::new(Permission::ReadBooks, "getAccountTransfers").on(ACCOUNTS_AND_TRANSFERS);

@@ -1,0 +1,329 @@
+//! Decides what a caller may do, from the current state of their user, credential and the policies.
+//!
+//! Until the first administrator exists, everything is allowed. After that, whatever no role or policy permits is denied.
+
+use crate::action::OpenTo;
+use crate::authenticator::KEY_REVOKED;
+use crate::caller::Proof;
+use crate::login::{is_invitation, service_account_of, signed_on_at};
+use crate::users::is_recovered;
+use crate::{Action, AuthError, Caller, Identity, PROBED_LEDGER, Permission};
+use access::{Access, Actor, ActorKind, Key};
+use arc_swap::ArcSwapOption;
+use ledger::{ActorId, TimestampNs};
+use node::SystemClock;
+use policy::{Environment, Evaluator, Event, Policies, Target, Verdict};
+use std::sync::{Arc, Mutex, PoisonError};
+
+pub(crate) const SECOND_NS: u64 = 1_000_000_000;
+/// The only role that needs no second factor.
+const VIEWER: &str = "viewer";
+
+/// Holds the compiled policies.
+pub(crate) struct Authorizer {
+    pub actions: Vec<&'static Action>,
+    compiled: ArcSwapOption<Compiled>,
+    /// Lets one thread compile while the others wait for its result.
+    compiling: Mutex<()>,
+}
+
+struct Compiled {
+    text: Arc<str>,
+    /// `None` if this version cannot read them. Then only administrators are allowed, so that they can replace them.
+    policies: Option<Arc<Policies>>,
+}
+
+/// What a caller may do within one operation.
+#[derive(Clone, Debug)]
+pub(crate) enum Permissions {
+    All,
+    /// Only the records of the probe's ledger.
+    Probe,
+    /// Each record needs its own decision.
+    Some(Evaluator),
+}
+
+impl Permissions {
+    pub(crate) fn is_all(&self) -> bool {
+        matches!(self, Self::All)
+    }
+
+    pub(crate) fn allows(&self, event: &Event) -> bool {
+        match self {
+            Self::All => true,
+            Self::Probe => event.ledger == PROBED_LEDGER.0,
+            Self::Some(evaluator) => evaluator.allows(event),
+        }
+    }
+
+    pub(crate) fn reads_account_details(&self) -> bool {
+        matches!(self, Self::Some(evaluator) if evaluator.reads_account_details())
+    }
+
+    /// Whether some accounts of a ledger may be allowed and others not.
+    pub(crate) fn distinguishes_accounts(&self) -> bool {
+        matches!(self, Self::Some(evaluator) if evaluator.distinguishes(Target::Account))
+    }
+}
+
+/// A user and their credential as they are now.
+#[derive(Clone, Copy)]
+pub(crate) struct CurrentUser<'a> {
+    pub actor: &'a Arc<Actor>,
+    pub key: Option<&'a Arc<Key>>,
+    /// When the key or token expires.
+    pub ends: Option<u64>,
+}
+
+/// Looks the caller up again, and refuses a credential that is no longer valid.
+pub(crate) fn current_user<'a>(
+    access: &'a Access,
+    caller: &Caller,
+    now: TimestampNs,
+) -> Result<CurrentUser<'a>, AuthError> {
+    let (actor, proof) = match &caller.identity {
+        Identity::User { actor, proof } => (actor, proof),
+        Identity::Unknown => return Err(AuthError::Credentials("the key is not known, or has ended")),
+        _ => return Err(AuthError::Credentials("a key is needed")),
+    };
+    let revoked = || AuthError::Credentials(KEY_REVOKED);
+    let actor = access.actor(ActorId(actor.number.into()));
+    let actor = actor.filter(|actor| !actor.is_disabled).ok_or_else(revoked)?;
+    let (key, ends) = match proof {
+        Proof::Key(key) => {
+            let key = access.key(&key.id).ok_or_else(revoked)?;
+            (Some(key), key.ends)
+        }
+        Proof::Token(claims) => {
+            let account = service_account_of(access, claims)?;
+            account
+                .filter(|account| account.number == actor.number)
+                .ok_or_else(revoked)?;
+            (None, Some(claims.ends))
+        }
+        Proof::Certificate if actor.kind == ActorKind::Program => (None, None),
+        Proof::Certificate => return Err(AuthError::Credentials("a key is needed")),
+    };
+    match ends.is_none_or(|end| now.0 < end) {
+        true => Ok(CurrentUser { actor, key, ends }),
+        false => Err(revoked()),
+    }
+}
+
+/// The policies' decisions for a user and an operation. The node and `policy explain` both decide through this function.
+///
+/// A stream is decided as the first operation that it carries.
+#[must_use]
+pub fn evaluator(
+    policies: &Policies,
+    user: &Arc<Actor>,
+    action: &Action,
+    environment: Environment,
+) -> Evaluator {
+    match action.carries.first() {
+        Some(carried) => evaluator_via(policies, user, carried, Some(action), environment),
+        None => evaluator_via(policies, user, action, None, environment),
+    }
+}
+
+/// The same for a request that also counts as the operation `via`, whose prohibitions then apply too.
+fn evaluator_via(
+    policies: &Policies,
+    user: &Arc<Actor>,
+    action: &Action,
+    via: Option<&Action>,
+    environment: Environment,
+) -> Evaluator {
+    let [equivalent, via] = [action.equivalent, via].map(|other| other.map(Action::for_policies));
+    let grant = policies.grant(user, &action.for_policies(), [equivalent.as_ref(), via.as_ref()]);
+    grant.evaluator(environment)
+}
+
+/// Whether a person with these roles must present a second factor before they can do anything.
+pub(crate) fn needs_second_factor(person: &Actor) -> bool {
+    person.roles.iter().any(|role| role != VIEWER)
+}
+
+impl Authorizer {
+    pub(crate) fn new(actions: Vec<&'static Action>) -> Self {
+        Self {
+            actions,
+            compiled: ArcSwapOption::empty(),
+            compiling: Mutex::new(()),
+        }
+    }
+
+    pub(crate) fn policy_actions(&self) -> Vec<policy::Action> {
+        self.actions.iter().map(|action| action.for_policies()).collect()
+    }
+
+    /// The stored policies, compiled. `None` if they cannot be read.
+    pub(crate) fn policies(&self, access: &Access) -> Option<Arc<Policies>> {
+        let text = access.policies();
+        let cached = || {
+            let compiled = self.compiled.load();
+            let compiled = compiled
+                .as_ref()
+                .filter(|compiled| Arc::ptr_eq(&compiled.text, text))?;
+            Some(compiled.policies.clone())
+        };
+        cached().unwrap_or_else(|| {
+            let _compiling = self.compiling.lock().unwrap_or_else(PoisonError::into_inner);
+            cached().unwrap_or_else(|| self.compile(text))
+        })
+    }
+
+    fn compile(&self, text: &Arc<str>) -> Option<Arc<Policies>> {
+        let policies = match Policies::load(text, &self.policy_actions()) {
+            Ok(policies) => Some(Arc::new(policies)),
+            Err(error) => {
+                let line = error.0.first().map(|problem| problem.line);
+                tracing::error!(
+                    line,
+                    "the stored policies cannot be read; only administrators are allowed"
+                );
+                None
+            }
+        };
+        // The text of a warning may quote an account, so the log has only its line.
+        for warning in policies.iter().flat_map(|policies| policies.warnings()) {
+            let (code, line) = ("API-0028", warning.line);
+            tracing::warn!(
+                code,
+                line,
+                "a stored policy still applies, but would be refused today; see `shanraq policy show`"
+            );
+        }
+        self.compiled.store(Some(Arc::new(Compiled {
+            text: text.clone(),
+            policies: policies.clone(),
+        })));
+        policies
+    }
+
+    pub(crate) fn admit(&self, access: &Access, caller: &Caller, action: &Action) -> Result<(), AuthError> {
+        let Some(first) = action.carries.first() else {
+            return self.permissions(access, caller, action, None).map(drop);
+        };
+        let permissions = |carried| self.permissions(access, caller, carried, Some(action)).map(drop);
+        match permissions(first) {
+            Err(_)
+                if action.carries[1..]
+                    .iter()
+                    .any(|carried| permissions(carried).is_ok()) =>
+            {
+                Ok(())
+            }
+            Err(AuthError::NotAllowed(_)) => Err(AuthError::NotAllowed(action.name)),
+            other => other,
+        }
+    }
+
+    /// What the caller may do now. It is an error if that is nothing.
+    pub(crate) fn permissions(
+        &self,
+        access: &Access,
+        caller: &Caller,
+        action: &Action,
+        via: Option<&Action>,
+    ) -> Result<Permissions, AuthError> {
+        if !access.is_closed() || action.permission == Permission::Nothing {
+            return Ok(Permissions::All);
+        }
+        match caller.identity {
+            // Nodes operate the cluster. Only named users touch money.
+            Identity::Member if matches!(action.permission, Permission::Watch | Permission::Operate) => {
+                return Ok(Permissions::All);
+            }
+            Identity::Monitor(_) => return monitor_permissions(access, action),
+            _ => {}
+        }
+        let now = SystemClock::wall();
+        let user = current_user(access, caller, now)?;
+        if let Some(key) = user.key {
+            check_key(key, user.actor, action)?;
+        }
+        let is_rescue = || action.open_to == Some(OpenTo::RecoveredKey) && is_recovered(access, &user, now);
+        if action.permission == Permission::OwnAccess || is_rescue() {
+            return Ok(Permissions::All);
+        }
+        let denied = Err(AuthError::NotAllowed(action.name));
+        let Some(policies) = self.policies(access) else {
+            return if user.actor.is_administrator() {
+                Ok(Permissions::All)
+            } else {
+                denied
+            };
+        };
+        let evaluator = evaluator_via(
+            &policies,
+            user.actor,
+            action,
+            via,
+            environment(caller, &user, now),
+        );
+        match evaluator.verdict() {
+            Verdict::Never => denied,
+            // A scheduled transfer is also decided for its due time, when the verdict may be another.
+            Verdict::Always if !(action.permission == Permission::Post && evaluator.grant().reads_time()) => {
+                Ok(Permissions::All)
+            }
+            _ => Ok(Permissions::Some(evaluator)),
+        }
+    }
+}
+
+pub(crate) fn environment(caller: &Caller, user: &CurrentUser<'_>, now: TimestampNs) -> Environment {
+    let session = user.key.and_then(|key| key.session.as_ref());
+    let presented = session.and_then(|session| session.second_factor);
+    Environment {
+        network: caller.network,
+        time_s: now.0 / SECOND_NS,
+        second_factor_age_s: presented.map(|at| now.0.saturating_sub(at) / SECOND_NS),
+    }
+}
+
+fn monitor_permissions(access: &Access, action: &Action) -> Result<Permissions, AuthError> {
+    if action.open_to != Some(OpenTo::Monitor) {
+        return Err(AuthError::NotAllowed(action.name));
+    }
+    if action.targets.is_empty() {
+        return Ok(Permissions::All);
+    }
+    match access
+        .named(access::PROBE)
+        .is_some_and(|probe| !probe.is_disabled)
+    {
+        true => Ok(Permissions::Probe),
+        false => Err(AuthError::Credentials("there is no user `probe`")),
+    }
+}
+
+/// The limits that come with the key itself: its scope, and for a session the second-factor rule.
+fn check_key(key: &Key, owner: &Actor, action: &Action) -> Result<(), AuthError> {
+    let is_in_scope = |name| key.scope.as_ref().is_none_or(|scope| scope.contains(name));
+    let is_within = match is_invitation(key) {
+        true => action.open_to == Some(OpenTo::Invitation),
+        false => is_in_scope(action.permission.name()) || is_in_scope(action.name),
+    };
+    if !is_within {
+        return Err(AuthError::NotAllowed(action.name));
+    }
+    // An identity provider enforces its own rule on second factors.
+    let has_password_only = key
+        .session
+        .as_ref()
+        .is_some_and(|session| session.second_factor.is_none())
+        && signed_on_at(key).is_none();
+    let needs_more = match action.permission {
+        Permission::OwnAccess => false,
+        Permission::ReadBooks => needs_second_factor(owner),
+        _ => true,
+    };
+    if has_password_only && needs_more {
+        return Err(AuthError::Forbidden(
+            "this needs a login with a second factor; set one up and log in again",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,162 @@
+//! Describes accounts and transfers to policies. An account's ledger, owner and code never change, so they are cached.
+
+use crate::{AuthError, Gateway};
+use foldhash::HashMap;
+use ledger::{Account, AccountFlags, AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferFlags};
+use policy::{Event, Flags, Party};
+use std::sync::{PoisonError, RwLock};
+use std::time::Instant;
+
+/// The cache is emptied when it holds this many accounts, which take about 100 MB.
+const CACHED_MAX: usize = 1 << 20;
+
+/// What policies can see of an account.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AccountFacts {
+    pub ledger: u32,
+    owner: u128,
+    code: u16,
+}
+
+impl AccountFacts {
+    fn of(account: &Account) -> Self {
+        Self {
+            ledger: account.ledger.0,
+            owner: account.user_data_128,
+            code: account.code.0,
+        }
+    }
+
+    /// A read of the account with this id.
+    pub(crate) fn event(self, id: AccountId) -> Event {
+        Event {
+            ledger: self.ledger,
+            account: party(id, Some(self)),
+            ..Event::default()
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct AccountCache(RwLock<HashMap<AccountId, AccountFacts>>);
+
+/// The debit and credit accounts of a list of transfers. It is empty if they were not looked up.
+#[derive(Default)]
+pub(crate) struct Sides(Vec<Option<AccountFacts>>);
+
+impl Sides {
+    /// The accounts of the transfer at that position; `None` for one that does not exist.
+    pub(crate) fn at(&self, index: usize) -> [Option<AccountFacts>; 2] {
+        [2 * index, 2 * index + 1].map(|at| self.0.get(at).copied().flatten())
+    }
+}
+
+impl Gateway {
+    /// The facts of these accounts, in order; `None` for one that does not exist.
+    pub(crate) async fn account_facts(
+        &self,
+        deadline: Instant,
+        ids: &[AccountId],
+    ) -> Result<Vec<Option<AccountFacts>>, AuthError> {
+        let mut facts: Vec<_> = {
+            let cache = self.accounts.0.read().unwrap_or_else(PoisonError::into_inner);
+            ids.iter().map(|id| cache.get(id).copied()).collect()
+        };
+        let misses = ids
+            .iter()
+            .zip(&facts)
+            .filter(|(id, facts)| facts.is_none() && id.0 != 0);
+        let mut misses: Vec<AccountId> = misses.map(|(id, _)| *id).collect();
+        if misses.is_empty() {
+            return Ok(facts);
+        }
+        misses.sort_unstable();
+        misses.dedup();
+        let mut found = HashMap::default();
+        for ids in misses.chunks(EVENTS_PER_REQUEST_MAX) {
+            let views = self.fetch(deadline, self.node.accounts(ids.to_vec())).await?;
+            found.extend(
+                views
+                    .iter()
+                    .map(|view| (view.account.id, AccountFacts::of(&view.account))),
+            );
+        }
+        for (id, facts) in ids.iter().zip(&mut facts).filter(|(_, facts)| facts.is_none()) {
+            *facts = found.get(id).copied();
+        }
+        let mut cache = self.accounts.0.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.len() >= CACHED_MAX {
+            cache.clear();
+        }
+        cache.extend(found);
+        Ok(facts)
+    }
+
+    /// Looks up both accounts of each transfer.
+    pub(crate) async fn sides<'a>(
+        &self,
+        deadline: Instant,
+        transfers: impl IntoIterator<Item = &'a Transfer>,
+    ) -> Result<Sides, AuthError> {
+        let ids: Vec<AccountId> = transfers.into_iter().flat_map(account_ids).collect();
+        Ok(Sides(self.account_facts(deadline, &ids).await?))
+    }
+}
+
+pub(crate) fn account_ids(transfer: &Transfer) -> [AccountId; 2] {
+    [transfer.debit_account_id, transfer.credit_account_id]
+}
+
+fn party(id: AccountId, facts: Option<AccountFacts>) -> Party {
+    Party {
+        id: id.0,
+        owner: facts.map_or(0, |facts| facts.owner),
+        code: facts.map_or(0, |facts| facts.code),
+    }
+}
+
+/// A read of this account.
+pub(crate) fn account_event(account: &Account) -> Event {
+    AccountFacts::of(account).event(account.id)
+}
+
+/// The creation of this account.
+pub(crate) fn new_account_event(account: &Account) -> Event {
+    Event {
+        flags: Flags {
+            closing: account.flags.contains(AccountFlags::CLOSED),
+            imported: account.flags.contains(AccountFlags::IMPORTED),
+            ..Flags::default()
+        },
+        ..account_event(account)
+    }
+}
+
+pub(crate) fn ledger_event(ledger: ledger::LedgerId) -> Event {
+    Event {
+        ledger: ledger.0,
+        ..Event::default()
+    }
+}
+
+#[inline]
+pub(crate) fn transfer_event(transfer: &Transfer, [debit, credit]: [Option<AccountFacts>; 2]) -> Event {
+    let has = |flags| transfer.flags.intersects(flags);
+    Event {
+        ledger: transfer.ledger.0,
+        amount: transfer.amount.0,
+        code: transfer.code.0,
+        flags: Flags {
+            pending: has(TransferFlags::PENDING),
+            post: has(TransferFlags::POST_PENDING_TRANSFER),
+            void: has(TransferFlags::VOID_PENDING_TRANSFER),
+            balancing: has(TransferFlags::BALANCING_DEBIT | TransferFlags::BALANCING_CREDIT),
+            closing: has(TransferFlags::CLOSING_DEBIT | TransferFlags::CLOSING_CREDIT),
+            imported: has(TransferFlags::IMPORTED),
+            scheduled: has(TransferFlags::SCHEDULED),
+        },
+        debit: party(transfer.debit_account_id, debit),
+        credit: party(transfer.credit_account_id, credit),
+        account: Party::default(),
+    }
+}

@@ -1,0 +1,184 @@
+//! Authorizes transfers by what they would do, not by what the request spells out.
+//!
+//! - A post or void acts on the ledger, accounts and code of its hold. A partial post also releases the rest.
+//! - Linked transfers, and so a transaction, count with their sum per debited account.
+//! - A scheduled transfer must be allowed both now and at its due time.
+
+use super::accounts::{Sides, account_ids, transfer_event};
+use crate::authorizer::{Permissions, SECOND_NS};
+use crate::{AuthError, Gateway};
+use foldhash::{HashMap, HashSet};
+use ledger::{AccountId, Amount, Transfer, TransferFlags as Flags, TransferId};
+use node::{Preconditions, SystemClock, TransferRecord};
+use policy::Event;
+use std::borrow::Cow;
+use std::time::Instant;
+
+/// A decision, and the facts that it relies on.
+#[derive(Default)]
+pub(super) struct Ruling {
+    pub is_allowed: bool,
+    /// The accounts and holds that did not exist. If one is created meanwhile, the request needs a new decision.
+    pub preconditions: Preconditions,
+}
+
+/// The holds that a list of transfers posts or voids, by id.
+#[derive(Default)]
+pub(super) struct Holds {
+    known: HashMap<TransferId, Transfer>,
+    unused: Vec<TransferId>,
+}
+
+pub(super) fn resolves_hold(transfer: &Transfer) -> bool {
+    transfer
+        .flags
+        .intersects(Flags::POST_PENDING_TRANSFER | Flags::VOID_PENDING_TRANSFER)
+}
+
+impl Holds {
+    fn of(&self, transfer: &Transfer) -> Option<&Transfer> {
+        resolves_hold(transfer).then(|| self.known.get(&transfer.pending_id))?
+    }
+
+    /// The transfer with what it inherits from its hold, and with the most that it can move.
+    pub(super) fn effect(&self, transfer: &Transfer) -> Transfer {
+        let Some(hold) = self.of(transfer) else {
+            let is_open_ended = resolves_hold(transfer)
+                || transfer
+                    .flags
+                    .intersects(Flags::BALANCING_DEBIT | Flags::BALANCING_CREDIT);
+            return match transfer.amount {
+                Amount(0) if is_open_ended => Transfer {
+                    amount: Amount(u128::MAX),
+                    ..*transfer
+                },
+                _ => *transfer,
+            };
+        };
+        Transfer {
+            ledger: hold.ledger,
+            code: hold.code,
+            debit_account_id: hold.debit_account_id,
+            credit_account_id: hold.credit_account_id,
+            amount: match transfer.amount {
+                Amount(0) => hold.amount,
+                amount => amount.min(hold.amount),
+            },
+            // Releasing a hold reopens the accounts that it closed.
+            flags: transfer.flags | hold.flags & (Flags::CLOSING_DEBIT | Flags::CLOSING_CREDIT),
+            ..*transfer
+        }
+    }
+
+    /// Adds the holds that the request itself creates. Returns false if it has different transfers under the id of one, because it is
+    /// then unknown which of them will be the hold.
+    fn add_from_request(&mut self, transfers: &[Transfer]) -> bool {
+        let unused: HashSet<TransferId> = self.unused.iter().copied().collect();
+        let mut candidates = transfers.iter().filter(|transfer| unused.contains(&transfer.id));
+        candidates.all(|transfer| *self.known.entry(transfer.id).or_insert(*transfer) == *transfer)
+    }
+}
+
+impl Gateway {
+    /// Looks up the holds that these transfers name.
+    pub(super) async fn holds<'a>(
+        &self,
+        deadline: Instant,
+        transfers: impl IntoIterator<Item = &'a Transfer>,
+    ) -> Result<Holds, AuthError> {
+        let resolving = transfers.into_iter().filter(|transfer| resolves_hold(transfer));
+        let mut ids: Vec<TransferId> = resolving.map(|transfer| transfer.pending_id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        let mut holds = Holds::default();
+        for (id, record) in ids.iter().zip(self.records(deadline, &ids).await?) {
+            match record {
+                TransferRecord::Unused => holds.unused.push(*id),
+                record => holds.known.extend(record.transfer().map(|hold| (*id, *hold))),
+            }
+        }
+        Ok(holds)
+    }
+
+    pub(super) async fn rule_on_transfers(
+        &self,
+        deadline: Instant,
+        permissions: &Permissions,
+        transfers: &[Transfer],
+    ) -> Result<Ruling, AuthError> {
+        let mut holds = self.holds(deadline, transfers).await?;
+        let is_unambiguous = holds.unused.is_empty() || holds.add_from_request(transfers);
+        let is_as_written = |transfer: &Transfer| !resolves_hold(transfer) && transfer.amount != Amount(0);
+        let effects: Cow<'_, [Transfer]> = match transfers.iter().all(is_as_written) {
+            true => transfers.into(),
+            false => transfers.iter().map(|transfer| holds.effect(transfer)).collect(),
+        };
+        let mut missing_accounts = Vec::new();
+        let mut sides = Sides::default();
+        if permissions.reads_account_details() {
+            sides = self.sides(deadline, &*effects).await?;
+            for (index, effect) in effects.iter().enumerate() {
+                let accounts = account_ids(effect).into_iter().zip(sides.at(index));
+                missing_accounts.extend(
+                    accounts
+                        .filter(|(id, facts)| facts.is_none() && id.0 != 0)
+                        .map(|(id, _)| id),
+                );
+            }
+        }
+        Ok(Ruling {
+            is_allowed: is_unambiguous && are_allowed(permissions, &effects, &sides, &holds),
+            preconditions: Preconditions {
+                missing_accounts,
+                unused_transfers: holds.unused,
+                ..Preconditions::default()
+            },
+        })
+    }
+}
+
+fn are_allowed(permissions: &Permissions, effects: &[Transfer], sides: &Sides, holds: &Holds) -> bool {
+    let now = SystemClock::wall();
+    let mut indexes = 0..;
+    effects
+        .split_inclusive(|effect| !effect.flags.contains(Flags::LINKED))
+        .all(|chain| {
+            let debited = debited_per_account(chain);
+            chain.iter().zip(&mut indexes).all(|(effect, index)| {
+                let event = transfer_event(effect, sides.at(index));
+                let released = holds.of(effect).map_or(0, |hold| hold.amount.0 - effect.amount.0);
+                let total = debited.get(&effect.debit_account_id).copied().unwrap_or(0);
+                let allows_larger =
+                    |amount| amount <= event.amount || permissions.allows(&Event { amount, ..event });
+                let allows_when_due = || match permissions {
+                    Permissions::Some(evaluator) if event.flags.scheduled && effect.timestamp > now => {
+                        evaluator.at(effect.timestamp.0 / SECOND_NS).allows(&event)
+                    }
+                    _ => true,
+                };
+                permissions.allows(&event)
+                    && allows_larger(released)
+                    && allows_larger(total)
+                    && allows_when_due()
+            })
+        })
+}
+
+/// What a chain of several transfers takes from each account. A hold that the chain also posts counts once.
+fn debited_per_account(chain: &[Transfer]) -> HashMap<AccountId, u128> {
+    let mut debited: HashMap<AccountId, u128> = HashMap::default();
+    if chain.len() == 1 {
+        return debited;
+    }
+    let holds = chain
+        .iter()
+        .filter(|effect| effect.flags.contains(Flags::PENDING));
+    let own_holds: HashSet<TransferId> = holds.map(|hold| hold.id).collect();
+    for effect in chain {
+        if !effect.flags.contains(Flags::VOID_PENDING_TRANSFER) && !own_holds.contains(&effect.pending_id) {
+            let sum = debited.entry(effect.debit_account_id).or_default();
+            *sum = sum.saturating_add(effect.amount.0);
+        }
+    }
+    debited
+}

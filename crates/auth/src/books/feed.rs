@@ -1,0 +1,397 @@
+//! The change feed: final blocks, reduced to the events that the caller may read.
+//!
+//! Rights are checked for every block, and twice a second while no block arrives. A block holds requests and their result codes. What a
+//! transfer finally moved is in history, whose rows are in the order of the blocks, so the rows of one block are one range of time.
+
+use super::read_filter::ReadFilter;
+use super::{Filtered, VisibleTransfer};
+use crate::{Action, AuthError, Caller, Gateway, Request};
+use history::{Filter, Order};
+use journal::{Block, BlockHash, Entry, Results, ShardId, WriterId};
+use ledger::{
+    Account, ActorId, CommandBody, CreateAccountResult, CreateTransferResult, DescribeLedgerResult,
+    EVENTS_PER_REQUEST_MAX, Events, Height, LedgerDescription, TimestampNs, Transfer, TransferFlags,
+    TransferId,
+};
+use node::{ReadError, TransferView};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const RECHECK: Duration = Duration::from_millis(500);
+/// A feed has no deadline, but each lookup for it needs one.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// What a client wants besides requests and results.
+#[derive(Clone, Copy, Debug)]
+pub struct FeedOptions {
+    /// The stored form of each transfer that was applied.
+    pub resolved: bool,
+    pub metadata: bool,
+}
+
+/// An open feed.
+pub struct Feed {
+    gateway: Arc<Gateway>,
+    caller: Caller,
+    action: &'static Action,
+    options: FeedOptions,
+    blocks: node::Feed,
+}
+
+/// The header of a block, and its readable entries.
+#[derive(Debug)]
+pub struct FeedBlock {
+    pub shard: ShardId,
+    pub height: Height,
+    pub epoch: u64,
+    pub writer: WriterId,
+    pub timestamp: TimestampNs,
+    pub rules_version: u32,
+    pub previous: BlockHash,
+    pub hash: BlockHash,
+    pub entries: Vec<FeedEntry>,
+}
+
+/// Consecutive events of one request. Event `i` has the entry's timestamp plus `i`, so a request is split where an event is left out.
+#[derive(Debug)]
+pub struct FeedEntry {
+    pub timestamp: TimestampNs,
+    pub actor: ActorId,
+    pub body: FeedBody,
+}
+
+#[derive(Debug)]
+pub enum FeedBody {
+    Epoch,
+    Accounts(Vec<FeedEvent<Account, CreateAccountResult>>),
+    Transfers(Vec<FeedEvent<Transfer, CreateTransferResult>>),
+    /// The ids of the holds that expired.
+    Expiries(Vec<FeedEvent<TransferId, ()>>),
+    Described(LedgerDescription, DescribeLedgerResult),
+}
+
+/// An event as it was requested, and its result.
+#[derive(Debug)]
+pub struct FeedEvent<E, R> {
+    pub event: E,
+    pub result: R,
+    /// JSON text, if the client asked for it.
+    pub metadata: Option<Vec<u8>>,
+    /// The row that it made, if the client asked for it.
+    pub applied: Option<Box<VisibleTransfer>>,
+}
+
+impl Gateway {
+    /// Opens the feed at a height, from 1.
+    #[must_use]
+    pub fn feed(self: &Arc<Self>, request: Request<'_>, from: Height, options: FeedOptions) -> Feed {
+        Feed {
+            gateway: self.clone(),
+            caller: request.caller.clone(),
+            action: request.action,
+            options,
+            blocks: self.node.feed(from),
+        }
+    }
+}
+
+impl Feed {
+    /// Waits for the next block. For a restricted caller, blocks without a readable entry are skipped. Not cancel safe.
+    ///
+    /// # Errors
+    /// The caller has lost the right to the feed, or the node stops. The feed is then over.
+    pub async fn next(&mut self) -> Result<Filtered<FeedBlock>, AuthError> {
+        loop {
+            let block = self.next_block().await?;
+            let deadline = Instant::now() + LOOKUP_TIMEOUT;
+            let request = Request {
+                action: self.action,
+                caller: &self.caller,
+                deadline,
+            };
+            let filter = self.gateway.read_filter(request, None)?;
+            let entries = Reducer::new(&self.gateway, &filter, self.options, deadline, &block)
+                .await?
+                .entries(&block)
+                .await?;
+            if entries.is_empty() && !filter.shows_all_records() {
+                continue;
+            }
+            return Ok(Filtered(FeedBlock {
+                shard: block.shard,
+                height: block.height,
+                epoch: block.epoch,
+                writer: block.writer,
+                timestamp: block.timestamp,
+                rules_version: block.rules_version,
+                previous: block.previous,
+                hash: block.hash,
+                entries,
+            }));
+        }
+    }
+
+    async fn next_block(&mut self) -> Result<Arc<Block>, AuthError> {
+        let mut next = std::pin::pin!(self.blocks.next());
+        loop {
+            match tokio::time::timeout(RECHECK, &mut next).await {
+                Ok(block) => return Ok(block.ok_or(ReadError::Unavailable)??),
+                Err(_) => self.gateway.admit(&self.caller, self.action)?,
+            }
+        }
+    }
+}
+
+/// Reduces one block to its readable entries.
+struct Reducer<'a> {
+    gateway: &'a Gateway,
+    filter: &'a ReadFilter,
+    options: FeedOptions,
+    deadline: Instant,
+    /// The block's rows in order, each with the id that it belongs to. `None` if they are not needed.
+    rows: Option<std::vec::IntoIter<(TransferId, Option<VisibleTransfer>)>>,
+}
+
+/// Whether an event is shown, and with which row.
+type Shown = Option<Option<Box<VisibleTransfer>>>;
+
+impl<'a> Reducer<'a> {
+    async fn new(
+        gateway: &'a Gateway,
+        filter: &'a ReadFilter,
+        options: FeedOptions,
+        deadline: Instant,
+        block: &Block,
+    ) -> Result<Self, AuthError> {
+        let mut rows = None;
+        if options.resolved || !filter.shows_all_records() {
+            let views = rows_of(gateway, block).await?;
+            // An expiry has no id of its own.
+            let id = |view: &TransferView| match view.row.transfer.id {
+                TransferId(0) => view.row.transfer.pending_id,
+                id => id,
+            };
+            let ids: Vec<TransferId> = views.iter().map(id).collect();
+            let visible = gateway.filter_rows(deadline, filter, views).await?;
+            rows = Some(ids.into_iter().zip(visible).collect::<Vec<_>>().into_iter());
+        }
+        Ok(Self {
+            gateway,
+            filter,
+            options,
+            deadline,
+            rows,
+        })
+    }
+
+    async fn entries(mut self, block: &Block) -> Result<Vec<FeedEntry>, AuthError> {
+        let mut entries = Vec::new();
+        // Entries that only record an idempotency key, or that change users and policies, are not part of the feed.
+        let is_public = |entry: &&Entry| {
+            !node::burns_marks(&entry.command) && !matches!(entry.command, state::Command::Access(_))
+        };
+        for entry in block.entries.iter().filter(is_public) {
+            let bodies = self.bodies(entry).await?;
+            entries.extend(bodies.into_iter().map(|(offset, body)| FeedEntry {
+                timestamp: TimestampNs(entry.timestamp.0 + offset),
+                actor: entry.command.actor(),
+                body,
+            }));
+        }
+        Ok(entries)
+    }
+
+    /// The readable runs of an entry, each with the position of its first event.
+    async fn bodies(&mut self, entry: &Entry) -> Result<Vec<(u64, FeedBody)>, AuthError> {
+        let Some(command) = entry.command.ledger() else {
+            return Ok(vec![(0, FeedBody::Epoch)]);
+        };
+        Ok(match (command, &entry.results) {
+            (CommandBody::CreateAccounts(events), Results::Accounts(results)) => {
+                let shown = events
+                    .events
+                    .iter()
+                    .map(|account| self.filter.shows_account(account).then_some(None));
+                let mut results = results.clone();
+                let by_id = events.events.iter().map(|account| account.id).zip(&mut results);
+                self.gateway
+                    .filter_account_results(self.deadline, self.filter, by_id.collect())
+                    .await;
+                runs(
+                    self.events(events, &results, shown.collect())?,
+                    FeedBody::Accounts,
+                )
+            }
+            (
+                CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events),
+                Results::Transfers(results),
+            ) => {
+                let shown = self.shown_transfers(command, &events.events, results).await?;
+                let mut results = results.clone();
+                self.gateway
+                    .filter_recorded_results(self.deadline, self.filter, &events.events, &mut results)
+                    .await?;
+                runs(self.events(events, &results, shown)?, FeedBody::Transfers)
+            }
+            (CommandBody::ExpirePending { .. }, Results::Expired(ids)) => {
+                let shown = ids
+                    .iter()
+                    .map(|id| self.next_row(*id))
+                    .collect::<Result<_, _>>()?;
+                let events = Events {
+                    events: ids.clone(),
+                    metadata: Vec::new(),
+                };
+                runs(
+                    self.events(&events, &vec![(); ids.len()], shown)?,
+                    FeedBody::Expiries,
+                )
+            }
+            (CommandBody::DescribeLedger(description), Results::Described(result)) => {
+                let body = FeedBody::Described(description.clone(), *result);
+                self.filter
+                    .shows_ledger(description.ledger)
+                    .then_some((0, body))
+                    .into_iter()
+                    .collect()
+            }
+            (CommandBody::CancelScheduled(_), _) => Vec::new(),
+            _ => {
+                tracing::error!(timestamp = %entry.timestamp, "an entry has results of another kind");
+                return Err(AuthError::Fault);
+            }
+        })
+    }
+
+    async fn shown_transfers(
+        &mut self,
+        command: &CommandBody,
+        transfers: &[Transfer],
+        results: &[CreateTransferResult],
+    ) -> Result<Vec<Shown>, AuthError> {
+        let events = || transfers.iter().zip(results);
+        let refused = events().filter(|(_, result)| **result != CreateTransferResult::Created);
+        let refused: Vec<Transfer> = refused.map(|(transfer, _)| *transfer).collect();
+        let mut shows_refused = self
+            .gateway
+            .shows_attempts(self.deadline, self.filter, &refused)
+            .await?
+            .into_iter();
+        let shown = events().map(|(transfer, result)| match *result {
+            _ if makes_row(command, transfer, *result) => self.next_row(transfer.id),
+            // A scheduled transfer appears when it is applied, not when it is accepted.
+            CreateTransferResult::Created => Ok(None),
+            _ => Ok((shows_refused.next() == Some(true)).then_some(None)),
+        });
+        shown.collect()
+    }
+
+    fn next_row(&mut self, id: TransferId) -> Result<Shown, AuthError> {
+        let Some(rows) = &mut self.rows else {
+            return Ok(Some(None));
+        };
+        let Some((_, row)) = rows.next().filter(|(row_id, _)| *row_id == id) else {
+            tracing::error!("history and journal differ in the transfers of a block");
+            return Err(AuthError::Fault);
+        };
+        Ok(row.map(|mut row| {
+            row.metadata.take_if(|_| !self.options.metadata);
+            self.options.resolved.then(|| Box::new(row))
+        }))
+    }
+
+    fn events<E: Copy, R: Copy>(
+        &self,
+        events: &Events<E>,
+        results: &[R],
+        shown: Vec<Shown>,
+    ) -> Result<Vec<Option<FeedEvent<E, R>>>, AuthError> {
+        let all = events
+            .events
+            .iter()
+            .zip(results)
+            .zip(shown)
+            .map(|((event, result), shown)| {
+                shown.map(|applied| FeedEvent {
+                    event: *event,
+                    result: *result,
+                    metadata: None,
+                    applied,
+                })
+            });
+        let mut all: Vec<_> = all.collect();
+        for metadata in events.metadata.iter().filter(|_| self.options.metadata) {
+            if let Some(event) = &mut all[metadata.index as usize] {
+                event.metadata = self.gateway.node.open_metadata(Some(metadata.sealed.clone()))?;
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// Splits events into runs at those that are left out.
+fn runs<T>(events: Vec<Option<T>>, body: impl Fn(Vec<T>) -> FeedBody) -> Vec<(u64, FeedBody)> {
+    let mut runs: Vec<(u64, Vec<T>)> = Vec::new();
+    for (index, event) in (0..).zip(events) {
+        match (event, runs.last_mut()) {
+            (Some(event), Some((first, run))) if *first + run.len() as u64 == index => run.push(event),
+            (Some(event), _) => runs.push((index, vec![event])),
+            (None, _) => {}
+        }
+    }
+    runs.into_iter().map(|(first, run)| (first, body(run))).collect()
+}
+
+fn makes_row(command: &CommandBody, transfer: &Transfer, result: CreateTransferResult) -> bool {
+    let is_only_accepted = matches!(command, CommandBody::CreateTransfers(_))
+        && transfer.flags.contains(TransferFlags::SCHEDULED);
+    result == CreateTransferResult::Created && !is_only_accepted
+}
+
+/// The timestamps of the rows that an entry made, in order.
+fn row_timestamps(entry: &Entry) -> Vec<TimestampNs> {
+    let of_event = |index: u64| TimestampNs(entry.timestamp.0 + index);
+    match (entry.command.ledger(), &entry.results) {
+        (
+            Some(command @ (CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events))),
+            Results::Transfers(results),
+        ) => {
+            let events = (0..).zip(&events.events).zip(results);
+            let made = events.filter(|((_, transfer), result)| makes_row(command, transfer, **result));
+            let timestamps =
+                made.map(
+                    |((index, transfer), _)| match transfer.flags.contains(TransferFlags::IMPORTED) {
+                        true => transfer.timestamp,
+                        false => of_event(index),
+                    },
+                );
+            timestamps.collect()
+        }
+        (_, Results::Expired(ids)) => (0..ids.len() as u64).map(of_event).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The rows of history that a block made, in the order of its events.
+async fn rows_of(gateway: &Gateway, block: &Block) -> Result<Vec<TransferView>, AuthError> {
+    let timestamps: Vec<TimestampNs> = block.entries.iter().flat_map(row_timestamps).collect();
+    let (Some(first), Some(last)) = (timestamps.first(), timestamps.last()) else {
+        return Ok(Vec::new());
+    };
+    let mut query = Filter {
+        timestamp_min: *first,
+        timestamp_max: *last,
+        limit: EVENTS_PER_REQUEST_MAX as u32,
+        order: Order::OldestFirst,
+        ..Filter::default()
+    };
+    let mut rows = Vec::new();
+    loop {
+        let page = gateway.node.query_transfers(None, query).await?;
+        rows.extend(page.items);
+        match page.next {
+            Some(after) => query.after = Some(after),
+            None => return Ok(rows),
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Idempotency keys: the ids and marks that follow from a key. The sequencer decides whether a key is taken.
+//!
+//! Ids are derived from the user's number and the key without quotes. Two older derivations are still honoured for retries: requests
+//! made before authentication was enabled used client 0, and the first release did not remove quotes.
+//!
+//! Anyone can compute these ids and book them, so the choice ignores everything that was booked after the first attempt with the key,
+//! or after authentication was enabled. A retry therefore always gets the ids of the first attempt.
+
+use crate::{AuthError, Gateway, Request};
+use ledger::{Account, AccountId, ActorId, Events, RowNumber, TimestampNs, Transfer, TransferId};
+use node::{KeyMarks, TransferRecord};
+use std::time::Instant;
+use wire::keys::{self, Marks, RequestKind};
+use wire::{KEY_BYTES_MAX, derive_id, derive_leg_id};
+
+const ANONYMOUS: ActorId = ActorId(0);
+
+/// The key of one request.
+#[derive(Debug)]
+pub struct RequestKey {
+    client: ActorId,
+    spelling: Vec<u8>,
+}
+
+impl RequestKey {
+    /// The id of an event that names none.
+    #[must_use]
+    pub fn id(&self, index: u32) -> u128 {
+        derive_id(self.client, &self.spelling, index)
+    }
+
+    pub(crate) fn marks_of_accounts(&self, request: &Events<Account>) -> KeyMarks {
+        to_node(keys::marks_of_accounts(self.client, &self.spelling, request))
+    }
+
+    pub(crate) fn marks_of_transfers(&self, kind: RequestKind, request: &Events<Transfer>) -> KeyMarks {
+        to_node(keys::marks_of_transfers(
+            self.client,
+            &self.spelling,
+            kind,
+            request,
+        ))
+    }
+
+    fn mark(&self, kind: RequestKind) -> TransferId {
+        TransferId(keys::mark_of_key(self.client, &self.spelling, kind))
+    }
+
+    /// The ids that a request of so many events may have from this key.
+    fn ids(&self, kind: RequestKind, events: usize) -> Vec<u128> {
+        let indexes = (0u32..).take(events);
+        match kind {
+            // A transaction has at most as many transfers as postings.
+            RequestKind::Transaction => {
+                let transaction = self.id(0);
+                indexes.map(|index| derive_leg_id(transaction, index)).collect()
+            }
+            RequestKind::Accounts | RequestKind::Transfers => indexes.map(|index| self.id(index)).collect(),
+        }
+    }
+}
+
+fn to_node(marks: Marks) -> KeyMarks {
+    KeyMarks {
+        key: TransferId(marks.key),
+        request: TransferId(marks.request),
+    }
+}
+
+/// The earliest traces that a key has left.
+#[derive(Clone, Copy, Default)]
+struct Traces {
+    /// The row of its mark.
+    mark: Option<RowNumber>,
+    /// The first row under one of its transfer ids.
+    transfer: Option<RowNumber>,
+    /// The first account under one of its ids.
+    account: Option<TimestampNs>,
+}
+
+impl Gateway {
+    /// The key of a request with this many events, or postings for a transaction. `sent` is the header's value.
+    pub async fn request_key(
+        &self,
+        request: Request<'_>,
+        sent: &[u8],
+        (kind, events): (RequestKind, usize),
+    ) -> Result<RequestKey, AuthError> {
+        let (deadline, client) = (request.deadline, request.caller.number());
+        let key = |client, spelling: &[u8]| RequestKey {
+            client,
+            spelling: spelling.to_vec(),
+        };
+        let plain = keys::unquoted(sent);
+        let (own, anonymous, quoted) = (
+            key(client, &plain),
+            key(ANONYMOUS, &plain),
+            key(ANONYMOUS, &keys::quoted(&plain)),
+        );
+        let is_used = async |key: &RequestKey, is_possible: bool| match is_possible {
+            true => self.is_used(deadline, key, kind, events).await,
+            false => Ok(false),
+        };
+        let older = tokio::try_join!(
+            is_used(&anonymous, client != ANONYMOUS),
+            is_used(&quoted, quoted.spelling.len() <= KEY_BYTES_MAX)
+        )?;
+        if older == (false, false) {
+            return Ok(own);
+        }
+        let never = TimestampNs(u64::MAX);
+        let authenticated_since = self.node.access().authenticated_since().unwrap_or(never);
+        let of_own = self.traces(deadline, &own, (kind, events), never).await?;
+        let of_anonymous = self
+            .traces(deadline, &anonymous, (kind, events), authenticated_since)
+            .await?;
+        let of_quoted = self
+            .traces(deadline, &quoted, (kind, events), authenticated_since)
+            .await?;
+        let first_attempt = [of_own.mark, of_anonymous.mark, of_quoted.mark]
+            .into_iter()
+            .flatten()
+            .min();
+        let came_first = |traces: Traces| {
+            let mut rows = traces.mark.into_iter().chain(traces.transfer);
+            rows.any(|row| first_attempt.is_none_or(|first| row <= first))
+                || traces
+                    .account
+                    .is_some_and(|at| of_own.account.is_none_or(|own| at <= own))
+        };
+        Ok(match (came_first(of_quoted), came_first(of_anonymous)) {
+            // The first release treated the two spellings as different keys. If it saw both, each stays what it was.
+            (true, is_plain_used) if sent == quoted.spelling || !is_plain_used => quoted,
+            (_, true) => anonymous,
+            _ => own,
+        })
+    }
+
+    /// Whether the key has left any trace. This is quicker than finding out when.
+    async fn is_used(
+        &self,
+        deadline: Instant,
+        key: &RequestKey,
+        kind: RequestKind,
+        events: usize,
+    ) -> Result<bool, AuthError> {
+        let ids = key.ids(kind, events).into_iter();
+        let has_ids = async {
+            match kind {
+                RequestKind::Accounts => {
+                    Ok(!self.node.accounts(ids.map(AccountId).collect()).await?.is_empty())
+                }
+                _ => self.node.any_transfer_used(ids.map(TransferId).collect()).await,
+            }
+        };
+        let both = async { tokio::try_join!(self.node.any_transfer_used(vec![key.mark(kind)]), has_ids) };
+        Ok(self.fetch(deadline, both).await? != (false, false))
+    }
+
+    /// The traces that a key left before that time.
+    async fn traces(
+        &self,
+        deadline: Instant,
+        key: &RequestKey,
+        (kind, events): (RequestKind, usize),
+        before: TimestampNs,
+    ) -> Result<Traces, AuthError> {
+        let first_row = |records: Vec<TransferRecord>| {
+            let rows = records.into_iter().filter_map(|record| match record {
+                TransferRecord::Applied(Transfer { timestamp: at, .. }, row)
+                | TransferRecord::Failed { after: at, row, .. } => (at < before).then_some(row),
+                TransferRecord::Unused | TransferRecord::Scheduled(_) => None,
+            });
+            rows.min()
+        };
+        let mut traces = Traces {
+            mark: first_row(self.records(deadline, &[key.mark(kind)]).await?),
+            ..Traces::default()
+        };
+        let ids = key.ids(kind, events).into_iter();
+        if kind == RequestKind::Accounts {
+            let found = self
+                .fetch(deadline, self.node.accounts(ids.map(AccountId).collect()))
+                .await?;
+            traces.account = found
+                .iter()
+                .map(|view| view.account.timestamp)
+                .filter(|at| *at < before)
+                .min();
+        } else {
+            traces.transfer = first_row(
+                self.records(deadline, &ids.map(TransferId).collect::<Vec<_>>())
+                    .await?,
+            );
+        }
+        Ok(traces)
+    }
+
+    /// The marks to check and leave for a request. There are none without a key, or for a retry of a request whose metadata was
+    /// encrypted under an earlier data key.
+    pub(super) async fn marks<E: Clone>(
+        &self,
+        request: Request<'_>,
+        events: &Events<E>,
+        key: Option<&RequestKey>,
+        marks: impl Fn(&RequestKey, &Events<E>) -> KeyMarks,
+    ) -> Result<Option<KeyMarks>, AuthError> {
+        let Some(key) = key else { return Ok(None) };
+        let earlier = self.earlier_marks(events, |events| marks(key, events))?;
+        let ids: Vec<TransferId> = earlier.iter().map(|marks| marks.request).collect();
+        let is_retry = !ids.is_empty()
+            && self
+                .fetch(request.deadline, self.node.any_transfer_used(ids))
+                .await?;
+        Ok((!is_retry).then(|| marks(key, events)))
+    }
+}

@@ -1,0 +1,276 @@
+//! The one read filter. Every account, transfer, total and state that leaves this crate has passed it.
+//!
+//! A hidden record is treated exactly like one that does not exist.
+
+use super::accounts::{AccountFacts, Sides, account_event, account_ids, ledger_event, transfer_event};
+use crate::action::{LOOKUP_ACCOUNTS, LOOKUP_TRANSFERS, Target};
+use crate::authorizer::Permissions;
+use crate::{Action, AuthError, Caller, Gateway, Request};
+use foldhash::HashMap;
+use ledger::{Account, AccountId, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, Transfer, TransferId};
+use node::{TransferRecord, TransferView};
+use std::ops::Deref;
+use std::time::Instant;
+
+/// A value that has passed the read filter. Only this crate can construct one.
+#[derive(Debug)]
+pub struct Filtered<T>(pub(super) T);
+
+impl<T> Filtered<T> {
+    #[must_use]
+    pub fn into_inner(self) -> T {
+        self.0
+    }
+}
+
+impl<T> Deref for Filtered<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+/// A transfer or an expiry that the caller may read.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct VisibleTransfer {
+    pub transfer: Transfer,
+    pub is_expiry: bool,
+    /// The debited account's totals after the transfer, if the caller may read that account.
+    pub debit_balances: Option<Balances>,
+    /// The same for the credited account.
+    pub credit_balances: Option<Balances>,
+    /// JSON text.
+    pub metadata: Option<Vec<u8>>,
+}
+
+/// What one caller may read. A part that is `None` allows nothing.
+#[derive(Clone)]
+pub(super) struct ReadFilter {
+    /// For the records that the operation returns.
+    records: Option<Permissions>,
+    /// For the totals of accounts that accompany a transfer.
+    totals: Option<Permissions>,
+}
+
+fn allows(permissions: Option<&Permissions>, event: &policy::Event) -> bool {
+    permissions.is_some_and(|permissions| permissions.allows(event))
+}
+
+impl ReadFilter {
+    pub(super) fn shows_all_records(&self) -> bool {
+        self.records.as_ref().is_some_and(Permissions::is_all)
+    }
+
+    pub(super) fn shows_all_totals(&self) -> bool {
+        self.totals.as_ref().is_some_and(Permissions::is_all)
+    }
+
+    pub(super) fn shows_no_totals(&self) -> bool {
+        self.totals.is_none()
+    }
+
+    pub(super) fn distinguishes_accounts(&self) -> bool {
+        self.records
+            .as_ref()
+            .is_some_and(Permissions::distinguishes_accounts)
+    }
+
+    pub(super) fn shows_ledger(&self, ledger: LedgerId) -> bool {
+        allows(self.records.as_ref(), &ledger_event(ledger))
+    }
+
+    pub(super) fn shows_account(&self, account: &Account) -> bool {
+        allows(self.records.as_ref(), &account_event(account))
+    }
+
+    /// Whether a write's result may describe this stored account.
+    pub(super) fn shows_totals(&self, id: AccountId, facts: Option<AccountFacts>) -> bool {
+        self.shows_all_totals() || facts.is_some_and(|facts| allows(self.totals.as_ref(), &facts.event(id)))
+    }
+
+    pub(super) fn shows_transfer(&self, transfer: &Transfer, sides: [Option<AccountFacts>; 2]) -> bool {
+        self.shows_all_records() || allows(self.records.as_ref(), &transfer_event(transfer, sides))
+    }
+}
+
+impl Gateway {
+    /// The filter for a read. With `via`, the prohibitions of that operation apply too.
+    pub(super) fn read_filter(
+        &self,
+        request: Request<'_>,
+        via: Option<&Action>,
+    ) -> Result<ReadFilter, AuthError> {
+        let Request { action, caller, .. } = request;
+        self.abuse.may_read(caller)?;
+        let access = self.node.access();
+        let permissions = |action, via| self.authorizer.permissions(&access, caller, action, via);
+        let totals = match (
+            action.targets.contains(&Target::Transfer),
+            action.targets.contains(&Target::Account),
+        ) {
+            (false, _) => None,
+            (true, false) => permissions(&LOOKUP_ACCOUNTS, None).ok(),
+            // An operation that returns accounts, or selects by them, covers their totals too.
+            (true, true) => permissions(action, Some(&LOOKUP_ACCOUNTS)).ok(),
+        };
+        Ok(ReadFilter {
+            records: Some(permissions(action, via)?),
+            totals,
+        })
+    }
+
+    /// The filter for the results of a write: they describe only what the caller could look up.
+    pub(super) fn result_filter(&self, caller: &Caller) -> ReadFilter {
+        let access = self.node.access();
+        let permissions = |action| self.authorizer.permissions(&access, caller, action, None).ok();
+        ReadFilter {
+            records: permissions(&LOOKUP_TRANSFERS),
+            totals: permissions(&LOOKUP_ACCOUNTS),
+        }
+    }
+
+    /// Whether the account exists and may be read.
+    pub(super) async fn shows_account(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        id: AccountId,
+    ) -> Result<bool, AuthError> {
+        let facts = self.account_facts(deadline, &[id]).await?;
+        Ok(facts[0].is_some_and(|facts| allows(filter.records.as_ref(), &facts.event(id))))
+    }
+
+    /// For each row, what the caller may see of it.
+    pub(super) async fn filter_rows(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        rows: Vec<TransferView>,
+    ) -> Result<Vec<Option<VisibleTransfer>>, AuthError> {
+        let sides = match filter.shows_all_records() && filter.shows_all_totals() {
+            true => Sides::default(),
+            false => {
+                self.sides(
+                    deadline,
+                    rows.iter().map(|view| &view.row.transfer).collect::<Vec<_>>(),
+                )
+                .await?
+            }
+        };
+        let visible = rows
+            .into_iter()
+            .enumerate()
+            .map(|(index, TransferView { row, metadata, .. })| {
+                let (ids, facts) = (account_ids(&row.transfer), sides.at(index));
+                filter
+                    .shows_transfer(&row.transfer, facts)
+                    .then(|| VisibleTransfer {
+                        transfer: row.transfer,
+                        is_expiry: row.kind == RowKind::Expired,
+                        debit_balances: filter
+                            .shows_totals(ids[0], facts[0])
+                            .then_some(row.debit_balances),
+                        credit_balances: filter
+                            .shows_totals(ids[1], facts[1])
+                            .then_some(row.credit_balances),
+                        metadata,
+                    })
+            });
+        Ok(visible.collect())
+    }
+
+    /// For each transfer that has not been applied, whether the caller may see it. Its fields may be wrong or left to its hold, so it
+    /// must also be readable in the real ledger of each account that it names.
+    pub(super) async fn shows_attempts(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        attempts: &[Transfer],
+    ) -> Result<Vec<bool>, AuthError> {
+        if filter.shows_all_records() || filter.records.is_none() {
+            return Ok(vec![filter.records.is_some(); attempts.len()]);
+        }
+        let holds = self.holds(deadline, attempts).await?;
+        let effects: Vec<Transfer> = attempts.iter().map(|attempt| holds.effect(attempt)).collect();
+        let sides = self.sides(deadline, &effects).await?;
+        let shown = effects.iter().enumerate().map(|(index, effect)| {
+            let facts = sides.at(index);
+            let real_ledgers = facts.into_iter().flatten().map(|facts| LedgerId(facts.ledger));
+            let mut ledgers = std::iter::once(effect.ledger).chain(real_ledgers);
+            ledgers.all(|ledger| filter.shows_transfer(&Transfer { ledger, ..*effect }, facts))
+        });
+        Ok(shown.collect())
+    }
+
+    /// What is stored under each id. This is not filtered.
+    pub(super) async fn records(
+        &self,
+        deadline: Instant,
+        ids: &[TransferId],
+    ) -> Result<Vec<TransferRecord>, AuthError> {
+        let mut records = Vec::with_capacity(ids.len());
+        for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
+            records.extend(
+                self.fetch(deadline, self.node.transfer_records(ids.to_vec()))
+                    .await?,
+            );
+        }
+        Ok(records)
+    }
+
+    /// What is stored under each id, and whether the caller may read it.
+    pub(super) async fn inspect(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        ids: &[TransferId],
+    ) -> Result<Vec<Inspected>, AuthError> {
+        let records = self.records(deadline, ids).await?;
+        let failed = ids.iter().zip(&records).filter_map(|(id, record)| match record {
+            TransferRecord::Failed { after, .. } => Some((*id, *after)),
+            _ => None,
+        });
+        let failed: Vec<_> = failed.collect();
+        let attempts = match failed.is_empty() {
+            true => Vec::new(),
+            false => self
+                .fetch(deadline, self.node.failed_transfers(failed))
+                .await?
+                .into_values()
+                .collect(),
+        };
+        let shown = self.shows_attempts(deadline, filter, &attempts).await?;
+        let attempts: HashMap<_, _> = attempts
+            .iter()
+            .zip(shown)
+            .map(|(attempt, is_shown)| (attempt.id, (*attempt, is_shown)))
+            .collect();
+        let stored: Vec<Transfer> = records
+            .iter()
+            .map(|record| record.transfer().copied().unwrap_or_default())
+            .collect();
+        let sides = self.sides(deadline, &stored).await?;
+        let inspected = ids.iter().zip(records).enumerate().map(|(index, (id, record))| {
+            let stored = record
+                .transfer()
+                .map(|stored| (*stored, filter.shows_transfer(stored, sides.at(index))));
+            let known = stored.or_else(|| attempts.get(id).copied());
+            Inspected {
+                record,
+                transfer: known.map(|(transfer, _)| transfer),
+                is_shown: filter.shows_all_records() || known.is_some_and(|(_, is_shown)| is_shown),
+            }
+        });
+        Ok(inspected.collect())
+    }
+}
+
+/// What is stored under a transfer id.
+pub(super) struct Inspected {
+    pub record: TransferRecord,
+    /// `None` if the id is unused, or if it failed and the bounded search of the journal did not find the transfer.
+    pub transfer: Option<Transfer>,
+    pub is_shown: bool,
+}

@@ -1,0 +1,295 @@
+//! Reads of accounts, transfers, balances and ledgers. Each passes through the read filter, and lists are filtered before they are cut
+//! into pages.
+
+use super::read_filter::ReadFilter;
+use super::{Filtered, VisibleTransfer};
+use crate::action::GET_ACCOUNT_TRANSFERS;
+use crate::{AuthError, Gateway, Request};
+use history::{Filter, Order};
+use ledger::{
+    AccountId, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber, TimestampNs, TransferFlags,
+    TransferId,
+};
+use node::{AccountEntries, AccountView, BalanceAt, ReadError, TrialBalance};
+use wire::derive_leg_id;
+
+/// One page of a list.
+#[derive(Debug)]
+pub struct Page<T> {
+    pub items: Vec<T>,
+    /// Continues the list. `None` if the caller may read nothing further.
+    pub next: Option<PageToken>,
+}
+
+/// The last item of a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PageToken {
+    /// Its position among all items. Only callers who may read all of them get and may send this, because it counts the others.
+    Row(RowNumber),
+    /// Its timestamp, which no other item has.
+    Time(TimestampNs),
+}
+
+impl PageToken {
+    /// Narrows a query to what follows this item.
+    pub fn continue_in(self, query: &mut Filter) {
+        match (self, query.order) {
+            (Self::Row(row), _) => query.after = Some(row),
+            (Self::Time(time), Order::OldestFirst) => {
+                query.timestamp_min = query.timestamp_min.max(TimestampNs(time.0.saturating_add(1)));
+            }
+            (Self::Time(time), Order::NewestFirst) => {
+                // A maximum of 0 means no bound.
+                let before = TimestampNs(time.0.saturating_sub(1).max(1));
+                if query.timestamp_max.0 == 0 || before < query.timestamp_max {
+                    query.timestamp_max = before;
+                }
+            }
+        }
+    }
+}
+
+/// A trial balance over the accounts that the caller may read.
+#[derive(Debug)]
+pub struct VisibleTrialBalance {
+    pub trial: TrialBalance,
+    /// Whether the caller's policies can hide accounts of the ledger, so that debits and credits need not be equal.
+    pub is_restricted: bool,
+}
+
+impl<T> Page<T> {
+    fn whole(items: Vec<T>) -> Self {
+        Self { items, next: None }
+    }
+}
+
+impl Gateway {
+    /// Accounts in the order asked. Missing and hidden ones are left out.
+    pub async fn lookup_accounts(
+        &self,
+        request: Request<'_>,
+        ids: Vec<AccountId>,
+    ) -> Result<Filtered<Page<AccountView>>, AuthError> {
+        let (filter, asked) = (self.read_filter(request, None)?, ids.len());
+        let mut found = self.fetch(request.deadline, self.node.accounts(ids)).await?;
+        found.retain(|view| filter.shows_account(&view.account));
+        self.abuse.looked_up(request.caller, asked, found.len());
+        Ok(Filtered(Page::whole(found)))
+    }
+
+    /// Transfers in the order asked. Missing and hidden ones are left out.
+    pub async fn lookup_transfers(
+        &self,
+        request: Request<'_>,
+        ids: Vec<TransferId>,
+    ) -> Result<Filtered<Page<VisibleTransfer>>, AuthError> {
+        let (filter, asked) = (self.read_filter(request, None)?, ids.len());
+        let found = self.visible_transfers(request, &filter, ids).await?;
+        self.abuse.looked_up(request.caller, asked, found.len());
+        Ok(Filtered(Page::whole(found)))
+    }
+
+    async fn visible_transfers(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        ids: Vec<TransferId>,
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        let rows = self.fetch(request.deadline, self.node.transfers(ids)).await?;
+        Ok(self
+            .filter_rows(request.deadline, filter, rows)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+
+    /// The transfers of a transaction, in order. It is not found unless the caller may read all of them.
+    pub async fn transaction(
+        &self,
+        request: Request<'_>,
+        id: u128,
+    ) -> Result<Filtered<Vec<VisibleTransfer>>, AuthError> {
+        /// The first lookup asks for this many transfers, and each further one for twice as many.
+        const FIRST: usize = 16;
+        let filter = self.read_filter(request, None)?;
+        let mut legs: Vec<VisibleTransfer> = Vec::new();
+        // Every transfer of a transaction but the last is linked to the next.
+        while legs
+            .last()
+            .is_none_or(|leg| leg.transfer.flags.contains(TransferFlags::LINKED))
+        {
+            let known = legs.len();
+            let indexes = (known as u32..).take(known.clamp(FIRST, EVENTS_PER_REQUEST_MAX));
+            let ids: Vec<_> = indexes
+                .map(|index| TransferId(derive_leg_id(id, index)))
+                .collect();
+            let found = self.visible_transfers(request, &filter, ids.clone()).await?;
+            let in_order = found
+                .into_iter()
+                .zip(ids)
+                .take_while(|(leg, id)| leg.transfer.id == *id);
+            legs.extend(in_order.map(|(leg, _)| leg));
+            if legs.len() == known {
+                self.abuse.looked_up(request.caller, 1, 0);
+                return Err(AuthError::NotFound("transaction"));
+            }
+        }
+        self.abuse.looked_up(request.caller, 1, 1);
+        Ok(Filtered(legs))
+    }
+
+    /// Accounts that match.
+    pub async fn query_accounts(
+        &self,
+        request: Request<'_>,
+        query: Filter,
+    ) -> Result<Filtered<Page<AccountView>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let mut pager = Pager::new(query, &filter)?;
+        while let Some(query) = pager.next_query() {
+            let mut page = self
+                .fetch(request.deadline, self.node.query_accounts(query))
+                .await?;
+            page.items.retain(|view| filter.shows_account(&view.account));
+            pager.add(page.items, page.next);
+        }
+        Ok(pager.finish(|view| view.account.timestamp))
+    }
+
+    /// Transfers and expiries that match. `of` narrows them to one account, which the caller must be able to read.
+    pub async fn query_transfers(
+        &self,
+        request: Request<'_>,
+        of: Option<AccountEntries>,
+        query: Filter,
+    ) -> Result<Filtered<Page<VisibleTransfer>>, AuthError> {
+        let via = of
+            .map(|_| &GET_ACCOUNT_TRANSFERS)
+            .filter(|via| *via != request.action);
+        let filter = self.read_filter(request, via)?;
+        if let Some(of) = of {
+            self.require_account(request, &filter, of.account).await?;
+        }
+        let mut pager = Pager::new(query, &filter)?;
+        while let Some(query) = pager.next_query() {
+            let page = self
+                .fetch(request.deadline, self.node.query_transfers(of, query))
+                .await?;
+            let visible = self.filter_rows(request.deadline, &filter, page.items).await?;
+            pager.add(visible.into_iter().flatten(), page.next);
+        }
+        Ok(pager.finish(|visible| visible.transfer.timestamp))
+    }
+
+    /// An account's totals as of a time.
+    pub async fn balance_at(
+        &self,
+        request: Request<'_>,
+        id: AccountId,
+        at: TimestampNs,
+    ) -> Result<Filtered<BalanceAt>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        self.require_account(request, &filter, id).await?;
+        Ok(Filtered(
+            self.fetch(request.deadline, self.node.balance_at(id, at)).await?,
+        ))
+    }
+
+    async fn require_account(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: AccountId,
+    ) -> Result<(), AuthError> {
+        let is_shown = self.shows_account(request.deadline, filter, id).await?;
+        self.abuse.looked_up(request.caller, 1, is_shown.into());
+        is_shown.then_some(()).ok_or(ReadError::NoAccount(id).into())
+    }
+
+    /// Every ledger that the caller may read, and that was described or has an account that they may read.
+    pub async fn ledgers(&self, request: Request<'_>) -> Result<Filtered<Vec<LedgerDescription>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let accounts = filter.clone();
+        let read = self
+            .node
+            .ledgers_of(move |account| accounts.shows_account(account));
+        let mut ledgers = self.fetch(request.deadline, read).await?;
+        ledgers.retain(|description| filter.shows_ledger(description.ledger));
+        Ok(Filtered(ledgers))
+    }
+
+    /// The totals of a ledger's readable accounts at one height.
+    pub async fn trial_balance(
+        &self,
+        request: Request<'_>,
+        ledger: LedgerId,
+    ) -> Result<Filtered<VisibleTrialBalance>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        if !filter.shows_ledger(ledger) {
+            return Err(AuthError::NotAllowed(request.action.name));
+        }
+        let is_restricted = filter.distinguishes_accounts();
+        let read = self.node.trial_balance_of(ledger, move |account| {
+            !is_restricted || filter.shows_account(account)
+        });
+        let trial = self.fetch(request.deadline, read).await?;
+        Ok(Filtered(VisibleTrialBalance { trial, is_restricted }))
+    }
+}
+
+/// Collects one page of readable items. For a restricted caller it reads on until it has one item more than the page holds, so that
+/// neither a short page nor a token reveals a hidden item.
+struct Pager<T> {
+    query: Filter,
+    limit: usize,
+    is_restricted: bool,
+    is_done: bool,
+    items: Vec<T>,
+}
+
+impl<T> Pager<T> {
+    fn new(query: Filter, filter: &ReadFilter) -> Result<Self, AuthError> {
+        query.validate().map_err(ReadError::from)?;
+        let is_restricted = !filter.shows_all_records();
+        if is_restricted && query.after.is_some() {
+            return Err(AuthError::invalid(
+                "/page",
+                "was issued under other policies; start the list again",
+            ));
+        }
+        Ok(Self {
+            query,
+            limit: query.limit as usize,
+            is_restricted,
+            is_done: false,
+            items: Vec::new(),
+        })
+    }
+
+    fn next_query(&mut self) -> Option<Filter> {
+        if self.is_restricted {
+            self.query.limit = (2 * self.query.limit).min(EVENTS_PER_REQUEST_MAX as u32);
+        }
+        (!self.is_done).then_some(self.query)
+    }
+
+    fn add(&mut self, visible: impl IntoIterator<Item = T>, next: Option<RowNumber>) {
+        self.items.extend(visible);
+        self.query.after = next;
+        self.is_done = !self.is_restricted || next.is_none() || self.items.len() > self.limit;
+    }
+
+    fn finish(mut self, timestamp: impl Fn(&T) -> TimestampNs) -> Filtered<Page<T>> {
+        let next = match self.is_restricted {
+            true => (self.items.len() > self.limit)
+                .then(|| PageToken::Time(timestamp(&self.items[self.limit - 1]))),
+            false => self.query.after.map(PageToken::Row),
+        };
+        self.items.truncate(self.limit);
+        Filtered(Page {
+            items: self.items,
+            next,
+        })
+    }
+}

@@ -1,0 +1,148 @@
+//! Removes from the results of a write what the caller may not read: totals of accounts, and how a stored record differs from theirs.
+//!
+//! The write has happened by then. If a lookup fails, the results say less instead of becoming an error.
+
+use super::accounts::account_ids;
+use super::effects::resolves_hold;
+use super::read_filter::ReadFilter;
+use crate::{AuthError, Gateway};
+use ledger::{AccountId, Balances, CreateAccountResult, CreateTransferResult, Transfer, TransferReply};
+use std::time::Instant;
+
+/// Which accounts' totals were removed from a result. They are 0 there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HiddenTotals {
+    pub debit: bool,
+    pub credit: bool,
+}
+
+/// One result per transfer of a request.
+#[derive(Debug)]
+pub struct TransferResults {
+    pub(super) replies: Vec<TransferReply>,
+    /// Empty if nothing is hidden.
+    hidden: Vec<HiddenTotals>,
+}
+
+impl TransferResults {
+    pub(super) fn unrestricted(replies: Vec<TransferReply>) -> Self {
+        Self {
+            replies,
+            hidden: Vec::new(),
+        }
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&TransferReply, HiddenTotals)> {
+        let replies = self.replies.iter().enumerate();
+        replies.map(|(index, reply)| (reply, self.hidden.get(index).copied().unwrap_or_default()))
+    }
+}
+
+fn has_totals(reply: &TransferReply) -> bool {
+    matches!(
+        reply.result,
+        CreateTransferResult::Created | CreateTransferResult::Exists
+    )
+}
+
+/// Whether a result names the field in which the stored record differs. Repeated guesses would reveal every field.
+fn names_difference(result: &str) -> bool {
+    result.starts_with("exists_with_different_")
+}
+
+impl Gateway {
+    pub(super) async fn filter_transfer_results(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        mut transfers: Vec<Transfer>,
+        mut replies: Vec<TransferReply>,
+    ) -> TransferResults {
+        let describes_stored = |reply: &TransferReply| {
+            !has_totals(reply) && (reply.reason.is_some() || names_difference(reply.result.name()))
+        };
+        let needs_lookup = |index: &usize| match has_totals(&replies[*index]) {
+            // A post or void need not name its accounts.
+            true => {
+                resolves_hold(&transfers[*index]) && !filter.shows_all_totals() && !filter.shows_no_totals()
+            }
+            false => describes_stored(&replies[*index]) && !filter.shows_all_records(),
+        };
+        let looked_up: Vec<usize> = (0..replies.len()).filter(needs_lookup).collect();
+        if !looked_up.is_empty() {
+            let ids: Vec<_> = looked_up.iter().map(|index| transfers[*index].id).collect();
+            let inspected = self.inspect(deadline, filter, &ids).await.unwrap_or_default();
+            for (position, index) in looked_up.into_iter().enumerate() {
+                let (reply, stored) = (&mut replies[index], inspected.get(position));
+                transfers[index] = stored.and_then(|stored| stored.transfer).unwrap_or_default();
+                let is_hidden = describes_stored(reply) && !stored.is_some_and(|stored| stored.is_shown);
+                if is_hidden && reply.reason.take().is_none() {
+                    // The first difference that the ledger checks stands for all of them.
+                    reply.result = CreateTransferResult::ExistsWithDifferentFlags;
+                }
+            }
+        }
+        if filter.shows_all_totals() {
+            return TransferResults::unrestricted(replies);
+        }
+        let sides = match filter.shows_no_totals() {
+            true => Default::default(),
+            false => self.sides(deadline, &transfers).await.unwrap_or_default(),
+        };
+        let hidden = replies
+            .iter_mut()
+            .zip(&transfers)
+            .enumerate()
+            .map(|(index, (reply, transfer))| {
+                let (ids, facts) = (account_ids(transfer), sides.at(index));
+                let [debit, credit] =
+                    [0, 1].map(|side| has_totals(reply) && !filter.shows_totals(ids[side], facts[side]));
+                for (is_hidden, totals) in [(debit, &mut reply.debit), (credit, &mut reply.credit)] {
+                    if is_hidden {
+                        *totals = Balances::default();
+                    }
+                }
+                HiddenTotals { debit, credit }
+            });
+        let hidden = hidden.collect();
+        TransferResults { replies, hidden }
+    }
+
+    /// The same for the results in a block, which have no totals.
+    pub(super) async fn filter_recorded_results(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        transfers: &[Transfer],
+        results: &mut [CreateTransferResult],
+    ) -> Result<(), AuthError> {
+        let differing = transfers.iter().map(|transfer| transfer.id).zip(results);
+        let differing =
+            differing.filter(|(_, result)| names_difference(result.name()) && !filter.shows_all_records());
+        let (ids, results): (Vec<_>, Vec<_>) = differing.unzip();
+        for (stored, result) in self.inspect(deadline, filter, &ids).await?.iter().zip(results) {
+            if !stored.is_shown {
+                *result = CreateTransferResult::ExistsWithDifferentFlags;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn filter_account_results(
+        &self,
+        deadline: Instant,
+        filter: &ReadFilter,
+        results: Vec<(AccountId, &mut CreateAccountResult)>,
+    ) {
+        let differing = results
+            .into_iter()
+            .filter(|(_, result)| names_difference(result.name()));
+        let (ids, results): (Vec<AccountId>, Vec<_>) = differing.unzip();
+        let facts = self.account_facts(deadline, &ids).await.unwrap_or_default();
+        for (index, (id, result)) in ids.into_iter().zip(results).enumerate() {
+            if !filter.shows_totals(id, facts.get(index).copied().flatten()) {
+                *result = CreateAccountResult::ExistsWithDifferentFlags;
+            }
+        }
+    }
+}

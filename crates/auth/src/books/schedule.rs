@@ -1,0 +1,161 @@
+//! The schedule, the states of transfer ids, and cancellation.
+
+use super::Filtered;
+use super::accounts::transfer_event;
+use super::read_filter::Inspected;
+use crate::gateway::mismatch;
+use crate::{AuthError, Gateway, Request};
+use ledger::{AccountId, CancelTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
+use node::{
+    Preconditions, Reply, RequestBody, ScheduledQuery, TransferRecord, TransferState, WaitingTransfer,
+};
+
+/// A scheduled transfer that the caller may read.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct VisibleWaitingTransfer {
+    pub waiting: WaitingTransfer,
+    /// The user who scheduled it. `None` for an anonymous client.
+    pub author: Option<String>,
+}
+
+/// One page of the schedule.
+#[derive(Debug)]
+pub struct SchedulePage {
+    pub items: Vec<VisibleWaitingTransfer>,
+    /// The due time and id of the last item, if the caller may read more.
+    pub next: Option<(TimestampNs, TransferId)>,
+    /// Whether the caller's policies can hide scheduled transfers.
+    pub is_restricted: bool,
+}
+
+impl Gateway {
+    /// What became of each id. The id of a hidden transfer is reported as unused.
+    pub async fn transfer_states(
+        &self,
+        request: Request<'_>,
+        ids: &[TransferId],
+    ) -> Result<Filtered<Vec<TransferState>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let states: Vec<TransferState> = if filter.shows_all_records() {
+            let records = self.records(request.deadline, ids).await?;
+            records.iter().map(TransferRecord::state).collect()
+        } else {
+            let inspected = self.inspect(request.deadline, &filter, ids).await?;
+            let state = |inspected: &Inspected| match (inspected.record, inspected.transfer) {
+                (record, _) if inspected.is_shown => record.state(),
+                // It may be the caller's own, so they learn that the id is taken, and no more.
+                (TransferRecord::Failed { .. }, None) => TransferState::Failed { reason: None },
+                _ => TransferState::Unused,
+            };
+            inspected.iter().map(state).collect()
+        };
+        let found = states.iter().filter(|state| **state != TransferState::Unused);
+        self.abuse.looked_up(request.caller, ids.len(), found.count());
+        Ok(Filtered(states))
+    }
+
+    /// Scheduled transfers, the first due first.
+    pub async fn scheduled_transfers(
+        &self,
+        request: Request<'_>,
+        query: ScheduledQuery,
+    ) -> Result<Filtered<SchedulePage>, AuthError> {
+        let (filter, deadline) = (self.read_filter(request, None)?, request.deadline);
+        let is_restricted = !filter.shows_all_records();
+        let mut scan = ScheduledQuery {
+            limit: if is_restricted {
+                EVENTS_PER_REQUEST_MAX
+            } else {
+                query.limit
+            },
+            ..query
+        };
+        let mut items: Vec<WaitingTransfer> = Vec::new();
+        let mut has_more = !is_restricted
+            || query.account == AccountId(0)
+            || self.shows_account(deadline, &filter, query.account).await?;
+        while has_more && items.len() < query.limit + usize::from(is_restricted) {
+            let page = self.fetch(deadline, self.node.scheduled_transfers(scan)).await?;
+            let transfers: Vec<Transfer> = page.items.iter().map(|waiting| waiting.transfer).collect();
+            let shown = self.shows_attempts(deadline, &filter, &transfers).await?;
+            items.extend(
+                page.items
+                    .into_iter()
+                    .zip(shown)
+                    .filter_map(|(waiting, is_shown)| is_shown.then_some(waiting)),
+            );
+            (scan.after, has_more) = (page.next, page.next.is_some());
+        }
+        has_more |= items.len() > query.limit;
+        items.truncate(query.limit);
+        let next = items
+            .last()
+            .filter(|_| has_more)
+            .map(|last| (last.transfer.timestamp, last.transfer.id));
+        let accepted = items.iter().map(|waiting| waiting.accepted).collect();
+        let authors = self.fetch(deadline, self.node.authors(accepted)).await?;
+        let access = self.node.access();
+        let items = items
+            .into_iter()
+            .zip(authors)
+            .map(|(waiting, author)| VisibleWaitingTransfer {
+                waiting,
+                author: access.actor(author).map(|author| author.name.clone()),
+            });
+        Ok(Filtered(SchedulePage {
+            items: items.collect(),
+            next,
+            is_restricted,
+        }))
+    }
+
+    /// Cancels scheduled transfers. Each is authorized as the transfer that it removes. One that the caller may neither cancel nor
+    /// read is not found.
+    pub async fn cancel_transfers(
+        &self,
+        request: Request<'_>,
+        mut ids: Vec<TransferId>,
+    ) -> Result<Filtered<Vec<CancelTransferResult>>, AuthError> {
+        let Request {
+            action,
+            caller,
+            deadline,
+        } = request;
+        let permissions = self
+            .authorizer
+            .permissions(&self.node.access(), caller, action, None)?;
+        if !permissions.is_all() {
+            let inspected = self.inspect(deadline, &self.result_filter(caller), &ids).await?;
+            let transfers: Vec<Transfer> = inspected
+                .iter()
+                .map(|it| it.transfer.unwrap_or_default())
+                .collect();
+            let sides = self.sides(deadline, &transfers).await?;
+            for (index, (id, inspected)) in ids.iter_mut().zip(inspected).enumerate() {
+                let is_allowed = match (inspected.record, &inspected.transfer) {
+                    (_, Some(transfer)) => permissions.allows(&transfer_event(transfer, sides.at(index))),
+                    (TransferRecord::Failed { .. }, None) => true,
+                    (_, None) => false,
+                };
+                if !is_allowed && inspected.is_shown && inspected.transfer.is_some() {
+                    return Err(AuthError::NotAllowed(action.name));
+                }
+                if !is_allowed {
+                    // No transfer has this id. It also replaces an unused id, which someone else could schedule meanwhile.
+                    *id = TransferId(0);
+                }
+            }
+        }
+        let pending = self.enqueue(
+            request,
+            caller.number(),
+            RequestBody::CancelScheduled(ids),
+            Preconditions::default(),
+        )?;
+        match self.reply(pending, deadline).await? {
+            Reply::Cancelled(results) => Ok(Filtered(results)),
+            other => Err(mismatch(&other)),
+        }
+    }
+}

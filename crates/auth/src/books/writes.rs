@@ -1,0 +1,432 @@
+//! The path of a write: authorize it, queue it, wait for it, and filter its results.
+
+use super::accounts::{ledger_event, new_account_event};
+use super::effects::Ruling;
+use super::read_filter::ReadFilter;
+use super::resealed::Given;
+use super::{Filtered, RequestKey, TransferResults};
+use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
+use crate::authorizer::Permissions;
+use crate::gateway::mismatch;
+use crate::probed::has_probed_ids;
+use crate::{Action, AuthError, Gateway, Request};
+use ledger::{
+    Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX,
+    EventMetadata, Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer,
+    TransferFlags, TransferId, TransferReply,
+};
+use node::{KeyMarks, PendingReply, Preconditions, Reply, RequestBody, SubmitError};
+use std::collections::HashMap;
+use std::time::Instant;
+use wire::keys::RequestKind;
+
+/// A request that creates accounts or transfers, or describes a ledger.
+#[derive(Clone, Debug)]
+pub enum Write {
+    Accounts(Events<Account>),
+    Transfers(Events<Transfer>),
+    Ledger(LedgerDescription),
+}
+
+/// The result of a [`Write`] of the same kind.
+#[derive(Debug)]
+pub enum WriteResult {
+    Accounts(Filtered<Vec<AccountReply>>),
+    Transfers(Filtered<TransferResults>),
+    Ledger(DescribeLedgerResult),
+}
+
+/// The result of a transaction.
+#[derive(Debug)]
+pub struct TransactionResult {
+    pub outcome: TransactionOutcome,
+    pub results: Filtered<TransferResults>,
+}
+
+/// A write that has been queued. [`Gateway::result`] waits for it.
+pub struct Pending {
+    progress: Progress,
+    deadline: Instant,
+    given: Option<Box<Given>>,
+    /// `None` if the caller may read everything.
+    restriction: Option<Box<Restriction>>,
+}
+
+enum Progress {
+    Queued(PendingReply),
+    Done(Reply),
+}
+
+/// The caller's read filter, and the events whose results it applies to.
+struct Restriction {
+    filter: ReadFilter,
+    accounts: Vec<AccountId>,
+    transfers: Vec<Transfer>,
+}
+
+impl Write {
+    fn action(&self) -> &'static Action {
+        match self {
+            Self::Accounts(_) => &CREATE_ACCOUNTS,
+            Self::Transfers(_) => &CREATE_TRANSFERS,
+            Self::Ledger(_) => &DESCRIBE_LEDGER,
+        }
+    }
+
+    fn transfers(&self) -> &[Transfer] {
+        match self {
+            Self::Transfers(events) => &events.events,
+            _ => &[],
+        }
+    }
+
+    fn accounts(&self) -> &[Account] {
+        match self {
+            Self::Accounts(events) => &events.events,
+            _ => &[],
+        }
+    }
+
+    fn into_body(self) -> RequestBody {
+        match self {
+            Self::Accounts(events) => RequestBody::CreateAccounts(events),
+            Self::Transfers(events) => RequestBody::CreateTransfers(events),
+            Self::Ledger(description) => RequestBody::DescribeLedger(description),
+        }
+    }
+}
+
+impl Gateway {
+    /// Events with their metadata encrypted. `metadata` is compact JSON, by rising index.
+    #[must_use]
+    pub fn events<E>(&self, events: Vec<E>, metadata: Vec<(u32, String)>) -> Events<E> {
+        let metadata = metadata.into_iter().map(|(index, json)| EventMetadata {
+            index,
+            sealed: self.node.seal_metadata(json.as_bytes()),
+        });
+        Events {
+            events,
+            metadata: metadata.collect(),
+        }
+    }
+
+    /// Authorizes one request of a stream and queues it. Requests are applied in the order of the calls.
+    ///
+    /// `earlier` must complete when all earlier requests of the stream have their results. It is awaited only if this request names an
+    /// account or a hold that does not exist yet.
+    pub async fn submit(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        earlier: impl Future<Output = ()>,
+    ) -> Result<Pending, AuthError> {
+        self.queue(request, write, None, Some(earlier)).await
+    }
+
+    async fn queue(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        marks: Option<KeyMarks>,
+        mut earlier: Option<impl Future<Output = ()>>,
+    ) -> Result<Pending, AuthError> {
+        let (deadline, actor) = (request.deadline, request.caller.number());
+        let (action, via) = match request.action.carries {
+            [] => (request.action, None),
+            _ => (write.action(), Some(request.action)),
+        };
+        loop {
+            let permissions =
+                self.authorizer
+                    .permissions(&self.node.access(), request.caller, action, via)?;
+            let Ruling {
+                is_allowed,
+                preconditions,
+            } = self.rule_on(deadline, &permissions, &write).await?;
+            if let Some(earlier) = earlier.take_if(|_| preconditions.can_be_outdated()) {
+                let waited = tokio::time::timeout_at(deadline.into(), earlier).await;
+                waited.map_err(|_| AuthError::DeadlineExceeded)?;
+                continue;
+            }
+            if !is_allowed {
+                return Err(AuthError::NotAllowed(action.name));
+            }
+            if write
+                .transfers()
+                .iter()
+                .any(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
+            {
+                self.require_rules(SCHEDULED_SINCE)?;
+            }
+            let (given, restriction) = (Given::of(&self.node, &write), self.restriction(request, &write));
+            let pending = |progress| Pending {
+                progress,
+                deadline,
+                given,
+                restriction,
+            };
+            let preconditions = Preconditions {
+                marks,
+                ..preconditions
+            };
+            if !preconditions.can_be_outdated() {
+                let reply = self.enqueue(request, actor, write.into_body(), preconditions)?;
+                return Ok(pending(Progress::Queued(reply)));
+            }
+            // It may need another decision, so no later request of the stream may be queued before it is done.
+            let reply = self.enqueue(request, actor, write.clone().into_body(), preconditions)?;
+            match self.reply(reply, deadline).await {
+                Err(AuthError::Submit(SubmitError::Outdated)) => {}
+                reply => return Ok(pending(Progress::Done(reply?))),
+            }
+        }
+    }
+
+    async fn rule_on(
+        &self,
+        deadline: Instant,
+        permissions: &Permissions,
+        write: &Write,
+    ) -> Result<Ruling, AuthError> {
+        let is_allowed = match (permissions, write) {
+            (Permissions::All, _) => true,
+            (Permissions::Probe, _) if !has_probed_ids(write) => false,
+            (_, Write::Transfers(events)) => {
+                return self
+                    .rule_on_transfers(deadline, permissions, &events.events)
+                    .await;
+            }
+            (_, Write::Accounts(events)) => events
+                .events
+                .iter()
+                .all(|account| permissions.allows(&new_account_event(account))),
+            (_, Write::Ledger(description)) => permissions.allows(&ledger_event(description.ledger)),
+        };
+        Ok(Ruling {
+            is_allowed,
+            ..Ruling::default()
+        })
+    }
+
+    fn restriction(&self, request: Request<'_>, write: &Write) -> Option<Box<Restriction>> {
+        let filter = self.result_filter(request.caller);
+        let is_restricted = !filter.shows_all_records() || !filter.shows_all_totals();
+        is_restricted.then(|| {
+            Box::new(Restriction {
+                filter,
+                accounts: write.accounts().iter().map(|account| account.id).collect(),
+                transfers: write.transfers().to_vec(),
+            })
+        })
+    }
+
+    /// Waits for the result of a queued write, until its deadline.
+    pub async fn result(&self, pending: Pending) -> Result<WriteResult, AuthError> {
+        let deadline = pending.deadline;
+        let (reply, restriction) = self.unfiltered_result(pending).await?;
+        Ok(match reply {
+            Reply::Accounts(mut replies) => {
+                if let Some(Restriction { filter, accounts, .. }) = restriction.as_deref() {
+                    let results = accounts
+                        .iter()
+                        .copied()
+                        .zip(replies.iter_mut().map(|reply| &mut reply.result));
+                    self.filter_account_results(deadline, filter, results.collect())
+                        .await;
+                }
+                WriteResult::Accounts(Filtered(replies))
+            }
+            Reply::Transfers(replies) => {
+                WriteResult::Transfers(self.filtered(deadline, restriction, replies).await)
+            }
+            Reply::Described(result) => WriteResult::Ledger(result),
+            other => return Err(mismatch(&other)),
+        })
+    }
+
+    async fn unfiltered_result(
+        &self,
+        pending: Pending,
+    ) -> Result<(Reply, Option<Box<Restriction>>), AuthError> {
+        let mut reply = match pending.progress {
+            Progress::Queued(reply) => self.reply(reply, pending.deadline).await?,
+            Progress::Done(reply) => reply,
+        };
+        if let Some(given) = pending.given {
+            let settled =
+                tokio::time::timeout_at(pending.deadline.into(), Box::pin(given.settle(reply))).await;
+            reply = settled.map_err(|_| AuthError::Unknown)??;
+        }
+        Ok((reply, pending.restriction))
+    }
+
+    async fn filtered(
+        &self,
+        deadline: Instant,
+        restriction: Option<Box<Restriction>>,
+        replies: Vec<TransferReply>,
+    ) -> Filtered<TransferResults> {
+        let Some(restriction) = restriction else {
+            return Filtered(TransferResults::unrestricted(replies));
+        };
+        let Restriction {
+            filter, transfers, ..
+        } = *restriction;
+        Filtered(Box::pin(self.filter_transfer_results(deadline, &filter, transfers, replies)).await)
+    }
+
+    /// Authorizes and queues a request that is not part of a stream.
+    async fn queue_single(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        marks: Option<KeyMarks>,
+    ) -> Result<Pending, AuthError> {
+        self.queue(request, write, marks, None::<std::future::Ready<()>>)
+            .await
+    }
+
+    pub async fn create_accounts(
+        &self,
+        request: Request<'_>,
+        events: Events<Account>,
+        key: Option<&RequestKey>,
+    ) -> Result<Filtered<Vec<AccountReply>>, AuthError> {
+        let marks = self
+            .marks(request, &events, key, RequestKey::marks_of_accounts)
+            .await?;
+        match self
+            .result(self.queue_single(request, Write::Accounts(events), marks).await?)
+            .await?
+        {
+            WriteResult::Accounts(replies) => Ok(replies),
+            _ => Err(AuthError::Fault),
+        }
+    }
+
+    pub async fn create_transfers(
+        &self,
+        request: Request<'_>,
+        events: Events<Transfer>,
+        key: Option<&RequestKey>,
+    ) -> Result<Filtered<TransferResults>, AuthError> {
+        let marks = |key: &RequestKey, events: &_| key.marks_of_transfers(RequestKind::Transfers, events);
+        let marks = self.marks(request, &events, key, marks).await?;
+        match self
+            .result(
+                self.queue_single(request, Write::Transfers(events), marks)
+                    .await?,
+            )
+            .await?
+        {
+            WriteResult::Transfers(results) => Ok(results),
+            _ => Err(AuthError::Fault),
+        }
+    }
+
+    /// Books the linked transfers of a transaction.
+    pub async fn create_transaction(
+        &self,
+        request: Request<'_>,
+        legs: Events<Transfer>,
+        key: Option<&RequestKey>,
+    ) -> Result<TransactionResult, AuthError> {
+        let marks = |key: &RequestKey, events: &_| key.marks_of_transfers(RequestKind::Transaction, events);
+        let marks = self.marks(request, &legs, key, marks).await?;
+        let transfers = legs.events.clone();
+        let pending = self.queue_single(request, Write::Transfers(legs), marks).await?;
+        let (mut replies, restriction) = match self.unfiltered_result(pending).await? {
+            (Reply::Transfers(replies), restriction) if replies.len() == transfers.len() => {
+                (replies, restriction)
+            }
+            (other, _) => return Err(mismatch(&other)),
+        };
+        let results: Vec<CreateTransferResult> = replies.iter().map(|reply| reply.result).collect();
+        let mut outcome = match ledger::is_open(&results) {
+            // The ledger has decided, so a lookup that fails leaves the client without the outcome.
+            true => {
+                let compared = self
+                    .compare_retry(request.deadline, &transfers, &mut replies)
+                    .await;
+                compared.map_err(|_| AuthError::Lost)?
+            }
+            false => ledger::committed(&results),
+        };
+        let results = self.filtered(request.deadline, restriction, replies).await;
+        if let TransactionOutcome::Refused { index, result } = &mut outcome {
+            *result = results.replies[*index].result;
+        }
+        Ok(TransactionResult { outcome, results })
+    }
+
+    /// For a transaction whose first transfer exists, checks whether all of it exists as requested. If so, every reply becomes
+    /// `exists`. If not, the reply of the first transfer that differs says how.
+    async fn compare_retry(
+        &self,
+        deadline: Instant,
+        transfers: &[Transfer],
+        replies: &mut [TransferReply],
+    ) -> Result<TransactionOutcome, AuthError> {
+        let ids = transfers.iter().map(|transfer| transfer.id).collect();
+        let found = self.fetch(deadline, self.node.transfers(ids)).await?;
+        let stored: HashMap<TransferId, Transfer> = found
+            .iter()
+            .map(|view| (view.row.transfer.id, view.row.transfer))
+            .collect();
+        if let Some((index, result)) = ledger::first_unlike_stored(transfers, |id| stored.get(&id)) {
+            replies[index].result = result;
+            return Ok(TransactionOutcome::Refused { index, result });
+        }
+        let mut accounts: Vec<AccountId> = stored.values().flat_map(super::accounts::account_ids).collect();
+        accounts.sort_unstable();
+        accounts.dedup();
+        let mut balances = HashMap::with_capacity(accounts.len());
+        for ids in accounts.chunks(EVENTS_PER_REQUEST_MAX) {
+            let views = self.fetch(deadline, self.node.accounts(ids.to_vec())).await?;
+            balances.extend(views.iter().map(|view| (view.account.id, view.account.balances)));
+        }
+        let of = |account: AccountId| balances.get(&account).copied().ok_or(AuthError::Fault);
+        for (reply, transfer) in replies.iter_mut().zip(transfers) {
+            *reply = TransferReply {
+                result: CreateTransferResult::Exists,
+                timestamp: stored[&transfer.id].timestamp,
+                debit: of(transfer.debit_account_id)?,
+                credit: of(transfer.credit_account_id)?,
+                reason: None,
+            };
+        }
+        Ok(TransactionOutcome::AlreadyCommitted)
+    }
+
+    pub async fn describe_ledger(
+        &self,
+        request: Request<'_>,
+        description: LedgerDescription,
+    ) -> Result<DescribeLedgerResult, AuthError> {
+        match self
+            .result(
+                self.queue_single(request, Write::Ledger(description), None)
+                    .await?,
+            )
+            .await?
+        {
+            WriteResult::Ledger(result) => Ok(result),
+            _ => Err(AuthError::Fault),
+        }
+    }
+
+    /// The stored description of a ledger, for a caller who may replace it.
+    pub async fn description_to_replace(
+        &self,
+        request: Request<'_>,
+        ledger: LedgerId,
+    ) -> Result<Option<LedgerDescription>, AuthError> {
+        let permissions =
+            self.authorizer
+                .permissions(&self.node.access(), request.caller, &DESCRIBE_LEDGER, None)?;
+        if !permissions.allows(&ledger_event(ledger)) {
+            return Err(AuthError::NotAllowed(DESCRIBE_LEDGER.name));
+        }
+        self.fetch(request.deadline, self.node.description(ledger)).await
+    }
+}

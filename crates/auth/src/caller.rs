@@ -1,0 +1,104 @@
+//! The sender of a request, as authenticated when the request or stream began.
+
+use crate::Action;
+use access::{Actor, Key};
+use ledger::ActorId;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// The sender of a request. Only [`crate::Gateway::authenticate`] creates one.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Caller {
+    pub identity: Identity,
+    /// The client's address.
+    pub network: IpAddr,
+    /// Whether another node forwarded the request.
+    pub is_forwarded: bool,
+}
+
+/// Who the sender is.
+#[derive(Clone, Debug)]
+pub enum Identity {
+    /// A client without a credential.
+    Anonymous,
+    /// A client with a key that this node does not know. A node that lags may not know it yet.
+    Unknown,
+    /// Another node of the cluster, on its own behalf.
+    Member,
+    /// The cluster's monitoring. It reads metrics, and books in its own ledger as the user `probe`.
+    Monitor(Option<Arc<Actor>>),
+    /// A person or a service account.
+    User { actor: Arc<Actor>, proof: Proof },
+}
+
+/// The credential that a user presented.
+#[derive(Clone, Debug)]
+pub enum Proof {
+    /// An API key, an invitation or a session.
+    Key(Arc<Key>),
+    Certificate,
+    Token(Arc<TokenClaims>),
+}
+
+/// What a verified token of an identity provider says.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TokenClaims {
+    pub issuer_url: String,
+    pub subject: String,
+    pub name: Option<String>,
+    /// When it expires, in nanoseconds since the epoch.
+    pub ends: u64,
+}
+
+/// One operation of one caller.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub action: &'static Action,
+    pub caller: &'a Caller,
+    pub deadline: Instant,
+}
+
+impl Caller {
+    pub(crate) fn new(identity: Identity, network: IpAddr) -> Self {
+        Self {
+            identity,
+            network,
+            is_forwarded: false,
+        }
+    }
+
+    /// The number that the journal records. 0 is an anonymous client.
+    #[must_use]
+    pub fn number(&self) -> ActorId {
+        match &self.identity {
+            Identity::User { actor, .. } | Identity::Monitor(Some(actor)) => ActorId(actor.number.into()),
+            Identity::Anonymous | Identity::Unknown | Identity::Member | Identity::Monitor(None) => {
+                ActorId(0)
+            }
+        }
+    }
+
+    /// The user as of authentication.
+    #[must_use]
+    pub fn actor(&self) -> Option<&Arc<Actor>> {
+        match &self.identity {
+            Identity::User { actor, .. } => Some(actor),
+            _ => None,
+        }
+    }
+
+    /// The key, invitation or session as of authentication.
+    #[must_use]
+    pub fn key(&self) -> Option<&Arc<Key>> {
+        match &self.identity {
+            Identity::User {
+                proof: Proof::Key(key),
+                ..
+            } => Some(key),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Why a request was refused or has no result. Except for `Unknown` and `Lost`, nothing was done.
+
+use node::{ReadError, SubmitError};
+use std::time::Duration;
+
+/// A refusal or failure. Its texts are safe to show to the client.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    /// The credential is missing or not valid.
+    #[error("{0}")]
+    Credentials(&'static str),
+    /// No role or policy allows the operation with this name.
+    #[error("{0} is not allowed")]
+    NotAllowed(&'static str),
+    /// A rule that no policy can change forbids the request.
+    #[error("{0}")]
+    Forbidden(&'static str),
+    /// A change to users, keys or policies cannot be made.
+    #[error("{0}")]
+    AccessRefused(String),
+    /// A login failed. The client is not told which part was wrong.
+    #[error("the login was refused")]
+    LoginRefused,
+    /// Too many logins of that name have failed.
+    #[error("too many logins have failed")]
+    TooManyLogins { retry_after: Duration },
+    /// The caller is blocked after brute-force or enumeration attempts.
+    #[error("the caller is blocked")]
+    Blocked { retry_after: Duration },
+    /// A member of the request's body is wrong. `pointer` is a JSON pointer.
+    #[error("{pointer}: {detail}")]
+    Invalid { pointer: String, detail: String },
+    /// A header is wrong.
+    #[error("{name}: {detail}")]
+    InvalidHeader {
+        name: &'static str,
+        detail: &'static str,
+    },
+    /// The named kind of thing does not exist, or is hidden from the caller.
+    #[error("the {0} does not exist")]
+    NotFound(&'static str),
+    /// The cluster has not activated the rules version that the request needs.
+    #[error("the rules version is not active")]
+    NotInForce,
+    /// The deadline passed before the request was submitted.
+    #[error("the deadline passed")]
+    DeadlineExceeded,
+    /// The deadline passed after the request was submitted.
+    #[error("the outcome is unknown")]
+    Unknown,
+    /// The request was submitted, but its result was lost.
+    #[error("the result was lost")]
+    Lost,
+    /// An internal error, which has been logged.
+    #[error("internal error")]
+    Fault,
+    #[error(transparent)]
+    Submit(#[from] SubmitError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+impl AuthError {
+    pub(crate) fn invalid(pointer: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self::Invalid {
+            pointer: pointer.into(),
+            detail: detail.into(),
+        }
+    }
+
+    pub(crate) fn refused(reason: impl ToString) -> Self {
+        Self::AccessRefused(reason.to_string())
+    }
+}

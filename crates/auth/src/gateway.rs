@@ -1,0 +1,215 @@
+//! The [`Gateway`] itself: its parts, the node's status, and the one path by which a request reaches the node.
+
+use crate::abuse::Abuse;
+use crate::authenticator::Authenticator;
+use crate::authorizer::Authorizer;
+use crate::books::AccountCache;
+use crate::login::{Logins, PastSignOns};
+use crate::{Action, AuthError, Caller, Identity, Request};
+use access::Access;
+use identity::local::RelyingParty;
+use ledger::{ActorId, Height, TimestampNs};
+use metrics::Exposition;
+use node::{Ailment, Node, PendingReply, Preconditions, Reply, RequestBody, SealedFeed, Status, WriteTimes};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Callbacks for request tracing. They run on the task of the request.
+#[derive(Clone, Copy)]
+pub struct Observer {
+    /// A read that began at that time has ended.
+    pub read: fn(Instant),
+    /// A write got its result.
+    pub written: fn(&WriteTimes),
+    /// The deadline of a write passed without a result.
+    pub timed_out: fn(),
+}
+
+/// The only way from a client's request to the node.
+pub struct Gateway {
+    pub(crate) node: Node,
+    pub(crate) authenticator: Authenticator,
+    pub(crate) authorizer: Authorizer,
+    pub(crate) logins: Arc<Logins>,
+    pub(crate) abuse: Abuse,
+    pub(crate) accounts: AccountCache,
+    pub(crate) past_sign_ons: PastSignOns,
+    is_in_cluster: bool,
+    observer: Observer,
+}
+
+impl Gateway {
+    /// `actions` are all operations that exist. Passkeys are bound to `party`.
+    #[must_use]
+    pub fn new(
+        node: Node,
+        actions: Vec<&'static Action>,
+        party: Option<RelyingParty>,
+        is_in_cluster: bool,
+        observer: Observer,
+    ) -> Self {
+        let gateway = Self {
+            authenticator: Authenticator::new(node.keys()),
+            authorizer: Authorizer::new(actions),
+            logins: Arc::new(Logins::new(&node, party)),
+            abuse: Abuse::default(),
+            accounts: AccountCache::default(),
+            past_sign_ons: PastSignOns::default(),
+            node,
+            is_in_cluster,
+            observer,
+        };
+        // Stored policies are compiled, and their warnings logged, before the first request.
+        gateway.authorizer.policies(&gateway.node.access());
+        gateway
+    }
+
+    /// Users, keys and policies after the last final block. They contain nothing of the books.
+    #[must_use]
+    pub fn access(&self) -> Arc<Access> {
+        self.node.access()
+    }
+
+    #[must_use]
+    pub fn status(&self) -> Status {
+        self.node.status()
+    }
+
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.node.is_stopping()
+    }
+
+    /// See [`Node::can_write`].
+    #[must_use]
+    pub fn can_write(&self) -> bool {
+        self.node.can_write()
+    }
+
+    /// See [`Node::ledger_time`].
+    #[must_use]
+    pub fn ledger_time(&self) -> TimestampNs {
+        self.node.ledger_time()
+    }
+
+    /// The node's failed health checks. Blocking.
+    #[must_use]
+    pub fn failed_health_checks(&self) -> Vec<Ailment> {
+        self.node.ailments()
+    }
+
+    /// Encrypted blocks for other nodes of the cluster. They are useless without the data keys.
+    #[must_use]
+    pub fn sealed_feed(&self, from: Height) -> SealedFeed {
+        self.node.sealed_feed(from)
+    }
+
+    pub fn write_node_metrics(&self, text: &mut Exposition) {
+        self.node.write_metrics(text);
+    }
+
+    pub fn write_abuse_metrics(&self, text: &mut Exposition) {
+        self.abuse.watch.write(text);
+    }
+
+    /// Refuses a request that could not be allowed whatever it contains.
+    ///
+    /// # Errors
+    /// `Credentials`, `NotAllowed` or `Forbidden`.
+    pub fn admit(&self, caller: &Caller, action: &'static Action) -> Result<(), AuthError> {
+        self.authorizer.admit(&self.node.access(), caller, action)
+    }
+
+    /// Refuses everybody but other nodes of the cluster, once authentication is enabled.
+    ///
+    /// # Errors
+    /// `Credentials`.
+    pub fn admit_member(&self, caller: &Caller) -> Result<(), AuthError> {
+        match matches!(caller.identity, Identity::Member) || !self.node.access().is_closed() {
+            true => Ok(()),
+            false => Err(AuthError::Credentials("only nodes of this cluster may ask this")),
+        }
+    }
+
+    /// Activates a later rules version, and returns the version that is active then.
+    ///
+    /// # Errors
+    /// [`AuthError`].
+    pub async fn activate_rules(&self, request: Request<'_>, version: u32) -> Result<u32, AuthError> {
+        self.admit(request.caller, request.action)?;
+        let body = RequestBody::ActivateRules(version);
+        let pending = self.enqueue(request, request.caller.number(), body, Preconditions::default())?;
+        match self.reply(pending, request.deadline).await? {
+            Reply::Activated(version) => Ok(version),
+            other => Err(mismatch(&other)),
+        }
+    }
+
+    /// Makes sure that a rules version is active. A standalone node activates it on first use; in a cluster an operator does.
+    pub(crate) fn require_rules(&self, version: u32) -> Result<(), AuthError> {
+        if self.node.rules_version() >= version {
+            return Ok(());
+        }
+        if self.is_in_cluster {
+            return Err(AuthError::NotInForce);
+        }
+        // The caller's request is queued behind this one, so nobody needs to wait for it.
+        drop(self.node.submit(node::Request {
+            actor: ActorId(0),
+            body: RequestBody::ActivateRules(version),
+            deadline: None,
+        })?);
+        Ok(())
+    }
+
+    /// Queues a request that has been authorized. The journal records `actor` as its sender.
+    pub(crate) fn enqueue(
+        &self,
+        request: Request<'_>,
+        actor: ActorId,
+        body: RequestBody,
+        preconditions: Preconditions,
+    ) -> Result<PendingReply, AuthError> {
+        let share = self.abuse.share(request.caller, body.events());
+        let queued = node::Request {
+            actor,
+            body,
+            deadline: Some(request.deadline),
+        };
+        let has_any = preconditions.marks.is_some() || preconditions.can_be_outdated();
+        Ok(self
+            .node
+            .submit_for(share, queued, has_any.then_some(preconditions))?)
+    }
+
+    /// Waits for the unfiltered result of a write.
+    pub(crate) async fn reply(&self, pending: PendingReply, deadline: Instant) -> Result<Reply, AuthError> {
+        // If the node goes away or time runs out, the request may still have been applied.
+        let Ok(reply) = tokio::time::timeout_at(deadline.into(), pending.timed()).await else {
+            (self.observer.timed_out)();
+            return Err(AuthError::Unknown);
+        };
+        let (reply, times) = reply.map_err(|_| AuthError::Lost)?;
+        (self.observer.written)(&times);
+        Ok(reply?)
+    }
+
+    /// Waits for an unfiltered read.
+    pub(crate) async fn fetch<T, E: Into<AuthError>>(
+        &self,
+        deadline: Instant,
+        read: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, AuthError> {
+        let began = Instant::now();
+        let found = tokio::time::timeout_at(deadline.into(), read).await;
+        (self.observer.read)(began);
+        found
+            .map_err(|_| AuthError::DeadlineExceeded)?
+            .map_err(Into::into)
+    }
+}
+
+pub(crate) fn mismatch(reply: &Reply) -> AuthError {
+    tracing::error!(?reply, "the node's reply is of another kind than the request");
+    AuthError::Fault
+}

@@ -1,0 +1,29 @@
+//! Authentication and authorization: the one enforcement point between clients and the node.
+//!
+//! A [`Gateway`] owns the node and never hands it out. Request handlers therefore have no other way to the ledger: every write is
+//! authorized by its effects, and everything that is read comes back as a [`Filtered`] value, which only this crate can construct.
+//! Each decision uses the current users, keys and policies, never those from the start of a connection or stream.
+//!
+//! This crate knows neither REST nor gRPC.
+
+mod abuse;
+pub mod action;
+mod authenticator;
+mod authorizer;
+mod books;
+mod caller;
+mod error;
+mod gateway;
+pub mod login;
+mod probed;
+mod users;
+
+pub use action::{Action, Permission};
+pub use authenticator::Entrance;
+pub use authorizer::evaluator;
+pub use books::*;
+pub use caller::{Caller, Identity, Request};
+pub use error::AuthError;
+pub use gateway::{Gateway, Observer};
+pub use probed::{PROBED_LEDGER, probed_accounts, probed_transfer};
+pub use users::*;

@@ -1,0 +1,113 @@
+//! Finds the users who signed on before links existed, so that their next sign-on can link them.
+//!
+//! The state forgets a session when it ends, but the journal does not. It is read at most once per process, only when a sign-on would
+//! otherwise be refused, and only up to the first block that this version wrote a link or a credential marker into.
+
+use super::issuers::{IssuerSetting, SETTING};
+use super::signed_on_at;
+use crate::{AuthError, Gateway};
+use access::{Change, ChangeResult};
+use journal::{Block, Results};
+use ledger::Height;
+use node::{Node, ReadError};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::Mutex;
+
+/// How an issuer's tokens were turned into names. If it has changed, an old sign-on says nothing about who has the name now.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct NameRule {
+    url: String,
+    claim: String,
+    prefix: String,
+}
+
+impl NameRule {
+    pub(super) fn of(setting: &IssuerSetting) -> Self {
+        Self {
+            url: setting.issuer.url.clone(),
+            claim: setting.issuer.claims.name.clone(),
+            prefix: setting.issuer.claims.prefix.clone(),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct PastSignOns(Arc<Mutex<Scan>>);
+
+#[derive(Default)]
+struct Scan {
+    /// The last block that was read.
+    height: Height,
+    is_complete: bool,
+    /// By the issuer's name, as of `height`.
+    rules: HashMap<String, NameRule>,
+    signed_on: HashSet<(String, NameRule)>,
+}
+
+impl Gateway {
+    /// Whether this user signed on under this rule without being linked. A scan that outlasts the deadline continues in the background.
+    pub(super) async fn signed_on_before_links(
+        &self,
+        deadline: Instant,
+        name: &str,
+        rule: &NameRule,
+    ) -> Result<bool, AuthError> {
+        let (node, scan, wanted) = (
+            self.node.clone(),
+            self.past_sign_ons.0.clone(),
+            (name.to_owned(), rule.clone()),
+        );
+        let scanned = async {
+            let mut scan = scan.lock_owned().await;
+            let task = tokio::spawn(async move { scan.find(&node, &wanted).await });
+            task.await.unwrap_or(Err(ReadError::Unavailable))
+        };
+        self.fetch(deadline, scanned).await
+    }
+}
+
+impl Scan {
+    async fn find(&mut self, node: &Node, wanted: &(String, NameRule)) -> Result<bool, ReadError> {
+        let (head, mut blocks) = (node.status().height, node.feed(Height(self.height.0 + 1)));
+        while !self.signed_on.contains(wanted) && !self.is_complete && self.height < head {
+            let block = blocks.next().await.ok_or(ReadError::Unavailable)??;
+            self.read(&block);
+        }
+        Ok(self.signed_on.contains(wanted))
+    }
+
+    fn read(&mut self, block: &Block) {
+        self.height = block.height;
+        let applied = block
+            .entries
+            .iter()
+            .filter_map(|entry| match (&entry.command, &entry.results) {
+                (state::Command::Access(command), Results::Access(ChangeResult::Done)) => {
+                    Some(&command.changes)
+                }
+                _ => None,
+            });
+        for change in applied.flatten() {
+            self.is_complete |= change.implies_links();
+            match change {
+                _ if self.is_complete => return,
+                Change::Set {
+                    name,
+                    value: Some(text),
+                } => {
+                    let issuer = name.strip_prefix(SETTING).zip(IssuerSetting::read(text).ok());
+                    self.rules
+                        .extend(issuer.map(|(name, setting)| (name.to_owned(), NameRule::of(&setting))));
+                }
+                Change::AddKey { name, key } => {
+                    let rule = signed_on_at(key).and_then(|issuer| self.rules.get(issuer));
+                    self.signed_on
+                        .extend(rule.map(|rule| (name.clone(), rule.clone())));
+                }
+                _ => {}
+            }
+        }
+    }
+}

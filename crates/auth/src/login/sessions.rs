@@ -1,0 +1,173 @@
+//! Logging in and out, and a user's own keys.
+
+use super::{Claim, Logins, Proven, Shown};
+use crate::authorizer::{SECOND_NS, needs_second_factor};
+use crate::{AuthError, Gateway, Permission, Request};
+use access::{Access, Change, ChangeResult, Key, Session};
+use identity::local::network_of;
+use ledger::TimestampNs;
+use node::{SubmitError, SystemClock};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A working day.
+const SESSION_NS: u64 = 12 * 3_600 * SECOND_NS;
+/// How often a login is tried when a concurrent change to the user overtakes it.
+const TRIES: usize = 3;
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// A login with a password.
+pub struct PasswordLogin {
+    pub name: String,
+    pub password: String,
+    /// A one-time code or a recovery code.
+    pub code: Option<String>,
+    /// A passkey in place of the code.
+    pub passkey: Option<Shown>,
+    /// The token that this device got at an earlier login.
+    pub device: Option<String>,
+}
+
+/// A session, with the secrets that are shown only once.
+pub struct NewSession {
+    pub id: String,
+    pub key: String,
+    /// In nanoseconds since the epoch.
+    pub ends: u64,
+    pub lasts_s: u64,
+    /// Set if the user must still set up a second factor.
+    pub scope: Option<BTreeSet<String>>,
+    pub device: String,
+    pub recovery_codes: Vec<String>,
+}
+
+/// The scope of an invitation, and of a session that may only set up a second factor.
+pub(crate) fn own_access_only() -> BTreeSet<String> {
+    BTreeSet::from([Permission::OwnAccess.name().to_owned()])
+}
+
+impl Gateway {
+    pub async fn log_in(&self, request: Request<'_>, login: PasswordLogin) -> Result<NewSession, AuthError> {
+        let network = request.caller.network;
+        let claim = Arc::new(Claim {
+            login,
+            network,
+            blocked: self.abuse.watch.may_log_in(network).err(),
+        });
+        self.log_in_by(request, move |logins, access, now| {
+            logins.prove(access, &claim, now)
+        })
+        .await
+    }
+
+    pub async fn log_in_with_passkey(
+        &self,
+        request: Request<'_>,
+        shown: Shown,
+    ) -> Result<NewSession, AuthError> {
+        let network = request.caller.network;
+        let blocked = self.abuse.watch.may_log_in(network).err();
+        let prove = move |logins: &Logins, access: &Access, now| {
+            logins.prove_by_passkey(access, &shown, network, blocked.as_ref(), now)
+        };
+        self.log_in_by(request, prove).await
+    }
+
+    async fn log_in_by(
+        &self,
+        request: Request<'_>,
+        prove: impl Fn(&Logins, &Access, TimestampNs) -> Result<Proven, AuthError> + Clone + Send + 'static,
+    ) -> Result<NewSession, AuthError> {
+        let (watch, network) = (&self.abuse.watch, request.caller.network);
+        for _ in 0..TRIES {
+            let proven = self.blocking(prove.clone()).await;
+            if matches!(proven, Err(AuthError::LoginRefused)) {
+                watch.failed_login(network);
+            }
+            if let Some(session) = self.open_session(request, proven?).await? {
+                watch.logged_in(network);
+                return Ok(session);
+            }
+        }
+        Err(SubmitError::Overloaded {
+            retry_after: RETRY_AFTER,
+        }
+        .into())
+    }
+
+    /// Runs slow work, such as hashing a password or calling an issuer, on a thread that may block.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Logins, &Access, TimestampNs) -> Result<T, AuthError> + Send + 'static,
+    ) -> Result<T, AuthError> {
+        let (logins, access) = (self.logins.clone(), self.node.access());
+        let done = tokio::task::spawn_blocking(move || work(&logins, &access, SystemClock::wall()));
+        done.await.map_err(|_| AuthError::Fault)?
+    }
+
+    /// Stores a session for a person who has been authenticated. `None` if the user was changed meanwhile.
+    pub(super) async fn open_session(
+        &self,
+        request: Request<'_>,
+        proven: Proven,
+    ) -> Result<Option<NewSession>, AuthError> {
+        let (person, now) = (proven.person, SystemClock::wall());
+        let is_full = proven.is_signed_on || proven.second_factor.is_some() || !needs_second_factor(&person);
+        let (key, text) = self.generate_key();
+        let session = NewSession {
+            id: key.id.clone(),
+            key: text,
+            ends: now.0 + SESSION_NS,
+            lasts_s: SESSION_NS / SECOND_NS,
+            scope: (!is_full).then(own_access_only),
+            device: self.logins.device(&person, now),
+            recovery_codes: Vec::new(),
+        };
+        let key = Key {
+            ends: Some(session.ends),
+            scope: session.scope.clone(),
+            note: "login".to_owned(),
+            session: Some(Session {
+                factors: proven.factors,
+                second_factor: proven.second_factor,
+                network: network_of(request.caller.network),
+            }),
+            ..key
+        };
+        let mut changes = proven.changes;
+        changes.push(Change::AddKey {
+            name: person.name.clone(),
+            key,
+        });
+        match self.apply(request, person.number, changes, None).await? {
+            ChangeResult::Done => Ok(Some(session)),
+            ChangeResult::Stale => Ok(None),
+            refused => Err(AuthError::refused(refused)),
+        }
+    }
+
+    /// Revokes the session that the request came with.
+    pub async fn log_out(&self, request: Request<'_>) -> Result<(), AuthError> {
+        let session = request.caller.key().filter(|key| key.session.is_some());
+        let session = session.ok_or_else(|| {
+            AuthError::refused("the request came with a key or a certificate, not with a session")
+        })?;
+        self.revoke_own_key(request, session.id.clone(), 0).await
+    }
+
+    /// Revokes a key or session of the caller at that time, or at once if it is 0.
+    pub async fn revoke_own_key(&self, request: Request<'_>, id: String, at: u64) -> Result<(), AuthError> {
+        let user = self.own_user(request)?;
+        if self
+            .node
+            .access()
+            .key(&id)
+            .is_none_or(|key| key.actor != user.number)
+        {
+            return Err(AuthError::NotFound("key"));
+        }
+        self.apply_all(request, user.number, vec![Change::EndKey { id, at }])
+            .await
+    }
+}

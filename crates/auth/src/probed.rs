@@ -1,0 +1,77 @@
+//! What whoever monitors the ledger may book, to see whether that can be done. Owns: its ledger and its ids, which all ledgers share: nobody
+//! else has ids of this form, so that none is taken from anybody.
+
+use crate::Write;
+use ledger::{AccountId, LedgerId, TransferId};
+
+/// Its ledger. No other is open to it.
+pub const PROBED_LEDGER: LedgerId = LedgerId(u32::MAX);
+
+/// What all its ids begin with.
+const IDS: u128 = 0xFFFF_FFFE << 96;
+/// So many accounts it may have at most, two for each probe.
+const ACCOUNTS_MAX: u128 = 1 << 16;
+
+/// The accounts of a probe, by the hash of its name.
+#[must_use]
+pub fn probed_accounts(hash: u16) -> [AccountId; 2] {
+    let first = IDS | u128::from(hash & !1);
+    [AccountId(first), AccountId(first | 1)]
+}
+
+/// The id of a transfer, by its random part.
+#[must_use]
+pub fn probed_transfer(random: u128) -> TransferId {
+    TransferId(IDS | random >> 32)
+}
+
+/// Whether a request has such ids alone.
+pub(crate) fn has_probed_ids(body: &Write) -> bool {
+    match body {
+        Write::Accounts(accounts) => {
+            let mut ids = accounts.events.iter().map(|account| account.id.0);
+            ids.all(|id| id >= IDS && id - IDS < ACCOUNTS_MAX)
+        }
+        Write::Transfers(transfers) => {
+            let mut ids = transfers.events.iter().map(|transfer| transfer.id.0);
+            ids.all(|id| id >> 96 == IDS >> 96)
+        }
+        Write::Ledger(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::{Account, Events, Transfer};
+
+    #[test]
+    fn only_ids_of_its_own_form_are_the_probes() {
+        let accounts = |id| {
+            let events = vec![Account {
+                id: AccountId(id),
+                ..Account::default()
+            }];
+            has_probed_ids(&Write::Accounts(Events {
+                events,
+                metadata: Vec::new(),
+            }))
+        };
+        let [debit, credit] = probed_accounts(u16::MAX);
+        assert_ne!(debit, credit);
+        assert!(accounts(debit.0) && accounts(credit.0) && accounts(probed_accounts(0)[0].0));
+        assert!(!accounts(credit.0 + 1) && !accounts(7) && !accounts(IDS - 1));
+        let transfers = |id| {
+            let events = vec![Transfer {
+                id,
+                ..Transfer::default()
+            }];
+            has_probed_ids(&Write::Transfers(Events {
+                events,
+                metadata: Vec::new(),
+            }))
+        };
+        assert!(transfers(probed_transfer(u128::MAX)) && transfers(probed_transfer(0)));
+        assert!(!transfers(TransferId(7)) && !transfers(TransferId(u128::MAX - 1)));
+    }
+}

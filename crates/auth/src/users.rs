@@ -1,0 +1,312 @@
+//! Changes to users, keys, issuers and policies.
+//!
+//! Each change is planned and authorized against one revision of the access state, and applied only if that revision is still current.
+//! These checks apply to new requests. The replay of a journal does not repeat them.
+
+mod issuers;
+mod key_file;
+mod policies;
+pub(crate) mod privileges;
+
+pub use issuers::issuer_name_of;
+pub(crate) use key_file::is_recovered;
+pub use key_file::{Opening, Recovery, opening_words, recovery_words};
+
+use crate::authorizer::{CurrentUser, SECOND_NS, current_user};
+use crate::gateway::mismatch;
+use crate::login::{INVITATION_NOTE, is_invitation, not_a_person, own_access_only, signed_on_at};
+use crate::{AuthError, Gateway, Request};
+use access::{Access, Actor, ActorKind, Change, ChangeResult, Key};
+use ledger::{ACCESS_SINCE, ActorId};
+use node::{Preconditions, Reply, RequestBody, SubmitError, SystemClock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// How long an invitation is valid.
+const INVITATION_NS: u64 = 3 * 86_400 * SECOND_NS;
+
+#[derive(Debug)]
+pub struct NewUser {
+    pub name: String,
+    pub kind: ActorKind,
+    pub roles: BTreeSet<String>,
+    pub attributes: BTreeMap<String, String>,
+}
+
+/// What is `None` stays as it is.
+#[derive(Debug)]
+pub struct UserChange {
+    pub roles: Option<BTreeSet<String>>,
+    pub attributes: Option<BTreeMap<String, String>>,
+    pub is_disabled: Option<bool>,
+    /// The change is refused if the user has another revision.
+    pub revision: Option<u64>,
+    /// Subjects to link, by the issuer's name. `None` removes the link.
+    pub links: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Debug)]
+pub struct NewKey {
+    /// Its owner.
+    pub name: String,
+    /// In nanoseconds since the epoch.
+    pub ends: Option<u64>,
+    pub scope: Option<BTreeSet<String>>,
+    pub note: String,
+}
+
+/// A key or an invitation. Its text is shown only once.
+pub struct IssuedKey {
+    pub id: String,
+    pub text: String,
+    pub ends: Option<u64>,
+}
+
+/// The user who makes a change. `None` while authentication is disabled, when everything is allowed.
+type Manager<'a> = Option<CurrentUser<'a>>;
+
+pub(crate) fn revoke(key: &Arc<Key>) -> Change {
+    Change::EndKey {
+        id: key.id.clone(),
+        at: 0,
+    }
+}
+
+fn existing<'a>(access: &'a Access, name: &str) -> Result<&'a Arc<Actor>, AuthError> {
+    access
+        .named(name)
+        .ok_or_else(|| AuthError::refused(ChangeResult::NoSuchActor))
+}
+
+/// Records that a person has a key, before it is removed or as it is added, so that no sign-on can claim them by name later.
+fn remember_credential(user: &Actor) -> Option<Change> {
+    (user.kind == ActorKind::Person).then(|| Change::had_credential(&user.name))
+}
+
+impl Gateway {
+    pub async fn add_user(&self, request: Request<'_>, user: NewUser) -> Result<(), AuthError> {
+        let added = Change::AddActor {
+            name: user.name,
+            kind: user.kind,
+            roles: user.roles,
+            attributes: user.attributes,
+        };
+        self.manage(request, |access, manager| {
+            if let Some(manager) = manager {
+                privileges::check_user_change(access, manager.actor, None, &added)?;
+            }
+            Ok(vec![added.clone()])
+        })
+        .await
+    }
+
+    pub async fn change_user(
+        &self,
+        request: Request<'_>,
+        name: &str,
+        asked: UserChange,
+    ) -> Result<(), AuthError> {
+        let change = Change::ChangeActor {
+            name: name.to_owned(),
+            revision: None,
+            roles: asked.roles,
+            attributes: asked.attributes,
+            is_disabled: asked.is_disabled,
+        };
+        self.manage(request, |access, manager| {
+            let user = existing(access, name)?;
+            if let Some(manager) = manager {
+                let policies = self.authorizer.policies(access);
+                privileges::check_user_change(access, manager.actor, policies.as_deref(), &change)?;
+            }
+            if asked.revision.is_some_and(|revision| revision != user.revision) {
+                return Err(AuthError::refused(ChangeResult::Stale));
+            }
+            let mut changes = Vec::new();
+            match asked.is_disabled {
+                Some(true) if access.has_had_credential(user) => changes.extend(remember_credential(user)),
+                // The previous release could issue keys to a disabled user, and no list showed them.
+                Some(false) if user.is_disabled => changes.extend(access.keys_of(user).map(revoke)),
+                _ => {}
+            }
+            for (issuer, subject) in &asked.links {
+                let link = issuers::link(access, manager, user, issuer, subject.as_deref())?;
+                let sessions = access
+                    .keys_of(user)
+                    .filter(|key| signed_on_at(key) == Some(issuer));
+                let are_revoked = !link.is_empty() && !user.is_disabled;
+                changes.extend(
+                    link.into_iter()
+                        .chain(sessions.filter(|_| are_revoked).map(revoke)),
+                );
+            }
+            // It comes last, because it may take away the author's own right to make the other changes.
+            changes.push(change.clone());
+            Ok(changes)
+        })
+        .await
+    }
+
+    pub async fn create_key(&self, request: Request<'_>, asked: NewKey) -> Result<IssuedKey, AuthError> {
+        let is_known = |name: &String| {
+            let mut actions = self.authorizer.actions.iter();
+            actions.any(|action| action.name == name || action.permission.name() == name)
+        };
+        if let Some(unknown) = asked.scope.iter().flatten().find(|name| !is_known(name)) {
+            let detail =
+                format!("{unknown} is neither an operation nor a permission; /openapi.json has both");
+            return Err(AuthError::invalid("/scope", detail));
+        }
+        if asked.ends.is_some_and(|end| end <= SystemClock::wall().0) {
+            return Err(AuthError::invalid("/ends", "is in the past"));
+        }
+        self.issue(request, asked).await
+    }
+
+    /// Issues a key with which a person sets up their login, and can do nothing else. Their earlier invitations are revoked.
+    pub async fn invite(&self, request: Request<'_>, name: String) -> Result<IssuedKey, AuthError> {
+        let invitation = NewKey {
+            name,
+            ends: Some(SystemClock::wall().0 + INVITATION_NS),
+            scope: Some(own_access_only()),
+            note: INVITATION_NOTE.to_owned(),
+        };
+        self.issue(request, invitation).await
+    }
+
+    async fn issue(&self, request: Request<'_>, asked: NewKey) -> Result<IssuedKey, AuthError> {
+        let (key, text) = self.generate_key();
+        let key = Key {
+            ends: asked.ends,
+            scope: asked.scope,
+            note: asked.note,
+            ..key
+        };
+        self.manage(request, |access, manager| {
+            let owner = existing(access, &asked.name)?;
+            if let Some(manager) = manager {
+                privileges::check_new_key(&self.authorizer.actions, &manager, owner, &key)?;
+            }
+            if owner.is_disabled {
+                return Err(AuthError::refused(format!(
+                    "{} is disabled; enable the user first",
+                    owner.name
+                )));
+            }
+            if is_invitation(&key) && owner.kind != ActorKind::Person {
+                return Err(not_a_person());
+            }
+            let replaced = access
+                .keys_of(owner)
+                .filter(|earlier| is_invitation(&key) && is_invitation(earlier));
+            let added = Change::AddKey {
+                name: owner.name.clone(),
+                key: key.clone(),
+            };
+            Ok(replaced
+                .map(revoke)
+                .chain(remember_credential(owner))
+                .chain([added])
+                .collect())
+        })
+        .await?;
+        Ok(IssuedKey {
+            id: key.id,
+            text,
+            ends: key.ends,
+        })
+    }
+
+    /// Revokes a key or session at that time, or at once if it is 0.
+    pub async fn revoke_key(&self, request: Request<'_>, id: String, at: u64) -> Result<(), AuthError> {
+        self.manage(request, |access, _| {
+            let key = access.key(&id).filter(|key| key.session.is_none());
+            let owner = key.and_then(|key| access.actor(ActorId(key.actor.into())));
+            let revoked = Change::EndKey { id: id.clone(), at };
+            Ok(owner
+                .and_then(|owner| remember_credential(owner))
+                .into_iter()
+                .chain([revoked])
+                .collect())
+        })
+        .await
+    }
+
+    /// Authorizes the operation, lets `plan` authorize and list its changes, and applies them in the caller's name.
+    async fn manage(
+        &self,
+        request: Request<'_>,
+        plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
+    ) -> Result<(), AuthError> {
+        self.plan_and_apply(request, |access| {
+            self.authorizer.admit(access, request.caller, request.action)?;
+            let manager = access
+                .is_closed()
+                .then(|| current_user(access, request.caller, SystemClock::wall()));
+            let author = u64::try_from(request.caller.number().0).map_err(|_| AuthError::Fault)?;
+            Ok((author, plan(access, manager.transpose()?)?))
+        })
+        .await
+    }
+
+    /// Applies the changes that `plan` lists, in the name of the author that it returns. It plans again if access changed meanwhile.
+    async fn plan_and_apply(
+        &self,
+        request: Request<'_>,
+        plan: impl Fn(&Access) -> Result<(u64, Vec<Change>), AuthError>,
+    ) -> Result<(), AuthError> {
+        loop {
+            let access = self.node.access();
+            let (author, changes) = plan(&access)?;
+            match self
+                .apply(request, author, changes, Some(access.revision()))
+                .await
+            {
+                Err(AuthError::Submit(SubmitError::Outdated)) => {}
+                result => return done(result?),
+            }
+        }
+    }
+
+    /// Applies authorized changes in the name of the user with that number. With a revision, they apply only to that one.
+    pub(crate) async fn apply(
+        &self,
+        request: Request<'_>,
+        author: u64,
+        changes: Vec<Change>,
+        access_revision: Option<u64>,
+    ) -> Result<ChangeResult, AuthError> {
+        self.require_rules(ACCESS_SINCE)?;
+        let preconditions = Preconditions {
+            access_revision,
+            ..Preconditions::default()
+        };
+        let pending = self.enqueue(
+            request,
+            ActorId(author.into()),
+            RequestBody::ChangeAccess(changes),
+            preconditions,
+        )?;
+        match self.reply(pending, request.deadline).await? {
+            Reply::Access(result) => Ok(result),
+            other => Err(mismatch(&other)),
+        }
+    }
+
+    /// The same without a revision, where any refusal is an error.
+    pub(crate) async fn apply_all(
+        &self,
+        request: Request<'_>,
+        author: u64,
+        changes: Vec<Change>,
+    ) -> Result<(), AuthError> {
+        done(self.apply(request, author, changes, None).await?)
+    }
+}
+
+fn done(result: ChangeResult) -> Result<(), AuthError> {
+    match result {
+        ChangeResult::Done => Ok(()),
+        refused => Err(AuthError::refused(refused)),
+    }
+}

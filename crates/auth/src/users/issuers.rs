@@ -1,0 +1,124 @@
+//! Configures identity providers, and links users to their accounts there.
+
+use super::{Manager, privileges, revoke};
+use crate::login::{IssuerSetting, SETTING, signed_on_at, written_issuers};
+use crate::{AuthError, Gateway, Request};
+use access::{Access, Actor, Change};
+use identity::IdentityError;
+
+fn stored(access: &Access, name: &str) -> Option<IssuerSetting> {
+    IssuerSetting::read(access.setting(&format!("{SETTING}{name}"))?).ok()
+}
+
+/// The name of the issuer with this URL. If it has been removed, the URL itself.
+#[must_use]
+pub fn issuer_name_of<'a>(access: &'a Access, url: &'a str) -> &'a str {
+    let mut issuers = written_issuers(access);
+    issuers
+        .find(|(_, text)| IssuerSetting::has_url(text, url))
+        .map_or(url, |(name, _)| name)
+}
+
+impl Gateway {
+    /// Trusts an identity provider, or replaces its settings. `secret` is the client secret.
+    pub async fn set_issuer(
+        &self,
+        request: Request<'_>,
+        name: String,
+        mut setting: IssuerSetting,
+        secret: Option<String>,
+    ) -> Result<(), AuthError> {
+        setting.set_by = u64::try_from(request.caller.number().0).map_err(|_| AuthError::Fault)?;
+        if let (Some(sign_on), Some(secret)) = (&mut setting.sign_on, secret) {
+            sign_on.secret = Some(self.logins.seal_secret(&name, &secret));
+        }
+        self.manage(request, |access, manager| {
+            if let Some(manager) = manager {
+                privileges::check_issuer(
+                    access,
+                    &manager,
+                    &name,
+                    stored(access, &name).iter().chain([&setting]),
+                )?;
+            }
+            self.logins
+                .check_issuer(access, &name, &setting)
+                .map_err(|error| invalid(&error))?;
+            Ok(vec![Change::Set {
+                name: format!("{SETTING}{name}"),
+                value: Some(setting.written()),
+            }])
+        })
+        .await
+    }
+
+    /// Stops trusting an identity provider, and revokes the sessions that began there.
+    pub async fn remove_issuer(&self, request: Request<'_>, name: &str) -> Result<(), AuthError> {
+        self.manage(request, |access, _| {
+            let setting = format!("{SETTING}{name}");
+            access
+                .setting(&setting)
+                .ok_or(AuthError::NotFound("identity provider"))?;
+            let sessions = access.keys().filter(|key| signed_on_at(key) == Some(name));
+            let removed = Change::Set {
+                name: setting,
+                value: None,
+            };
+            Ok(sessions.map(revoke).chain([removed]).collect())
+        })
+        .await
+    }
+}
+
+/// A setting's fault, under the name that the setting has in a request.
+fn invalid(error: &IdentityError) -> AuthError {
+    match error {
+        IdentityError::Setting {
+            field: "claims.name",
+            reason,
+        } => AuthError::invalid("/name_claim", reason.clone()),
+        IdentityError::Setting { field, reason } => AuthError::invalid(format!("/{field}"), reason.clone()),
+        other => AuthError::refused(other),
+    }
+}
+
+/// The changes that link a user to a subject at an issuer, or remove the link. There are none if the link is already as requested.
+pub(super) fn link(
+    access: &Access,
+    manager: Manager<'_>,
+    user: &Actor,
+    issuer: &str,
+    subject: Option<&str>,
+) -> Result<Vec<Change>, AuthError> {
+    // A link to a removed issuer is listed, and can be removed, under the issuer's URL.
+    let is_linked_url = subject.is_none() && user.links().any(|(url, _)| url == issuer);
+    let url = match stored(access, issuer) {
+        Some(setting) => setting.issuer.url,
+        None if is_linked_url => issuer.to_owned(),
+        None => {
+            return Err(AuthError::invalid(
+                "/links",
+                format!("there is no issuer {issuer:?}"),
+            ));
+        }
+    };
+    if let Some(subject) = subject {
+        if let Some(manager) = manager {
+            privileges::check_link(&manager, user)?;
+        }
+        match access.linked(&url, subject) {
+            Some(other) if other.number == user.number => return Ok(Vec::new()),
+            Some(other) => {
+                return Err(AuthError::refused(format!(
+                    "that subject is linked to {}",
+                    other.name
+                )));
+            }
+            None => {}
+        }
+    }
+    Ok(vec![
+        Change::link(&user.name, &url, subject),
+        Change::linked_explicitly(&user.name),
+    ])
+}

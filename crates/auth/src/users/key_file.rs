@@ -1,0 +1,199 @@
+//! What the holder of the ledger's key file may do: create the first administrator, and give an administrator a new key.
+
+use super::{IssuedKey, revoke};
+use crate::authenticator::is_one_of;
+use crate::authorizer::{CurrentUser, SECOND_NS};
+use crate::{AuthError, Gateway, Request, login};
+use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, Key, first_administrator};
+use ledger::TimestampNs;
+use node::SystemClock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// How far the clock of a proof's sender may be from ours.
+const CLOCKS_NS: u64 = 300 * SECOND_NS;
+/// The setting with the time of the last recovery's proof. No older proof is accepted.
+const RECOVERED: &str = "recovered";
+/// The setting with the id of the key that the last recovery issued.
+const RECOVERED_KEY: &str = "recovered_key";
+/// For how long that key may read and replace the policies, whatever they say. It then becomes an ordinary key.
+const RESCUE_NS: u64 = 3_600 * SECOND_NS;
+
+/// A request for the first administrator.
+#[derive(Debug)]
+pub struct Opening {
+    pub name: String,
+    /// In seconds since the epoch.
+    pub time_s: u64,
+    pub proof: String,
+}
+
+/// A request for a new key of an administrator.
+#[derive(Debug)]
+pub struct Recovery {
+    pub name: String,
+    pub time: TimestampNs,
+    pub proof: String,
+    pub ends_others: bool,
+}
+
+/// Whether an administrator presents the key that the last recovery issued, within its first hour.
+pub(crate) fn is_recovered(access: &Access, user: &CurrentUser<'_>, now: TimestampNs) -> bool {
+    let is_it = |key: &Arc<Key>| access.setting(RECOVERED_KEY).is_some_and(|id| **id == key.id);
+    user.actor.is_administrator()
+        && user
+            .key
+            .is_some_and(|key| is_it(key) && now.0.saturating_sub(key.made) < RESCUE_NS)
+}
+
+/// The words that the first administrator's maker proves: by them the proof is good for this name and for a few minutes.
+#[must_use]
+pub fn opening_words(name: &str, time_s: u64) -> String {
+    format!("{time_s} {name}")
+}
+
+/// The words that are proven for a new key of an administrator; `ends_others` says whether their other keys end.
+#[must_use]
+pub fn recovery_words(name: &str, time: TimestampNs, ends_others: bool) -> String {
+    let others = if ends_others { "ends" } else { "keeps" };
+    format!("{time} {others} {name}")
+}
+
+impl Gateway {
+    /// Checks that the proof was made with the key file, within the last minutes.
+    fn check_proof(
+        &self,
+        request: Request<'_>,
+        time: TimestampNs,
+        proofs: &[String],
+        proof: &str,
+    ) -> Result<(), AuthError> {
+        if SystemClock::wall().0.abs_diff(time.0) > CLOCKS_NS {
+            return Err(AuthError::invalid(
+                "/time",
+                "is more than 5 minutes from this node's clock",
+            ));
+        }
+        if is_one_of(proofs, proof.as_bytes()) {
+            return Ok(());
+        }
+        self.abuse.wrong_proof(request.caller, proof)?;
+        Err(AuthError::invalid(
+            "/proof",
+            "was not made with this ledger's key file",
+        ))
+    }
+
+    /// Creates the first administrator, which enables authentication.
+    pub async fn open_access(&self, request: Request<'_>, asked: Opening) -> Result<IssuedKey, AuthError> {
+        let proofs = storage::opening_proofs(self.node.keys(), &opening_words(&asked.name, asked.time_s));
+        let time = TimestampNs(asked.time_s.saturating_mul(SECOND_NS));
+        let (key, text) = self.generate_key();
+        self.plan_and_apply(request, |access| {
+            if access.is_closed() {
+                return Err(AuthError::refused("there is an administrator already"));
+            }
+            self.check_proof(request, time, &proofs, &asked.proof)?;
+            let author = u64::try_from(request.caller.number().0).map_err(|_| AuthError::Fault)?;
+            Ok((
+                author,
+                first_administrator(access, asked.name.clone(), key.id.clone(), key.verifier.clone()),
+            ))
+        })
+        .await?;
+        Ok(IssuedKey {
+            id: key.id,
+            text,
+            ends: None,
+        })
+    }
+
+    /// Gives an administrator a new key. An unused name becomes a new administrator.
+    pub async fn recover_access(
+        &self,
+        request: Request<'_>,
+        asked: Recovery,
+    ) -> Result<IssuedKey, AuthError> {
+        let words = recovery_words(&asked.name, asked.time, asked.ends_others);
+        let proofs = storage::recovery_proofs(self.node.keys(), &words);
+        let (key, text) = self.generate_key();
+        let key = Key {
+            note: "made with the key file".to_owned(),
+            ..key
+        };
+        self.plan_and_apply(request, |access| {
+            if !access.is_closed() {
+                return Err(AuthError::refused(
+                    "there is no administrator yet: make the first one",
+                ));
+            }
+            self.check_proof(request, asked.time, &proofs, &asked.proof)?;
+            if last_recovery(access).is_some_and(|last| asked.time <= last) {
+                return Err(AuthError::invalid(
+                    "/time",
+                    "is not after that of the last proof, and each is good once",
+                ));
+            }
+            recovery(access, &asked, key.clone())
+        })
+        .await?;
+        let from = request.caller.network;
+        tracing::warn!(code = "API-0023", %from, key = key.id, "an administrator got a new key from somebody with the ledger's key file");
+        Ok(IssuedKey {
+            id: key.id,
+            text,
+            ends: None,
+        })
+    }
+}
+
+fn last_recovery(access: &Access) -> Option<TimestampNs> {
+    access.setting(RECOVERED)?.parse().ok().map(TimestampNs)
+}
+
+/// The changes that give an administrator a key, and their author: that administrator, or another one for a new user.
+fn recovery(access: &Access, asked: &Recovery, key: Key) -> Result<(u64, Vec<Change>), AuthError> {
+    let is_administrator = |it: &&Arc<Actor>| it.roles.contains(ADMINISTRATOR) && !it.is_disabled;
+    let name = || asked.name.clone();
+    let mut changes = Vec::new();
+    let author = match access.named(&asked.name) {
+        Some(known) if is_administrator(&known) => {
+            if asked.ends_others {
+                changes.extend(
+                    access
+                        .keys_of(known)
+                        .map(revoke)
+                        .chain(login::forget(known, |_| true)),
+                );
+                changes.push(Change::linked_explicitly(&known.name));
+            }
+            known
+        }
+        Some(_) => {
+            return Err(AuthError::refused(
+                "the user with that name is no administrator, or is disabled",
+            ));
+        }
+        None => {
+            changes.push(Change::AddActor {
+                name: name(),
+                kind: ActorKind::Person,
+                roles: BTreeSet::from([ADMINISTRATOR.to_owned()]),
+                attributes: BTreeMap::new(),
+            });
+            // With authentication enabled there always is one.
+            access.actors().find(is_administrator).ok_or(AuthError::Fault)?
+        }
+    };
+    let set = |name: &str, value: String| Change::Set {
+        name: name.to_owned(),
+        value: Some(value),
+    };
+    changes.extend([
+        set(RECOVERED, asked.time.to_string()),
+        set(RECOVERED_KEY, key.id.clone()),
+        Change::had_credential(&asked.name),
+        Change::AddKey { name: name(), key },
+    ]);
+    Ok((author.number, changes))
+}

@@ -1,0 +1,173 @@
+//! The rules against privilege escalation (pure). No policy can change them.
+//!
+//! - Only an administrator creates an administrator, or obtains a credential for one.
+//! - Nobody else raises their own rights by a role, an attribute, a policy or an issuer.
+//! - A scoped or expiring credential never yields one with more scope or a longer life.
+
+use crate::authorizer::CurrentUser;
+use crate::login::{IssuerSetting, is_invitation};
+use crate::{Action, AuthError, evaluator};
+use access::{ADMINISTRATOR, Access, Actor, Change, Key};
+use policy::{Comparer, Environment, Policies};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+fn forbid_if(is_forbidden: bool, reason: &'static str) -> Result<(), AuthError> {
+    match is_forbidden {
+        true => Err(AuthError::Forbidden(reason)),
+        false => Ok(()),
+    }
+}
+
+const GRANT_ADMINISTRATOR: &str = "only an administrator may grant the role administrator";
+
+/// Checks the creation or change of a user. Without `policies`, any role counts as one that a policy names.
+pub(crate) fn check_user_change(
+    access: &Access,
+    manager: &Actor,
+    policies: Option<&Policies>,
+    change: &Change,
+) -> Result<(), AuthError> {
+    if manager.is_administrator() {
+        return Ok(());
+    }
+    let (user, roles, attributes, is_disabled) = match change {
+        Change::AddActor { roles, .. } => {
+            return forbid_if(roles.contains(ADMINISTRATOR), GRANT_ADMINISTRATOR);
+        }
+        Change::ChangeActor {
+            name,
+            roles,
+            attributes,
+            is_disabled,
+            ..
+        } => (super::existing(access, name)?, roles, attributes, is_disabled),
+        _ => return Err(AuthError::Fault),
+    };
+    let roles = roles.as_ref().unwrap_or(&user.roles);
+    let changes_attributes = attributes
+        .as_ref()
+        .is_some_and(|attributes| *attributes != user.attributes);
+    if roles.contains(ADMINISTRATOR) {
+        forbid_if(!user.is_administrator(), GRANT_ADMINISTRATOR)?;
+        let is_enabled_again = user.is_disabled && *is_disabled == Some(false);
+        forbid_if(
+            *roles != user.roles || changes_attributes || is_enabled_again,
+            "only an administrator may change or enable an administrator",
+        )?;
+    }
+    // Losing a role raises one's rights too, if a policy forbids something to that role.
+    let is_named = |role: &String| policies.is_none_or(|policies| policies.roles().contains(role.as_str()));
+    let may_gain =
+        !roles.is_subset(&user.roles) || user.roles.difference(roles).any(is_named) || changes_attributes;
+    forbid_if(
+        user.number == manager.number && may_gain,
+        "only an administrator may change their own roles or attributes; ask another user",
+    )
+}
+
+/// The scope and expiry that a credential passes on. A full login session passes on neither.
+fn limits<'a>(manager: &CurrentUser<'a>) -> (Option<&'a BTreeSet<String>>, Option<u64>) {
+    match manager.key {
+        Some(key) if key.session.is_some() && key.scope.is_none() => (None, None),
+        key => (key.and_then(|key| key.scope.as_ref()), manager.ends),
+    }
+}
+
+/// Checks a change that lets someone log in without limits: an invitation, a link or an issuer.
+fn check_unlimited(manager: &CurrentUser<'_>) -> Result<(), AuthError> {
+    forbid_if(
+        limits(manager) != (None, None),
+        "this gives someone a login, which a credential with a scope or an expiry cannot do; log in, or use an unlimited key",
+    )
+}
+
+fn check_owner(manager: &CurrentUser<'_>, owner: &Actor) -> Result<(), AuthError> {
+    forbid_if(
+        owner.is_administrator() && !manager.actor.is_administrator(),
+        "only an administrator may issue a key, an invitation or a link for an administrator",
+    )
+}
+
+pub(super) fn check_new_key(
+    actions: &[&Action],
+    manager: &CurrentUser<'_>,
+    owner: &Actor,
+    key: &Key,
+) -> Result<(), AuthError> {
+    check_owner(manager, owner)?;
+    if is_invitation(key) {
+        return check_unlimited(manager);
+    }
+    let (scope, ends) = limits(manager);
+    let is_within = |scope: &BTreeSet<String>, name: &String| {
+        scope.contains(name)
+            || actions
+                .iter()
+                .any(|action| action.name == name && scope.contains(action.permission.name()))
+    };
+    forbid_if(
+        scope.is_some_and(|scope| {
+            key.scope
+                .as_ref()
+                .is_none_or(|new| !new.iter().all(|name| is_within(scope, name)))
+        }),
+        "scope: the new key needs a scope that lies within that of your own key",
+    )?;
+    forbid_if(
+        ends.is_some_and(|ends| key.ends.is_none_or(|new| new > ends)),
+        "ends: the new key must expire no later than your own credential",
+    )
+}
+
+pub(super) fn check_link(manager: &CurrentUser<'_>, owner: &Actor) -> Result<(), AuthError> {
+    check_owner(manager, owner)?;
+    check_unlimited(manager)
+}
+
+/// Checks that an issuer may be configured. `settings` are the stored one, if there is one, and the new one.
+pub(super) fn check_issuer<'a>(
+    access: &Access,
+    manager: &CurrentUser<'_>,
+    name: &str,
+    settings: impl IntoIterator<Item = &'a IssuerSetting>,
+) -> Result<(), AuthError> {
+    check_unlimited(manager)?;
+    for setting in settings.into_iter().filter(|_| !manager.actor.is_administrator()) {
+        let mut roles = setting.issuer.claims.role_names.values();
+        forbid_if(roles.any(|role| role == ADMINISTRATOR), GRANT_ADMINISTRATOR)?;
+        let is_linked = |user: &Arc<Actor>| {
+            user.is_administrator() && user.links().any(|(url, _)| url == setting.issuer.url)
+        };
+        forbid_if(
+            access.actors().any(is_linked),
+            "only an administrator may change an issuer at which an administrator signs on",
+        )?;
+        forbid_if(
+            setting.sets_roles_of(name, manager.actor),
+            "only an administrator may change the issuer that sets their own roles",
+        )?;
+    }
+    Ok(())
+}
+
+/// Refuses policies under which a manager who is no administrator could do anything that they cannot do now.
+pub(super) fn check_policies(
+    actions: &[&Action],
+    manager: &Arc<Actor>,
+    environment: Environment,
+    [old, new]: [&Policies; 2],
+) -> Result<(), AuthError> {
+    if manager.is_administrator() {
+        return Ok(());
+    }
+    let mut comparer = Comparer::new(environment);
+    let gains = |action: &&Action| {
+        let [old, new] = [old, new].map(|policies| evaluator(policies, manager, action, environment));
+        comparer.compare(old.grant(), new.grant()).may_gain
+    };
+    forbid_if(
+        actions.iter().any(gains),
+        "these policies could give you rights that you do not have now; an administrator must apply them",
+    )
+}

@@ -1,0 +1,55 @@
+//! Conditions that the sequencer checks in the same step in which it applies a request.
+//!
+//! A request is authorized before it is queued. If that decision relied on something that another request can change meanwhile, the
+//! request carries the fact along, and is refused as outdated when the fact has stopped being true.
+
+use crate::KeyMarks;
+use ledger::{AccountId, Archive, ArchiveFault, TransferId};
+use state::State;
+
+/// What must hold for a request to be applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Preconditions {
+    /// The request's idempotency key must be unused, or stand for this very request.
+    pub marks: Option<KeyMarks>,
+    /// Users, keys and policies must be at this revision.
+    pub access_revision: Option<u64>,
+    /// These accounts must not exist.
+    pub missing_accounts: Vec<AccountId>,
+    /// These transfer ids must be unused.
+    pub unused_transfers: Vec<TransferId>,
+}
+
+impl Preconditions {
+    /// Whether the request can be refused as [`crate::SubmitError::Outdated`].
+    #[must_use]
+    pub fn can_be_outdated(&self) -> bool {
+        self.access_revision.is_some()
+            || !self.missing_accounts.is_empty()
+            || !self.unused_transfers.is_empty()
+    }
+
+    pub(crate) fn are_outdated<A: Archive>(&self, state: &State, archive: &A) -> Result<bool, ArchiveFault> {
+        let ledger = state.ledger();
+        for id in &self.unused_transfers {
+            if ledger.is_used(archive, *id)? {
+                return Ok(true);
+            }
+        }
+        let revision = state.access().revision();
+        Ok(self.access_revision.is_some_and(|expected| expected != revision)
+            || self
+                .missing_accounts
+                .iter()
+                .any(|id| ledger.account(*id).is_some()))
+    }
+}
+
+impl From<KeyMarks> for Preconditions {
+    fn from(marks: KeyMarks) -> Self {
+        Self {
+            marks: Some(marks),
+            ..Self::default()
+        }
+    }
+}

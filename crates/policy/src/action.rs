@@ -1,0 +1,102 @@
+//! The operations that policies can name, and the Cedar schema that follows from them.
+
+use crate::event::{Field, Fields};
+use std::collections::BTreeSet;
+
+/// An operation and the permission that it needs. Policies may name either.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Action {
+    /// The operation's name.
+    pub name: &'static str,
+    /// The permission, which Cedar sees as an action group.
+    pub permission: &'static str,
+    /// How far policies apply to it.
+    pub control: Control,
+    /// The kinds of record that it reads or writes.
+    pub targets: &'static [Target],
+}
+
+/// How far policies apply to an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Control {
+    /// Policies can permit and forbid it.
+    Policies,
+    /// Only a built-in role permits it. Policies can still forbid it.
+    BuiltInRoles,
+    /// Every user may do it, whatever the policies say.
+    Exempt,
+}
+
+/// A kind of record. It determines which fields of an [`crate::Event`] have a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// `resource`.
+    Ledger,
+    /// `resource`, `context.account` and `context.flags`.
+    Account,
+    /// `resource`, and `amount`, `code`, `debit`, `credit` and `flags` of `context`.
+    Transfer,
+}
+
+impl Target {
+    pub(crate) fn fields(self) -> Fields {
+        let has_value = |field: &Field| match field {
+            Field::Ledger => true,
+            Field::AccountId | Field::AccountOwner | Field::AccountCode => self == Self::Account,
+            Field::Closing | Field::Imported => self != Self::Ledger,
+            _ => self == Self::Transfer,
+        };
+        Field::ALL.into_iter().filter(has_value).collect()
+    }
+}
+
+impl Action {
+    /// For each of its targets, the fields that have a value. An operation without targets has one event, which is empty.
+    pub(crate) fn shapes(&self) -> impl Iterator<Item = Fields> {
+        let shapes = self.targets.iter().map(|target| target.fields());
+        shapes.chain(self.targets.is_empty().then_some(Fields::NONE))
+    }
+
+    /// The fields that have a value for at least one of its targets.
+    pub(crate) fn fields(&self) -> Fields {
+        self.shapes().fold(Fields::NONE, Fields::union)
+    }
+}
+
+const TYPES: &str = "
+type Party = { id: String, owner: String, code: Long };
+type Flags = {
+    pending: Bool, post: Bool, void: Bool, balancing: Bool, closing: Bool, imported: Bool, scheduled: Bool,
+};
+type RequestContext = {
+    amount: Long,
+    code: Long,
+    flags: Flags,
+    debit: Party,
+    credit: Party,
+    account: Party,
+    network: ipaddr,
+    time: datetime,
+    second_factor_age: Long,
+};
+entity Role;
+entity User in [Role] = { name: String, is_person: Bool } tags String;
+entity Ledger;
+";
+
+/// The schema that policies are validated against, in Cedar's schema format.
+#[must_use]
+pub fn schema(actions: &[Action]) -> String {
+    let permissions: BTreeSet<&str> = actions.iter().map(|action| action.permission).collect();
+    let groups = permissions.iter().map(|name| format!("action \"{name}\";\n"));
+    let operations = actions.iter().map(|Action { name, permission, .. }| {
+        format!(
+            "action \"{name}\" in [\"{permission}\"] \
+             appliesTo {{ principal: [User], resource: [Ledger], context: RequestContext }};\n"
+        )
+    });
+    std::iter::once(TYPES.to_owned())
+        .chain(groups)
+        .chain(operations)
+        .collect()
+}

@@ -1,0 +1,131 @@
+//! Compares what two sets of policies allow one user. `policy diff` shows the result, and the node uses it to stop users from raising
+//! their own rights.
+
+use crate::condition::Condition;
+use crate::event::{Field, Fields};
+use crate::grant::BoundRule;
+use crate::samples::Samples;
+use crate::{Environment, Event, Grant, Verdict};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// How the decisions for one user and one operation change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Difference {
+    /// An event that becomes allowed.
+    pub gained: Option<Event>,
+    /// An event that becomes denied.
+    pub lost: Option<Event>,
+    /// Inputs for which only some values were compared. Other values may change too.
+    pub uncompared: BTreeSet<&'static str>,
+    /// Whether more may be allowed than before, for any value of any input.
+    pub may_gain: bool,
+}
+
+/// Compares grants. Users with the same roles have equal grants, so results are reused.
+pub struct Comparer {
+    environment: Environment,
+    known: Vec<(Arc<Grant>, Arc<Grant>, Difference)>,
+}
+
+/// Results that are kept for reuse.
+const KNOWN_MAX: usize = 1_024;
+
+impl Comparer {
+    /// Examples are evaluated in this environment.
+    #[must_use]
+    pub fn new(environment: Environment) -> Self {
+        Self {
+            environment,
+            known: Vec::new(),
+        }
+    }
+
+    /// Both grants must be for the same user and operation.
+    pub fn compare(&mut self, old: &Arc<Grant>, new: &Arc<Grant>) -> Difference {
+        let is_permitted = |grant: &Grant| grant.rules.iter().any(|rule| !rule.is_forbid);
+        let is_unchanged = includes(old, new, true)
+            && includes(new, old, true)
+            && (permits_all(old) && permits_all(new)
+                || includes(old, new, false) && includes(new, old, false));
+        if is_unchanged || !is_permitted(old) && !is_permitted(new) {
+            return Difference::default();
+        }
+        let is_same = |one: &Grant, other: &Grant| one.action == other.action && one.rules == other.rules;
+        let mut known = self.known.iter();
+        if let Some((.., difference)) = known.find(|known| is_same(&known.0, old) && is_same(&known.1, new)) {
+            return difference.clone();
+        }
+        let (mut difference, reads_user) = self.sample(old, new);
+        let only_narrows =
+            !is_permitted(new) || (permits_all(old) || includes(old, new, false)) && includes(new, old, true);
+        difference.may_gain =
+            difference.gained.is_some() || !only_narrows && !difference.uncompared.is_empty();
+        if !reads_user && self.known.len() < KNOWN_MAX {
+            self.known.push((old.clone(), new.clone(), difference.clone()));
+        }
+        difference
+    }
+
+    /// Evaluates both grants for example events. Also returns whether the result depends on who the user is.
+    fn sample(&self, old: &Arc<Grant>, new: &Arc<Grant>) -> (Difference, bool) {
+        let conditions = || old.rules.iter().chain(&new.rules).map(|rule| &rule.condition);
+        let mut difference = Difference::default();
+        let mut reads_user = false;
+        let (before, after) = (
+            old.clone().evaluator(self.environment),
+            new.clone().evaluator(self.environment),
+        );
+        // Unchanged policies count too: they cannot cause a difference, but they can hide one from the examples.
+        for condition in conditions() {
+            condition.for_each_leaf(&mut |leaf| {
+                if let Condition::Cedar(expression) = leaf {
+                    difference.uncompared.extend(expression.reads.environment());
+                    reads_user |= expression.reads.user;
+                }
+                if matches!(leaf, Condition::Cedar(_) | Condition::Equal(..)) {
+                    difference
+                        .uncompared
+                        .extend(leaf.fields().iter().map(Field::path));
+                }
+            });
+        }
+        if before.verdict() == after.verdict() && before.verdict() != Verdict::Depends {
+            return (difference, reads_user);
+        }
+        for present in old.action.shapes() {
+            let samples = Samples::new(conditions(), present);
+            if !samples.are_complete() {
+                let read = conditions()
+                    .map(Condition::fields)
+                    .fold(Fields::NONE, Fields::union);
+                difference.uncompared.extend(read.iter().map(Field::path));
+            }
+            for event in samples.events() {
+                match (before.allows(&event), after.allows(&event)) {
+                    (false, true) => difference.gained = difference.gained.or(Some(event)),
+                    (true, false) => difference.lost = difference.lost.or(Some(event)),
+                    _ => {}
+                }
+            }
+        }
+        (difference, reads_user)
+    }
+}
+
+/// Whether `all` has every `forbid`, or every `permit`, that `some` has.
+fn includes(all: &Grant, some: &Grant, is_forbid: bool) -> bool {
+    let has = |rule: &BoundRule| {
+        let is_equal = |other: &BoundRule| other.is_forbid == is_forbid && other.condition == rule.condition;
+        all.rules.iter().any(is_equal)
+    };
+    some.rules
+        .iter()
+        .filter(|rule| rule.is_forbid == is_forbid)
+        .all(has)
+}
+
+fn permits_all(grant: &Grant) -> bool {
+    let is_unconditional = |rule: &BoundRule| !rule.is_forbid && rule.condition == Condition::Constant(true);
+    grant.rules.iter().any(is_unconditional)
+}

@@ -1,0 +1,266 @@
+//! Compiles one policy from Cedar's JSON form to a [`Condition`], and notes the literals in it that no request can have.
+
+use crate::Action;
+use crate::cedar::{Expression, Results, path};
+use crate::condition::Condition;
+use crate::event::{Field, Kind};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What a policy names.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Names {
+    pub roles: BTreeSet<String>,
+    pub users: BTreeSet<String>,
+    /// Operations that it names one by one, not through their permission.
+    pub operations: BTreeSet<&'static str>,
+    /// Why some of its comparisons are always false.
+    pub impossible: Vec<String>,
+}
+
+pub(crate) struct Compiler<'a> {
+    pub actions: &'a [Action],
+    pub results: &'a Arc<Results>,
+    pub stack_bytes: usize,
+    pub names: Names,
+}
+
+impl Compiler<'_> {
+    pub(crate) fn policy(&mut self, policy: &Value) -> Result<Condition, String> {
+        let mut parts = Vec::new();
+        for variable in ["principal", "action", "resource"] {
+            parts.push(self.scope(variable, &policy[variable]));
+        }
+        for clause in policy["conditions"].as_array().into_iter().flatten() {
+            let body = self.expression(&clause["body"])?;
+            parts.push(if clause["kind"] == "unless" {
+                body.negated()
+            } else {
+                body
+            });
+        }
+        Ok(Condition::all(parts))
+    }
+
+    fn scope(&mut self, variable: &str, scope: &Value) -> Condition {
+        match scope["op"].as_str() {
+            Some("All") => Condition::Constant(true),
+            Some("is") if scope["entity_type"] != entity_type(variable) => Condition::Constant(false),
+            Some("is") if scope["in"].is_null() => Condition::Constant(true),
+            Some("is") => self.entities(variable, &[&scope["in"]["entity"]], true),
+            operator => {
+                let several = scope["entities"].as_array();
+                let entities = several.map_or_else(|| vec![&scope["entity"]], |all| all.iter().collect());
+                self.entities(variable, &entities, operator == Some("in"))
+            }
+        }
+    }
+
+    /// Whether the variable is one of these entities or, with `includes_members`, a member of one.
+    fn entities(&mut self, variable: &str, entities: &[&Value], includes_members: bool) -> Condition {
+        let mut parts = Vec::new();
+        let mut ledgers = Vec::new();
+        for entity in entities {
+            let entity = entity.get("__entity").unwrap_or(entity);
+            let id = entity["id"].as_str().unwrap_or_default();
+            match (variable, entity["type"].as_str().unwrap_or_default()) {
+                ("principal", "User") => parts.push(self.user(id)),
+                ("principal", "Role") if includes_members => {
+                    self.names.roles.insert(id.to_owned());
+                    parts.push(Condition::Role(id.to_owned()));
+                }
+                ("principal", "Role") => self.impossible(format!(
+                    "a user never equals a role; write `principal in Role::{id:?}`"
+                )),
+                ("action", "Action") => parts.push(self.action(id, includes_members)),
+                ("resource", "Ledger") => ledgers.extend(self.text(Field::Ledger, id)),
+                (_, other) => self.impossible(format!("`{variable}` is never a {other}")),
+            }
+        }
+        parts.push(Condition::one_of(Field::Ledger, ledgers));
+        Condition::any(parts)
+    }
+
+    fn user(&mut self, name: &str) -> Condition {
+        self.names.users.insert(name.to_owned());
+        Condition::User(name.to_owned())
+    }
+
+    fn action(&mut self, id: &str, includes_members: bool) -> Condition {
+        let members = self.actions.iter().filter(|action| action.permission == id);
+        let mut names: BTreeSet<_> = members.map(|action| action.name).collect();
+        if !includes_members && !names.is_empty() {
+            names.clear();
+            self.impossible(format!(
+                "{id:?} is a permission, which no operation equals; write `action in Action::{id:?}`"
+            ));
+        }
+        if let Some(action) = self.actions.iter().find(|action| action.name == id) {
+            self.names.operations.insert(action.name);
+            names.insert(action.name);
+        }
+        Condition::Action(names)
+    }
+
+    fn expression(&mut self, node: &Value) -> Result<Condition, String> {
+        let Some((operator, operands)) = node.as_object().and_then(|node| node.iter().next()) else {
+            return Err(format!("{node} is not an expression"));
+        };
+        let (left, right) = (&operands["left"], &operands["right"]);
+        let compiled = match operator.as_str() {
+            "Value" => operands.as_bool().map(Condition::Constant),
+            "&&" => Some(Condition::all([self.expression(left)?, self.expression(right)?])),
+            "||" => Some(Condition::any([self.expression(left)?, self.expression(right)?])),
+            "!" => Some(self.expression(&operands["arg"])?.negated()),
+            "if-then-else" => Some(Condition::If(Box::new([
+                self.expression(&operands["if"])?,
+                self.expression(&operands["then"])?,
+                self.expression(&operands["else"])?,
+            ]))),
+            "==" => self.overlap(&[left], &[right]),
+            "!=" => self.overlap(&[left], &[right]).map(Condition::negated),
+            "contains" => set(left).and_then(|set| self.overlap(&set, &[right])),
+            "containsAny" => set(left)
+                .zip(set(right))
+                .and_then(|(one, other)| self.overlap(&one, &other)),
+            "in" => self.member(left, &set(right).unwrap_or_else(|| vec![right])),
+            "<" => less(left, right),
+            ">" => less(right, left),
+            "<=" => less(right, left).map(Condition::negated),
+            ">=" => less(left, right).map(Condition::negated),
+            "." => field(node, Kind::Flag).map(|flag| Condition::one_of(flag, [1])),
+            _ => None,
+        };
+        compiled.map_or_else(
+            || {
+                let expression = Expression::new(node, self.stack_bytes, self.results.clone())?;
+                Ok(Condition::Cedar(Arc::new(expression)))
+            },
+            Ok,
+        )
+    }
+
+    fn member(&mut self, variable: &Value, groups: &[&Value]) -> Option<Condition> {
+        let entities = literals(groups).filter(|all| all.iter().all(|one| one["__entity"].is_object()))?;
+        Some(self.entities(variable["Var"].as_str()?, &entities, true))
+    }
+
+    /// Whether any expression on one side equals any on the other. `None` if that has no compiled form.
+    fn overlap(&mut self, one: &[&Value], other: &[&Value]) -> Option<Condition> {
+        /// More inputs than these in one set would repeat a long list of literals too often.
+        const INPUTS_MAX: usize = 16;
+        for (inputs, values) in [(one, other), (other, one)] {
+            if let Some(values) = literals(values).filter(|_| inputs.len() <= INPUTS_MAX) {
+                let parts: Option<Vec<_>> = inputs.iter().map(|input| self.one_of(input, &values)).collect();
+                if let Some(parts) = parts {
+                    return Some(Condition::any(parts));
+                }
+            }
+        }
+        if one.len() * other.len() > INPUTS_MAX {
+            return None;
+        }
+        let pairs = one
+            .iter()
+            .flat_map(|one| other.iter().map(move |other| (one, other)));
+        let parts = pairs.map(|(one, other)| equal(one, other).or_else(|| equal(other, one)));
+        Some(Condition::any(parts.collect::<Option<Vec<_>>>()?))
+    }
+
+    fn one_of(&mut self, input: &Value, values: &[&Value]) -> Option<Condition> {
+        let path = path(input)?;
+        if input["Var"].is_string() && values.iter().all(|value| value["__entity"].is_object()) {
+            return Some(self.entities(&path, values, false));
+        }
+        if path == "principal.name" {
+            let names = values.iter().map(|name| Some(self.user(name.as_str()?)));
+            return Some(Condition::any(names.collect::<Option<Vec<_>>>()?));
+        }
+        let field = Field::ALL.into_iter().find(|field| field.path() == path)?;
+        let mut possible = Vec::new();
+        for value in values {
+            possible.extend(match field.kind() {
+                Kind::Text => self.text(field, value.as_str()?),
+                Kind::Number => self.number(field, value.as_i64()?),
+                Kind::Flag => Some(value.as_bool()?.into()),
+                Kind::Entity => return None,
+            });
+        }
+        Some(Condition::one_of(field, possible))
+    }
+
+    fn text(&mut self, field: Field, text: &str) -> Option<u128> {
+        let value = field.parse(text);
+        if value.is_none() {
+            self.impossible(format!(
+                "`{}` is never {text:?}; write a decimal number up to {} without leading zeros",
+                field.path(),
+                field.largest()
+            ));
+        }
+        value
+    }
+
+    fn number(&mut self, field: Field, number: i64) -> Option<u128> {
+        let value = u128::try_from(number)
+            .ok()
+            .filter(|value| *value <= field.largest());
+        if value.is_none() {
+            self.impossible(format!(
+                "`{}` is never {number}; it lies between 0 and {}",
+                field.path(),
+                field.largest()
+            ));
+        }
+        value
+    }
+
+    fn impossible(&mut self, reason: String) {
+        self.names.impossible.push(reason);
+    }
+}
+
+fn entity_type(variable: &str) -> &'static str {
+    if variable == "principal" { "User" } else { "Ledger" }
+}
+
+fn set(node: &Value) -> Option<Vec<&Value>> {
+    Some(node["Set"].as_array()?.iter().collect())
+}
+
+/// The values, if every expression is a literal.
+fn literals<'a>(nodes: &[&'a Value]) -> Option<Vec<&'a Value>> {
+    nodes.iter().map(|node| node.get("Value")).collect()
+}
+
+fn field(node: &Value, kind: Kind) -> Option<Field> {
+    let path = path(node)?;
+    let mut fields = Field::ALL.into_iter();
+    fields.find(|field| field.path() == path && field.kind() == kind)
+}
+
+/// A field that equals another field, or an attribute of the user.
+fn equal(one: &Value, other: &Value) -> Option<Condition> {
+    let both = |kind| Some(Condition::Equal(field(one, kind)?, field(other, kind)?));
+    both(Kind::Text).or_else(|| both(Kind::Number)).or_else(|| {
+        let tag = &other["getTag"];
+        let name = tag["right"]["Value"]
+            .as_str()
+            .filter(|_| tag["left"]["Var"] == "principal")?;
+        Some(Condition::EqualsAttribute(
+            field(one, Kind::Text)?,
+            name.to_owned(),
+        ))
+    })
+}
+
+/// `left < right`, between a field and a literal.
+fn less(left: &Value, right: &Value) -> Option<Condition> {
+    let below = |field, bound: i128| Condition::Below(field, u128::try_from(bound).unwrap_or(0));
+    match (field(left, Kind::Number), field(right, Kind::Number)) {
+        (Some(field), None) => Some(below(field, right["Value"].as_i64()?.into())),
+        (None, Some(field)) => Some(below(field, i128::from(left["Value"].as_i64()?) + 1).negated()),
+        _ => None,
+    }
+}

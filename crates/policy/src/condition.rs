@@ -1,0 +1,175 @@
+//! The compiled form of a policy, and its evaluation.
+//!
+//! Evaluation has three results: true, false and unknown. A condition is unknown if it reads an input that was not given, or if Cedar
+//! cannot evaluate it, as after an overflow. `false && unknown` is false and `true || unknown` is true.
+
+use crate::cedar::{Expression, Subject};
+use crate::event::{Field, Fields};
+use crate::{Action, Environment, Event};
+use access::Actor;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A policy's scope and conditions.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Condition {
+    Constant(bool),
+    All(Vec<Self>),
+    Any(Vec<Self>),
+    Not(Box<Self>),
+    /// If, then, else.
+    If(Box<[Self; 3]>),
+    /// The field has one of these values, which are sorted.
+    OneOf(Field, Arc<[u128]>),
+    Below(Field, u128),
+    Equal(Field, Field),
+    /// The field equals this attribute of the user.
+    EqualsAttribute(Field, String),
+    Role(String),
+    User(String),
+    /// The operation is one of these.
+    Action(BTreeSet<&'static str>),
+    /// Anything else.
+    Cedar(Arc<Expression>),
+}
+
+/// The inputs of an evaluation. Those that are `None` are unknown.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Inputs<'a> {
+    pub subject: Option<Subject<'a>>,
+    pub environment: Option<&'a Environment>,
+    pub event: Option<&'a Event>,
+}
+
+impl Condition {
+    pub(crate) fn one_of(field: Field, values: impl IntoIterator<Item = u128>) -> Self {
+        let sorted: BTreeSet<u128> = values.into_iter().collect();
+        match sorted.is_empty() {
+            true => Self::Constant(false),
+            false => Self::OneOf(field, sorted.into_iter().collect()),
+        }
+    }
+
+    pub(crate) fn negated(self) -> Self {
+        match self {
+            Self::Constant(value) => Self::Constant(!value),
+            other => Self::Not(Box::new(other)),
+        }
+    }
+
+    pub(crate) fn all(parts: impl IntoIterator<Item = Self>) -> Self {
+        Self::join(parts, false)
+    }
+
+    pub(crate) fn any(parts: impl IntoIterator<Item = Self>) -> Self {
+        Self::join(parts, true)
+    }
+
+    /// Joins parts by `||` if `deciding` is true, else by `&&`. Constants are folded and chains are flattened.
+    fn join(parts: impl IntoIterator<Item = Self>, deciding: bool) -> Self {
+        let mut joined = Vec::new();
+        for part in parts {
+            match (part, deciding) {
+                (Self::Constant(value), _) if value == deciding => return Self::Constant(deciding),
+                (Self::Constant(_), _) => {}
+                (Self::Any(inner), true) | (Self::All(inner), false) if joined.is_empty() => joined = inner,
+                (Self::Any(inner), true) | (Self::All(inner), false) => joined.extend(inner),
+                (other, _) => joined.push(other),
+            }
+        }
+        match joined.len() {
+            0 => Self::Constant(!deciding),
+            1 => joined.remove(0),
+            _ if deciding => Self::Any(joined),
+            _ => Self::All(joined),
+        }
+    }
+
+    /// What remains to be evaluated once the operation and, if given, the user are known. Fields outside `present` are 0.
+    pub(crate) fn bind(&self, user: Option<&Actor>, action: &Action, present: Fields) -> Self {
+        let bind = |part: &Self| part.bind(user, action, present);
+        match (self, user) {
+            (Self::All(parts), _) => Self::all(parts.iter().map(bind)),
+            (Self::Any(parts), _) => Self::any(parts.iter().map(bind)),
+            (Self::Not(inner), _) => bind(inner).negated(),
+            (Self::If(parts), _) => match bind(&parts[0]) {
+                Self::Constant(value) => bind(&parts[if value { 1 } else { 2 }]),
+                test => Self::If(Box::new([test, bind(&parts[1]), bind(&parts[2])])),
+            },
+            (Self::Action(names), _) => Self::Constant(names.contains(action.name)),
+            (Self::Role(role), Some(user)) => Self::Constant(user.roles.contains(role)),
+            (Self::User(name), Some(user)) => Self::Constant(user.name == *name),
+            (Self::EqualsAttribute(field, name), Some(user)) => {
+                let value = user.attributes.get(name).and_then(|text| field.parse(text));
+                bind(&Self::one_of(*field, value))
+            }
+            // An attribute is never empty, so it never equals a field that has no value.
+            (Self::EqualsAttribute(field, _), None) if !present.has(*field) => Self::Constant(false),
+            _ => {
+                let empty = Event::default();
+                let inputs = Inputs {
+                    subject: user.map(|user| Subject { user, action }),
+                    environment: None,
+                    event: (!self.fields().intersects(present)).then_some(&empty),
+                };
+                self.evaluate(&inputs)
+                    .map_or_else(|| self.clone(), Self::Constant)
+            }
+        }
+    }
+
+    /// `None` is unknown.
+    pub(crate) fn evaluate(&self, inputs: &Inputs<'_>) -> Option<bool> {
+        match self {
+            Self::Constant(value) => Some(*value),
+            Self::All(parts) => first_equal_to(false, parts, inputs),
+            Self::Any(parts) => first_equal_to(true, parts, inputs),
+            Self::Not(inner) => inner.evaluate(inputs).map(|value| !value),
+            Self::If(parts) => parts[if parts[0].evaluate(inputs)? { 1 } else { 2 }].evaluate(inputs),
+            Self::OneOf(field, values) => Some(values.binary_search(&inputs.event?.get(*field)).is_ok()),
+            Self::Below(field, bound) => Some(inputs.event?.get(*field) < *bound),
+            Self::Equal(one, other) => Some(inputs.event?.get(*one) == inputs.event?.get(*other)),
+            Self::Cedar(expression) => expression.evaluate(inputs),
+            // `bind` resolves these.
+            Self::EqualsAttribute(..) | Self::Role(_) | Self::User(_) | Self::Action(_) => None,
+        }
+    }
+
+    /// Calls `visit` for every comparison.
+    pub(crate) fn for_each_leaf<'a>(&'a self, visit: &mut impl FnMut(&'a Self)) {
+        match self {
+            Self::All(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.for_each_leaf(visit)),
+            Self::If(parts) => parts.iter().for_each(|part| part.for_each_leaf(visit)),
+            Self::Not(inner) => inner.for_each_leaf(visit),
+            leaf => visit(leaf),
+        }
+    }
+
+    /// The fields of the event that it reads.
+    pub(crate) fn fields(&self) -> Fields {
+        let mut fields = Fields::NONE;
+        self.for_each_leaf(&mut |leaf| {
+            fields = fields.union(match leaf {
+                Self::OneOf(field, _) | Self::Below(field, _) | Self::EqualsAttribute(field, _) => {
+                    Fields::from_iter([*field])
+                }
+                Self::Equal(one, other) => Fields::from_iter([*one, *other]),
+                Self::Cedar(expression) => expression.reads.fields,
+                _ => Fields::NONE,
+            });
+        });
+        fields
+    }
+}
+
+fn first_equal_to(deciding: bool, parts: &[Condition], inputs: &Inputs<'_>) -> Option<bool> {
+    let mut result = Some(!deciding);
+    for part in parts {
+        match part.evaluate(inputs) {
+            Some(value) if value == deciding => return Some(deciding),
+            Some(_) => {}
+            None => result = None,
+        }
+    }
+    result
+}

@@ -1,0 +1,257 @@
+//! The policies that apply to one user and one operation, and the decisions that follow from them.
+//!
+//! An event is allowed if a `permit` matches and no `forbid` does. A `forbid` that cannot be evaluated counts as matching, and such a
+//! `permit` does not.
+
+use crate::cedar::Subject;
+use crate::condition::{Condition, Inputs};
+use crate::event::{Field, Fields};
+use crate::policies::Rule;
+use crate::source::with_stack;
+use crate::{Action, Control, Environment, Event, Target};
+use access::Actor;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What is known before any event of a request has been looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Every event is allowed.
+    Always,
+    /// No event is allowed.
+    Never,
+    /// Each event needs its own decision.
+    Depends,
+}
+
+/// A decision with its reasons.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// Whether the event is allowed.
+    pub is_allowed: bool,
+    /// The deciding policies, by `@id` or position. Empty if nothing permits the event, or if policies do not apply.
+    pub because: Vec<String>,
+}
+
+/// A policy with the user and the operation filled in.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct BoundRule {
+    id: Arc<str>,
+    pub is_forbid: bool,
+    pub condition: Condition,
+    /// The operation that the policy sees.
+    action: Action,
+}
+
+/// The policies that apply to one user and one operation.
+#[derive(Debug)]
+pub struct Grant {
+    user: Arc<Actor>,
+    pub(crate) action: Action,
+    pub(crate) rules: Vec<BoundRule>,
+    fields: Fields,
+    reads_time: bool,
+}
+
+impl Grant {
+    pub(crate) fn new(
+        rules: &[Rule],
+        user: &Arc<Actor>,
+        action: &Action,
+        equivalents: [Option<&Action>; 2],
+    ) -> Self {
+        let applies = |rule: &&Rule| match action.control {
+            Control::Policies => true,
+            Control::BuiltInRoles => rule.is_forbid || rule.is_built_in,
+            Control::Exempt => false,
+        };
+        let present = action.fields();
+        let mut bound = Vec::new();
+        for rule in rules.iter().filter(applies) {
+            let is_named = |other: &&Action| rule.is_forbid && rule.names.operations.contains(other.name);
+            for seen_as in std::iter::once(action).chain(equivalents.into_iter().flatten().filter(is_named)) {
+                let condition = with_stack(rule.stack_bytes, || {
+                    rule.condition.bind(Some(user), seen_as, present)
+                });
+                if condition != Condition::Constant(false) {
+                    bound.push(BoundRule {
+                        id: rule.id.clone(),
+                        is_forbid: rule.is_forbid,
+                        condition,
+                        action: *seen_as,
+                    });
+                }
+            }
+        }
+        let fields = bound.iter().map(|rule| rule.condition.fields());
+        let mut grant = Self {
+            user: user.clone(),
+            action: *action,
+            fields: fields.fold(Fields::NONE, Fields::union),
+            rules: bound,
+            reads_time: false,
+        };
+        grant.reads_time = grant.inputs().contains("context.time");
+        grant
+    }
+
+    fn matches(&self, rule: &BoundRule, environment: &Environment, event: Option<&Event>) -> Option<bool> {
+        rule.condition.evaluate(&Inputs {
+            subject: Some(Subject {
+                user: &self.user,
+                action: &rule.action,
+            }),
+            environment: Some(environment),
+            event,
+        })
+    }
+
+    /// Decides as much as the environment alone determines.
+    #[must_use]
+    pub fn evaluator(self: Arc<Self>, environment: Environment) -> Evaluator {
+        let (mut is_permitted, mut is_forbidden) = (self.action.control == Control::Exempt, false);
+        let (mut permits, mut forbids) = (Vec::new(), Vec::new());
+        let empty = Event::default();
+        for (index, rule) in self.rules.iter().enumerate() {
+            let matches = match self.action.targets.is_empty() {
+                true => self
+                    .matches(rule, &environment, Some(&empty))
+                    .or(Some(rule.is_forbid)),
+                false => self.matches(rule, &environment, None),
+            };
+            match (matches, rule.is_forbid) {
+                (Some(false), _) => {}
+                (Some(true), true) => is_forbidden = true,
+                (Some(true), false) => is_permitted = true,
+                (None, true) => forbids.push(index),
+                (None, false) => permits.push(index),
+            }
+        }
+        let verdict = match (is_permitted, is_forbidden) {
+            (_, true) => Verdict::Never,
+            (false, _) if permits.is_empty() => Verdict::Never,
+            (true, _) if forbids.is_empty() => Verdict::Always,
+            _ => Verdict::Depends,
+        };
+        Evaluator {
+            grant: self,
+            environment,
+            verdict,
+            permits: (!is_permitted).then_some(permits),
+            forbids,
+        }
+    }
+
+    /// Whether a policy reads `context.time`.
+    #[must_use]
+    pub fn reads_time(&self) -> bool {
+        self.reads_time
+    }
+
+    /// The inputs that its policies read, as policies write them.
+    #[must_use]
+    pub fn inputs(&self) -> BTreeSet<&'static str> {
+        let present = self.action.fields();
+        let fields = self.fields.iter().filter(|field| present.has(*field));
+        let mut inputs: BTreeSet<_> = fields.map(Field::path).collect();
+        for rule in &self.rules {
+            rule.condition.for_each_leaf(&mut |leaf| {
+                if let Condition::Cedar(expression) = leaf {
+                    inputs.extend(expression.reads.environment());
+                }
+            });
+        }
+        inputs
+    }
+}
+
+/// Decides the events of one request.
+#[derive(Clone, Debug)]
+pub struct Evaluator {
+    grant: Arc<Grant>,
+    environment: Environment,
+    verdict: Verdict,
+    /// The undecided permits, by index into the grant's rules. `None` if another one already matches.
+    permits: Option<Vec<usize>>,
+    forbids: Vec<usize>,
+}
+
+impl Evaluator {
+    /// What holds for all events.
+    #[must_use]
+    pub fn verdict(&self) -> Verdict {
+        self.verdict
+    }
+
+    /// Whether the event is allowed.
+    #[must_use]
+    pub fn allows(&self, event: &Event) -> bool {
+        if self.verdict != Verdict::Depends {
+            return self.verdict == Verdict::Always;
+        }
+        let grant = &self.grant;
+        let matches = |index: &usize| grant.matches(&grant.rules[*index], &self.environment, Some(event));
+        let is_permitted = |permits: &Vec<usize>| permits.iter().any(|rule| matches(rule) == Some(true));
+        self.permits.as_ref().is_none_or(is_permitted)
+            && self.forbids.iter().all(|rule| matches(rule) == Some(false))
+    }
+
+    /// The decision of [`Evaluator::allows`], with the policies that made it. Fields that the operation lacks are ignored.
+    #[must_use]
+    pub fn explain(&self, event: &Event) -> Decision {
+        let event = &event.only(self.grant.action.fields());
+        let is_allowed = self.allows(event);
+        let decides = |rule: &&BoundRule| {
+            let matches = self.grant.matches(rule, &self.environment, Some(event));
+            rule.is_forbid != is_allowed && matches.unwrap_or(rule.is_forbid)
+        };
+        let because: BTreeSet<&str> = self
+            .grant
+            .rules
+            .iter()
+            .filter(decides)
+            .map(|rule| &*rule.id)
+            .collect();
+        Decision {
+            is_allowed,
+            because: because.into_iter().map(str::to_owned).collect(),
+        }
+    }
+
+    /// The same policies at another time.
+    #[must_use]
+    pub fn at(&self, time_s: u64) -> Self {
+        self.grant.clone().evaluator(Environment {
+            time_s,
+            ..self.environment
+        })
+    }
+
+    /// The policies that it evaluates.
+    #[must_use]
+    pub fn grant(&self) -> &Arc<Grant> {
+        &self.grant
+    }
+
+    /// Whether a policy reads the owner or code of an account, which the caller must then look up.
+    #[must_use]
+    pub fn reads_account_details(&self) -> bool {
+        use Field::{AccountCode, AccountOwner, CreditCode, CreditOwner, DebitCode, DebitOwner};
+        let details = [
+            DebitOwner,
+            DebitCode,
+            CreditOwner,
+            CreditCode,
+            AccountOwner,
+            AccountCode,
+        ];
+        self.grant.fields.intersects(details.into_iter().collect())
+    }
+
+    /// Whether two records of this kind in one ledger can get different decisions.
+    #[must_use]
+    pub fn distinguishes(&self, target: Target) -> bool {
+        let within_ledger = target.fields().iter().filter(|field| *field != Field::Ledger);
+        self.verdict == Verdict::Depends && self.grant.fields.intersects(within_ledger.collect())
+    }
+}

@@ -1,0 +1,259 @@
+//! A set of policies: loading stored ones, validating new ones, and selecting those that apply to a user and an operation.
+
+use crate::cedar::Results;
+use crate::compile::{Compiler, Names};
+use crate::condition::Condition;
+use crate::source::{self, Statement, with_stack};
+use crate::{Action, Grant, ROLES, lint, schema};
+use access::Actor;
+use cedar_policy::{Effect, Policy, PolicySet, Schema, ValidationMode, ValidationWarning, Validator};
+use miette::Diagnostic;
+use quick_cache::sync::Cache;
+use std::collections::{BTreeSet, HashSet};
+use std::fmt;
+use std::sync::Arc;
+
+const RESULTS_CACHED: usize = 1 << 16;
+const GRANTS_CACHED: usize = 1 << 13;
+/// Validation stops after this many problems.
+const PROBLEMS_MAX: usize = 10;
+/// Cedar quotes the offending text, which may be as long as the policy.
+const MESSAGE_CHARS_MAX: usize = 400;
+
+/// Something that is wrong with a policy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {message}")]
+pub struct Problem {
+    /// From 1.
+    pub line: usize,
+    /// What is wrong.
+    pub message: String,
+}
+
+/// Why policies cannot be used: the first problem of each faulty policy, for up to ten policies.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub struct PolicyError(pub Vec<Problem>);
+
+impl fmt::Display for PolicyError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let problems: Vec<String> = self.0.iter().map(ToString::to_string).collect();
+        out.write_str(&problems.join("; "))
+    }
+}
+
+/// One compiled policy.
+pub(crate) struct Rule {
+    /// Its `@id`, or its position.
+    pub id: Arc<str>,
+    pub is_forbid: bool,
+    pub is_built_in: bool,
+    pub condition: Condition,
+    pub names: Names,
+    pub stack_bytes: usize,
+    line: usize,
+}
+
+/// The user's number and revision, the operation, and the operations whose prohibitions also apply.
+type GrantKey = (u64, u64, &'static str, [Option<&'static str>; 2]);
+
+/// The policies of the built-in roles together with custom ones.
+pub struct Policies {
+    rules: Vec<Rule>,
+    actions: Vec<Action>,
+    /// The limit that stored policies exceed.
+    oversize: Option<Problem>,
+    grants: Cache<GrantKey, Arc<Grant>>,
+}
+
+impl Policies {
+    /// Checks policies that are about to be stored: size, syntax, types, and that each can match.
+    ///
+    /// # Errors
+    /// [`PolicyError`], with line numbers.
+    pub fn validate(text: &str, actions: &[Action]) -> Result<Self, PolicyError> {
+        source::check_size(text).map_err(|problem| PolicyError(vec![problem]))?;
+        let (schema, _) = Schema::from_cedarschema_str(&schema(actions)).expect("the schema is valid");
+        Self::compile(text, actions, Some(&Validator::new(schema)))
+    }
+
+    /// Loads stored policies. They passed the validation of the version that stored them, so only their syntax is checked;
+    /// [`Policies::warnings`] lists what [`Policies::validate`] would refuse today.
+    ///
+    /// # Errors
+    /// [`PolicyError`], with line numbers.
+    pub fn load(text: &str, actions: &[Action]) -> Result<Self, PolicyError> {
+        Self::compile(text, actions, None)
+    }
+
+    fn compile(text: &str, actions: &[Action], validator: Option<&Validator>) -> Result<Self, PolicyError> {
+        let results = Arc::new(Results::new(RESULTS_CACHED));
+        let (mut rules, mut problems, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
+        for (text, is_built_in) in [(ROLES, true), (text, false)] {
+            for (position, statement) in (1..).zip(source::statements(text)) {
+                let reader = RuleReader {
+                    statement,
+                    actions,
+                    results: &results,
+                    validator: validator.filter(|_| !is_built_in),
+                };
+                match with_stack(statement.stack_bytes(), || reader.read(position, is_built_in)) {
+                    Ok(rule) if ids.insert(rule.id.clone()) => rules.push(rule),
+                    Ok(rule) => {
+                        problems.push(statement.problem(format!("two policies have the id {:?}", rule.id)))
+                    }
+                    Err(problem) => problems.push(problem),
+                }
+                if problems.len() == PROBLEMS_MAX {
+                    break;
+                }
+            }
+        }
+        if !problems.is_empty() {
+            return Err(PolicyError(problems));
+        }
+        Ok(Self {
+            rules,
+            actions: actions.to_vec(),
+            oversize: source::check_size(text).err(),
+            grants: Cache::new(GRANTS_CACHED),
+        })
+    }
+
+    fn custom(&self) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().filter(|rule| !rule.is_built_in)
+    }
+
+    /// What would be refused if these policies were applied today.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<Problem> {
+        let impossible = self.custom().filter_map(|rule| {
+            let message = with_stack(rule.stack_bytes, || lint::never_matches(rule, &self.actions))?;
+            Some(Problem {
+                line: rule.line,
+                message,
+            })
+        });
+        self.oversize
+            .iter()
+            .cloned()
+            .chain(impossible)
+            .take(PROBLEMS_MAX)
+            .collect()
+    }
+
+    /// The roles that custom policies name.
+    #[must_use]
+    pub fn roles(&self) -> BTreeSet<&str> {
+        let roles = self.custom().flat_map(|rule| &rule.names.roles);
+        roles.map(String::as_str).collect()
+    }
+
+    /// The users that custom policies name.
+    #[must_use]
+    pub fn users(&self) -> BTreeSet<&str> {
+        let users = self.custom().flat_map(|rule| &rule.names.users);
+        users.map(String::as_str).collect()
+    }
+
+    /// The policies that apply when this user requests this operation. The result is cached by the user's number and revision, so two
+    /// different users must differ in one of them.
+    ///
+    /// `equivalents` are operations with the same effect: a `forbid` that names one of them applies too.
+    #[must_use]
+    pub fn grant(&self, user: &Arc<Actor>, action: &Action, equivalents: [Option<&Action>; 2]) -> Arc<Grant> {
+        let names = equivalents.map(|action| action.map(|action| action.name));
+        let key = (user.number, user.revision, action.name, names);
+        self.grants.get(&key).unwrap_or_else(|| {
+            let grant = Arc::new(Grant::new(&self.rules, user, action, equivalents));
+            self.grants.insert(key, grant.clone());
+            grant
+        })
+    }
+}
+
+struct RuleReader<'a> {
+    statement: Statement<'a>,
+    actions: &'a [Action],
+    results: &'a Arc<Results>,
+    validator: Option<&'a Validator>,
+}
+
+impl RuleReader<'_> {
+    fn read(&self, position: usize, is_built_in: bool) -> Result<Rule, Problem> {
+        let statement = &self.statement;
+        let policy = Policy::parse(None, statement.text).map_err(|error| self.located(&error))?;
+        let json = policy.to_json().map_err(|error| self.located(&error))?;
+        let mut compiler = Compiler {
+            actions: self.actions,
+            results: self.results,
+            stack_bytes: statement.stack_bytes(),
+            names: Names::default(),
+        };
+        let condition = compiler
+            .policy(&json)
+            .map_err(|message| statement.problem(message))?;
+        let id = policy.annotation("id").filter(|id| !id.is_empty());
+        let rule = Rule {
+            id: id.map_or_else(|| format!("policy-{position}").into(), Arc::from),
+            is_forbid: policy.effect() == Effect::Forbid,
+            is_built_in,
+            condition,
+            names: compiler.names,
+            stack_bytes: statement.stack_bytes(),
+            line: statement.line_at(0),
+        };
+        if let Some(validator) = self.validator {
+            self.validate(validator, policy, &rule)?;
+        }
+        Ok(rule)
+    }
+
+    fn validate(&self, validator: &Validator, policy: Policy, rule: &Rule) -> Result<(), Problem> {
+        // This explains `action == Action::"post"` better than Cedar's own error does.
+        if let Some(reason) = rule.names.impossible.first() {
+            return Err(self.problem(None, reason));
+        }
+        let set = PolicySet::from_policies([policy]).map_err(|error| self.located(&error))?;
+        let result = validator.validate(&set, ValidationMode::Strict);
+        if let Some(error) = result
+            .validation_errors()
+            .min_by_key(|error| offset(*error).unwrap_or(usize::MAX))
+        {
+            return Err(self.located(error));
+        }
+        let is_impossible =
+            |warning: &ValidationWarning| matches!(warning, ValidationWarning::ImpossiblePolicy(_));
+        match lint::never_matches(rule, self.actions) {
+            Some(reason) => Err(self.problem(None, &reason)),
+            None if result.validation_warnings().any(is_impossible) => Err(self.problem(
+                None,
+                "the policy can never match, because its condition is always false",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn located(&self, error: &dyn Diagnostic) -> Problem {
+        let message = error.to_string();
+        // Each policy is parsed alone, so Cedar's id for it says nothing.
+        let mut message = message.trim_start_matches("for policy `policy0`, ").to_owned();
+        let label = error
+            .labels()
+            .and_then(|mut labels| Some(labels.next()?.label()?.to_owned()));
+        for hint in label.into_iter().chain(error.help().map(|help| help.to_string())) {
+            message = format!("{message} ({hint})");
+        }
+        self.problem(offset(error), &message)
+    }
+
+    fn problem(&self, offset: Option<usize>, message: &str) -> Problem {
+        Problem {
+            line: self.statement.line_at(offset.unwrap_or(0)),
+            message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
+        }
+    }
+}
+
+fn offset(error: &dyn Diagnostic) -> Option<usize> {
+    error.labels()?.next().map(|label| label.offset())
+}

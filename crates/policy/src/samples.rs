@@ -1,0 +1,81 @@
+//! Example events that cover every way in which some conditions can evaluate.
+//!
+//! The literals of the conditions split each field's values into classes that no comparison can tell apart. One event for each
+//! combination of classes therefore stands for all events. This does not hold for expressions that Cedar evaluates, nor for
+//! comparisons between two fields.
+
+use crate::Event;
+use crate::condition::Condition;
+use crate::event::{Field, Fields};
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+/// More combinations than these are not enumerated.
+const SAMPLES_MAX: usize = 1 << 14;
+
+/// One value of each class, for each field that the conditions compare.
+pub(crate) struct Samples(Vec<(Field, Vec<u128>)>);
+
+impl Samples {
+    /// Fields outside `present` stay 0.
+    pub(crate) fn new<'a>(conditions: impl IntoIterator<Item = &'a Condition>, present: Fields) -> Self {
+        let mut leaves = Vec::new();
+        for condition in conditions {
+            condition.for_each_leaf(&mut |leaf| leaves.push(leaf));
+        }
+        let classes = present.iter().map(|field| (field, classes(field, &leaves)));
+        Self(classes.collect())
+    }
+
+    /// Whether [`Samples::events`] yields every combination.
+    pub(crate) fn are_complete(&self) -> bool {
+        self.count() <= SAMPLES_MAX
+    }
+
+    fn count(&self) -> usize {
+        let classes = self.0.iter().map(|(_, values)| values.len());
+        classes.fold(1, usize::saturating_mul)
+    }
+
+    pub(crate) fn events(&self) -> impl Iterator<Item = Event> {
+        (0..self.count().min(SAMPLES_MAX)).map(|mut index| {
+            let mut event = Event::default();
+            for (field, values) in &self.0 {
+                event.set(*field, values[index % values.len()]);
+                index /= values.len();
+            }
+            event
+        })
+    }
+}
+
+fn classes(field: Field, leaves: &[&Condition]) -> Vec<u128> {
+    let mut candidates = BTreeSet::from([0]);
+    let (mut sets, mut bounds) = (Vec::new(), BTreeSet::new());
+    for leaf in leaves {
+        match leaf {
+            Condition::OneOf(compared, values) if *compared == field => {
+                candidates.extend(values.iter().flat_map(|value| [*value, value.saturating_add(1)]));
+                sets.push(values);
+            }
+            Condition::Below(compared, bound) if *compared == field => {
+                candidates.insert(*bound);
+                bounds.insert(*bound);
+            }
+            _ => {}
+        }
+    }
+    let mut memberships: HashMap<u128, Vec<usize>> = HashMap::new();
+    for (index, values) in sets.iter().enumerate() {
+        for value in values.iter() {
+            memberships.entry(*value).or_default().push(index);
+        }
+    }
+    let mut seen = HashSet::new();
+    let is_new_class =
+        |value: &u128| seen.insert((bounds.range(..=value).next_back(), memberships.get(value)));
+    candidates
+        .range(..=field.largest())
+        .copied()
+        .filter(is_new_class)
+        .collect()
+}

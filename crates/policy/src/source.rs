@@ -1,0 +1,159 @@
+//! Splits policy text into statements and measures them without parsing.
+//!
+//! Cedar's parser, validator and evaluator recurse. These measurements refuse oversized input before Cedar sees it, and size the stack
+//! for the rest.
+
+use crate::Problem;
+
+/// The largest policy text, in bytes.
+pub const BYTES_MAX: usize = 2 << 20;
+/// The most policies in one text.
+pub const POLICIES_MAX: usize = 1_000;
+/// The deepest nesting of brackets in one policy.
+pub const NESTING_MAX: usize = 32;
+/// The most operators in one policy. The elements of a set do not count.
+pub const OPERATORS_MAX: usize = 1_000;
+
+/// The text of one policy, up to its semicolon.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Statement<'a> {
+    pub text: &'a str,
+    /// The line on which `text` begins, from 1.
+    line: usize,
+    nesting: usize,
+    operators: usize,
+}
+
+impl Statement<'_> {
+    /// The line of a byte offset into `text`.
+    pub(crate) fn line_at(&self, offset: usize) -> usize {
+        let before = self.text.bytes().take(offset);
+        self.line + before.filter(|byte| *byte == b'\n').count()
+    }
+
+    pub(crate) fn problem(&self, message: impl Into<String>) -> Problem {
+        Problem {
+            line: self.line,
+            message: message.into(),
+        }
+    }
+
+    /// An upper bound on the stack that Cedar needs for it, also in an unoptimized build.
+    pub(crate) fn stack_bytes(&self) -> usize {
+        const BASE: usize = 512 << 10;
+        const PER_BRACKET: usize = 256 << 10;
+        const PER_OPERATOR: usize = 192 << 10;
+        const MOST: usize = 1 << 30;
+        (BASE + PER_BRACKET * self.nesting + PER_OPERATOR * self.operators).min(MOST)
+    }
+}
+
+/// Runs `work` with at least that much free stack.
+pub(crate) fn with_stack<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(bytes, bytes, work)
+}
+
+/// The statements of a text. Text after the last semicolon is a statement too, which Cedar then refuses.
+pub(crate) fn statements(text: &str) -> Vec<Statement<'_>> {
+    let bytes = text.as_bytes();
+    let mut all = Vec::new();
+    let (mut current, mut start, mut depth) = (Statement::default(), None, 0usize);
+    let (mut at, mut line) = (0, 1);
+    while at < bytes.len() {
+        let end = at + token_length(&bytes[at..]);
+        let token = &bytes[at..end];
+        let is_blank = token.starts_with(b"//") || is_whitespace(text, at);
+        if start.is_none() && !is_blank {
+            (start, current.line) = (Some(at), line);
+        }
+        match token {
+            b"(" | b"[" | b"{" => {
+                depth += 1;
+                current.nesting = current.nesting.max(depth);
+                // An index, as in `context["amount"]`, deepens the tree as an operator does.
+                current.operators += usize::from(token == b"[");
+            }
+            b")" | b"]" | b"}" => depth = depth.saturating_sub(1),
+            b"||" | b"&&" | b"." | b"!" | b"-" | b"+" | b"*" | b"/" | b"%" | b"==" | b"!=" | b"<" | b">"
+            | b"<=" | b">=" | b"if" | b"when" | b"unless" | b"in" | b"has" | b"like" | b"is" => {
+                current.operators += 1;
+            }
+            b";" => {
+                current.text = &text[start.take().unwrap_or(at)..end];
+                all.push(std::mem::take(&mut current));
+                depth = 0;
+            }
+            _ => {}
+        }
+        line += token.iter().filter(|byte| **byte == b'\n').count();
+        at = end;
+    }
+    all.extend(start.map(|start| Statement {
+        text: text[start..].trim_end(),
+        ..current
+    }));
+    all
+}
+
+fn is_whitespace(text: &str, at: usize) -> bool {
+    text[at..].starts_with(char::is_whitespace)
+}
+
+/// The length of the comment, string, word or operator at the start. It ends at a character boundary.
+fn token_length(rest: &[u8]) -> usize {
+    let until = |from: usize, ends: fn(u8) -> bool| {
+        let length = rest[from..].iter().position(|byte| ends(*byte));
+        length.map_or(rest.len(), |length| from + length)
+    };
+    match rest {
+        [b'/', b'/', ..] => until(2, |byte| matches!(byte, b'\n' | b'\r')),
+        [b'"', ..] => {
+            let mut at = 1;
+            while at < rest.len() && rest[at] != b'"' {
+                at += if rest[at] == b'\\' { 2 } else { 1 };
+            }
+            rest.len().min(at + 1)
+        }
+        [b'|', b'|', ..] | [b'&', b'&', ..] | [b'=' | b'!' | b'<' | b'>', b'=', ..] => 2,
+        [b'a'..=b'z' | b'A'..=b'Z' | b'_', ..] => {
+            until(1, |byte| !byte.is_ascii_alphanumeric() && byte != b'_')
+        }
+        // The continuation bytes of a UTF-8 character belong to it.
+        _ => until(1, |byte| byte & 0xC0 != 0x80),
+    }
+}
+
+/// The first limit that the text exceeds.
+pub(crate) fn check_size(text: &str) -> Result<(), Problem> {
+    if text.len() > BYTES_MAX {
+        return Err(Problem {
+            line: text.bytes().take(BYTES_MAX).filter(|byte| *byte == b'\n').count() + 1,
+            message: format!("the policies have {} bytes; the limit is {BYTES_MAX}", text.len()),
+        });
+    }
+    let statements = statements(text);
+    if let Some(extra) = statements.get(POLICIES_MAX) {
+        let count = statements.len();
+        return Err(extra.problem(format!(
+            "there are {count} policies; the limit is {POLICIES_MAX}. {USE_A_SET}"
+        )));
+    }
+    for statement in &statements {
+        let Statement {
+            nesting, operators, ..
+        } = *statement;
+        if nesting > NESTING_MAX {
+            return Err(statement.problem(format!(
+                "brackets are nested {nesting} deep; the limit is {NESTING_MAX}"
+            )));
+        }
+        if operators > OPERATORS_MAX {
+            return Err(statement.problem(format!(
+                "the policy has {operators} operators; the limit is {OPERATORS_MAX}. {USE_A_SET}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+const USE_A_SET: &str = r#"Write a long list as one set: ["1", "2"].contains(context.credit.id)"#;

@@ -1,0 +1,59 @@
+//! How two sets of policies differ for one user.
+
+use crate::support::{at, named, policies, user};
+use policy::{Comparer, Difference};
+
+fn difference(old: &str, new: &str) -> Difference {
+    let teller = user("teller", &[("branch", "7")]);
+    let grant = |conditions: &str| {
+        let forbids = conditions.split(';').filter(|condition| !condition.is_empty());
+        let forbids =
+            forbids.map(|condition| format!("forbid (principal, action, resource) when {{ {condition} }};"));
+        policies(&forbids.collect::<String>()).grant(&teller, named("createTransfers"), [None, None])
+    };
+    Comparer::new(at(12)).compare(&grant(old), &grant(new))
+}
+
+#[test]
+fn a_change_to_any_compared_field_is_found_with_an_example() {
+    for (condition, example) in [
+        ("context.code == 1", "ledger 0, amount 0, code 1"),
+        ("context.amount > 100", "ledger 0, amount 101"),
+        (
+            r#"context.credit.id == "2" && context.flags.imported"#,
+            "ledger 0, amount 0, credit.id 2, flags.imported",
+        ),
+        (
+            r#"principal.hasTag("branch") && context.debit.owner == principal.getTag("branch")"#,
+            "ledger 0, amount 0, debit.owner 7",
+        ),
+    ] {
+        let (added, removed) = (difference("", condition), difference(condition, ""));
+        assert_eq!(added.lost.unwrap().to_string(), example);
+        assert!(!added.may_gain && added.uncompared.is_empty());
+        assert!(removed.may_gain && removed.gained == added.lost);
+    }
+}
+
+#[test]
+fn an_equivalent_rewrite_and_a_policy_for_others_change_nothing() {
+    assert_eq!(
+        difference("context.amount > 100", "!(context.amount < 101)"),
+        Difference::default()
+    );
+    assert_eq!(
+        difference("", r#"principal.name == "other" && context.code == 1"#),
+        Difference::default()
+    );
+}
+
+#[test]
+fn inputs_that_cannot_be_enumerated_are_named_and_may_hide_a_gain() {
+    let night = r#"context.time.toTime() < duration("6h")"#;
+    let (added, removed) = (difference("", night), difference(night, ""));
+    assert_eq!((added.lost, &added.uncompared), (None, &["context.time"].into()));
+    assert!(!added.may_gain && removed.may_gain);
+    // The unchanged policy forbids everything from this address, and so hides the change from every example.
+    let here = "context.network.isLoopback()";
+    assert!(difference(&format!("{here};context.code == 1"), here).may_gain);
+}

@@ -1,0 +1,161 @@
+//! What roles may do by themselves, and what policies add and take away.
+
+use crate::support::{ACTIONS, at, evaluator, named, policies, user};
+use policy::{Environment, Event, Flags, Party, Verdict};
+
+#[test]
+fn each_role_may_do_its_own_and_nobody_else_anything() {
+    let policies = policies("");
+    let may = |role: &str| {
+        let user = user(role, &[]);
+        let names = ACTIONS[..7].iter().map(|action| action.name);
+        names
+            .filter(|name| evaluator(&policies, &user, name, at(0)).verdict() == Verdict::Always)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(may("viewer"), ["getAccount"]);
+    assert_eq!(may("teller"), ["getAccount", "createTransfers"]);
+    assert_eq!(
+        may("accountant"),
+        ["getAccount", "createTransfers", "createAccounts"]
+    );
+    assert_eq!(may("approver"), ["getAccount"]);
+    assert_eq!(may("operator"), ["getStatus", "handover"]);
+    assert_eq!(may("security_officer"), ["getStatus", "actors", "addKey"]);
+    assert_eq!(may("auditor"), ["getStatus", "actors", "getAccount"]);
+    assert_eq!(may("administrator").len(), 7);
+    assert!(may("somebody").is_empty());
+}
+
+#[test]
+fn amounts_ledgers_hours_accounts_and_flags_can_be_told_apart() {
+    let policies = policies(
+        r#"
+        forbid (principal, action in Action::"post", resource) when { context.amount > 10000 && principal in Role::"teller" };
+        permit (principal in Role::"eu", action in Action::"post", resource == Ledger::"978") when { context.amount >= 5 };
+        forbid (principal in Role::"teller", action in Action::"post", resource) when { context.time.toTime() < duration("6h") };
+        forbid (principal in Role::"teller", action in Action::"post", resource) when { context.flags.closing };
+        permit (principal in Role::"shop", action in Action::"post", resource)
+            when { principal.hasTag("customer") && context.debit.owner == principal.getTag("customer") };
+        "#,
+    );
+    let (teller, eu, shop) = (
+        user("teller", &[]),
+        user("eu", &[]),
+        user("shop", &[("customer", "77")]),
+    );
+    let paying = |ledger, amount| Event {
+        ledger,
+        amount,
+        ..Event::default()
+    };
+    let from = |owner| Event {
+        debit: Party {
+            owner,
+            ..Party::default()
+        },
+        ..Event::default()
+    };
+    let closing = Event {
+        flags: Flags {
+            closing: true,
+            ..Flags::default()
+        },
+        ..Event::default()
+    };
+    #[rustfmt::skip]
+    let table = [
+        (&teller, 12, paying(1, 10_000), true), (&teller, 12, paying(1, 10_001), false), (&teller, 12, paying(1, u128::MAX), false),
+        (&teller, 5, paying(1, 1), false), (&teller, 12, closing, false),
+        (&eu, 12, paying(978, 5), true), (&eu, 12, paying(978, 4), false), (&eu, 12, paying(840, 5), false),
+        (&shop, 12, from(77), true), (&shop, 12, from(78), false), (&shop, 12, from(0), false),
+    ];
+    for (user, hour, event, expected) in table {
+        let allowed = evaluator(&policies, user, "createTransfers", at(hour)).allows(&event);
+        assert_eq!(allowed, expected, "{} at {hour}: {event}", user.name);
+    }
+}
+
+#[test]
+fn a_policy_for_others_leaves_no_question_open() {
+    let policies = policies(
+        r#"forbid (principal in Role::"teller", action in Action::"post", resource) when { context.amount > 5 };"#,
+    );
+    let verdict = |role, action| evaluator(&policies, &user(role, &[]), action, at(0)).verdict();
+    assert_eq!(verdict("teller", "createTransfers"), Verdict::Depends);
+    assert_eq!(verdict("teller", "getAccount"), Verdict::Always);
+    assert_eq!(verdict("accountant", "createTransfers"), Verdict::Always);
+    assert_eq!(verdict("operator", "getAccount"), Verdict::Never);
+}
+
+#[test]
+fn times_and_ages_count_to_the_second() {
+    let policies = policies(
+        r#"forbid (principal, action, resource) when { context.second_factor_age > 30 || context.time >= datetime("2023-11-15T00:00:30Z") };"#,
+    );
+    for (seconds, age, expected) in [
+        (29, Some(30), true),
+        (30, Some(30), false),
+        (29, Some(31), false),
+        (0, None, false),
+    ] {
+        let environment = Environment {
+            time_s: at(0).time_s + seconds,
+            second_factor_age_s: age,
+            ..at(0)
+        };
+        let allowed = evaluator(&policies, &user("teller", &[]), "createTransfers", environment)
+            .allows(&Event::default());
+        assert_eq!(allowed, expected, "{seconds} {age:?}");
+    }
+}
+
+#[test]
+fn a_forbid_that_overflows_forbids_and_a_permit_that_overflows_permits_nothing() {
+    let policies = policies(
+        r#"forbid (principal in Role::"teller", action in Action::"post", resource) when { context.amount * 2 > 100 };
+           permit (principal in Role::"shop", action in Action::"post", resource) when { context.amount * 2 > 100 };"#,
+    );
+    let allows = |role, amount| {
+        evaluator(&policies, &user(role, &[]), "createTransfers", at(0)).allows(&Event {
+            amount,
+            ..Event::default()
+        })
+    };
+    assert_eq!(
+        [50, 51, u128::MAX].map(|amount| allows("teller", amount)),
+        [true, false, false]
+    );
+    assert_eq!(
+        [50, 51, u128::MAX].map(|amount| allows("shop", amount)),
+        [false, true, false]
+    );
+}
+
+#[test]
+fn a_forbid_that_names_an_equivalent_operation_applies_too() {
+    let policies = policies(r#"forbid (principal, action == Action::"createTransfers", resource);"#);
+    let teller = user("teller", &[]);
+    let verdict = |equivalent| {
+        policies
+            .grant(&teller, named("createTransaction"), [equivalent, None])
+            .evaluator(at(0))
+            .verdict()
+    };
+    assert_eq!(verdict(None), Verdict::Always);
+    assert_eq!(verdict(Some(named("createTransfers"))), Verdict::Never);
+}
+
+#[test]
+fn a_decision_says_which_policies_made_it() {
+    let policies = policies(r#"@id("none today") forbid (principal, action in Action::"post", resource);"#);
+    let teller = user("teller", &[]);
+    let because = |action| {
+        evaluator(&policies, &teller, action, at(1))
+            .explain(&Event::default())
+            .because
+    };
+    assert_eq!(because("createTransfers"), ["none today"]);
+    assert_eq!(because("getAccount"), ["role-teller"]);
+    assert!(because("handover").is_empty());
+}

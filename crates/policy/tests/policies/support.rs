@@ -1,0 +1,89 @@
+//! A small operation table, and users to decide for.
+
+use access::{Actor, ActorKind};
+use policy::{Action, Control, Environment, Evaluator, Policies, Target};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub const ACTIONS: [Action; 9] = [
+    action("getStatus", "watch", Control::Policies, &[]),
+    action("actors", "read_access", Control::Policies, &[]),
+    action("getAccount", "read_books", Control::Policies, &[Target::Account]),
+    action("createTransfers", "post", Control::Policies, &[Target::Transfer]),
+    action(
+        "createAccounts",
+        "manage_accounts",
+        Control::Policies,
+        &[Target::Account],
+    ),
+    action("handover", "operate", Control::Policies, &[]),
+    action("addKey", "manage_access", Control::BuiltInRoles, &[]),
+    action(
+        "createTransaction",
+        "post",
+        Control::Policies,
+        &[Target::Transfer],
+    ),
+    action("logOut", "own_access", Control::Exempt, &[]),
+];
+
+const fn action(
+    name: &'static str,
+    permission: &'static str,
+    control: Control,
+    targets: &'static [Target],
+) -> Action {
+    Action {
+        name,
+        permission,
+        control,
+        targets,
+    }
+}
+
+pub fn named(name: &str) -> &'static Action {
+    ACTIONS.iter().find(|action| action.name == name).unwrap()
+}
+
+pub fn user(role: &str, attributes: &[(&str, &str)]) -> Arc<Actor> {
+    static NUMBER: AtomicU64 = AtomicU64::new(1);
+    Arc::new(Actor {
+        number: NUMBER.fetch_add(1, Ordering::Relaxed),
+        name: role.to_owned(),
+        kind: ActorKind::Person,
+        roles: [role.to_owned()].into(),
+        attributes: attributes
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect(),
+        credentials: BTreeMap::new(),
+        is_disabled: false,
+        created: 1,
+        revision: 1,
+    })
+}
+
+/// That hour of 2023-11-15, UTC.
+pub fn at(hour: u64) -> Environment {
+    Environment {
+        network: [127, 0, 0, 1].into(),
+        time_s: 1_700_006_400 + hour * 3_600,
+        second_factor_age_s: None,
+    }
+}
+
+pub fn policies(text: &str) -> Policies {
+    Policies::validate(text, &ACTIONS).unwrap_or_else(|error| panic!("{error}"))
+}
+
+pub fn evaluator(
+    policies: &Policies,
+    user: &Arc<Actor>,
+    action: &str,
+    environment: Environment,
+) -> Evaluator {
+    policies
+        .grant(user, named(action), [None, None])
+        .evaluator(environment)
+}

@@ -1,0 +1,328 @@
+//! `shanraq policy`: shows, tests, explains and applies policies. Every decision comes from [`auth::evaluator`], as on the node.
+
+mod request;
+
+use crate::administration::{Administration, print_warnings};
+use crate::commands::user::told;
+use crate::output;
+use crate::remote::RemoteArgs;
+use access::{Actor, ActorKind};
+use anyhow::{Context, Result, bail};
+use clap::{Args, Subcommand};
+use policy::{Comparer, Party, Policies, PolicyError, Verdict};
+use request::Described;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Policies in Cedar, on top of what roles may do.
+#[derive(Debug, Args)]
+pub struct PolicyArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Print the policies in force; with --roles also those of the roles.
+    Show {
+        /// Those of the roles, too.
+        #[arg(long)]
+        roles: bool,
+    },
+    /// Check a file of policies and try cases on it; exits with 2 when one comes out otherwise. Needs no node.
+    Test {
+        /// The policies.
+        file: PathBuf,
+        /// What is expected, in TOML: see the manual.
+        #[arg(long)]
+        cases: Option<PathBuf>,
+    },
+    /// Tell whether somebody may do something now, and which policies say so; exits with 2 when they may not.
+    Explain(Box<Explain>),
+    /// Tell for whom a file of policies would change anything. Changes nothing.
+    Diff {
+        /// The policies.
+        file: PathBuf,
+    },
+    /// Bring a file of policies into force, in place of those before.
+    Apply {
+        /// The policies.
+        file: PathBuf,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Explain {
+    /// Who.
+    name: String,
+    /// What: an operation of /openapi.json, such as createTransfers.
+    operation: String,
+    #[command(flatten)]
+    of: Described,
+}
+
+/// Runs the command.
+pub fn run(args: &PolicyArgs) -> Result<bool> {
+    let json = args.remote.json;
+    if let Action::Test { file, cases } = &args.action {
+        return test(file, cases.as_deref(), json);
+    }
+    let ledger = Administration::new(&args.remote)?;
+    match &args.action {
+        Action::Show { roles } => {
+            let in_force = ledger.get("/v1/access/policies")?;
+            if json {
+                println!("{in_force}");
+            } else {
+                let parts = [(*roles, "roles"), (true, "policies")];
+                let parts = parts.iter().filter(|(is_wanted, _)| *is_wanted);
+                parts.for_each(|(_, part)| println!("{}", in_force[part].as_str().unwrap_or_default()));
+                print_warnings(&in_force);
+            }
+            Ok(true)
+        }
+        Action::Explain(explain) => explain.run(&ledger, json),
+        Action::Diff { file } => diff(&ledger, file, json),
+        Action::Apply { file } => {
+            let in_force = ledger.get("/v1/access/policies")?;
+            let text = read(file)?;
+            compiled(&text, file)?;
+            let asked = json!({ "policies": text, "instead_of": in_force["policies"] });
+            print_warnings(&ledger.put("/v1/access/policies", &asked)?);
+            told(json, "the policies are in force");
+            Ok(true)
+        }
+        Action::Test { .. } => unreachable!("it was done above"),
+    }
+}
+
+fn read(file: &Path) -> Result<String> {
+    toml_file::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))
+}
+
+fn compiled(text: &str, file: &Path) -> Result<Policies> {
+    Policies::validate(text, &api::policy_actions()).or_else(|PolicyError(problems)| {
+        let lines = problems
+            .iter()
+            .map(|problem| logs::shown(&format!("{}: {problem}", file.display())));
+        bail!(lines.collect::<Vec<_>>().join("\n"))
+    })
+}
+
+/// The policies that the node applies.
+pub fn stored_policies(ledger: &Administration) -> Result<Policies> {
+    let stored = ledger.get("/v1/access/policies")?;
+    Ok(Policies::load(
+        stored["policies"].as_str().unwrap_or_default(),
+        &api::policy_actions(),
+    )?)
+}
+
+/// The users who are not disabled.
+fn users(ledger: &Administration) -> Result<Vec<Arc<Actor>>> {
+    let all = ledger.get("/v1/access/actors")?;
+    let all = all["actors"].as_array().context("the node sent no list")?;
+    let enabled = all.iter().filter(|user| user["disabled"] == false);
+    (1..)
+        .zip(enabled)
+        .map(|(number, user)| Ok(Subject::deserialize(user)?.user(number)))
+        .collect()
+}
+
+/// Somebody as cases and answers of a node describe them.
+#[derive(Clone, Debug, Deserialize)]
+struct Subject {
+    #[serde(default)]
+    name: String,
+    #[serde(default)]
+    roles: BTreeSet<String>,
+    #[serde(default)]
+    attributes: BTreeMap<String, String>,
+    #[serde(default = "program")]
+    kind: ActorKind,
+}
+
+fn program() -> ActorKind {
+    ActorKind::Program
+}
+
+impl Subject {
+    /// Decisions are cached by the user's number, so each needs their own.
+    fn user(self, number: u64) -> Arc<Actor> {
+        Arc::new(Actor {
+            number,
+            name: self.name,
+            kind: self.kind,
+            roles: self.roles,
+            attributes: self.attributes,
+            credentials: BTreeMap::new(),
+            is_disabled: false,
+            created: 0,
+            revision: 0,
+        })
+    }
+}
+
+fn operation(name: &str) -> Result<&'static auth::Action> {
+    let found = api::actions().into_iter().find(|action| action.name == name);
+    found.with_context(|| format!("{name}: there is no such operation; /openapi.json has them all"))
+}
+
+/// The permissions that a built-in role has without any policy.
+pub fn permissions_of_role(role: &str) -> Result<Vec<&'static str>> {
+    let policies = Policies::load("", &api::policy_actions())?;
+    let user = Subject::deserialize(json!({ "roles": [role] }))?.user(1);
+    let environment = Described::default().environment()?;
+    let allowed = api::actions().into_iter().filter(|action| {
+        action.permission != auth::Permission::Nothing
+            && auth::evaluator(&policies, &user, action, environment).verdict() == Verdict::Always
+    });
+    Ok(allowed
+        .map(|action| action.permission.name())
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect())
+}
+
+impl Explain {
+    fn run(&self, ledger: &Administration, json: bool) -> Result<bool> {
+        let action = operation(&self.operation)?;
+        let user = users(ledger)?.into_iter().find(|user| user.name == self.name);
+        let user =
+            user.with_context(|| format!("{}: there is no such user, or they are disabled", self.name))?;
+        if ledger.get("/v1/access/me")?["closed"] == false {
+            output::print(
+                &[json!({ "allowed": true, "because": "authentication is not enabled" })],
+                json,
+            )?;
+            return Ok(true);
+        }
+        let mut of = self.of.clone();
+        of.complete(|id| stored_account(ledger, id));
+        let evaluator = auth::evaluator(&stored_policies(ledger)?, &user, action, of.environment()?);
+        let decision = evaluator.explain(&of.event());
+        let because = match (decision.because.is_empty(), decision.is_allowed) {
+            (true, true) => "every user may do it".to_owned(),
+            (true, false) => "nothing permits it".to_owned(),
+            (false, _) => decision.because.join(", "),
+        };
+        let mut row = json!({ "allowed": decision.is_allowed, "because": because });
+        let missing: Vec<&str> = evaluator
+            .grant()
+            .inputs()
+            .into_iter()
+            .filter(|input| !of.has(input))
+            .collect();
+        if !missing.is_empty() {
+            row["not_given"] = missing.join(", ").into();
+        }
+        if decision.is_allowed && action.permission == auth::Permission::ManageAccess {
+            row["not_checked"] =
+                "whether the change raises the user's own rights, or concerns an administrator".into();
+        }
+        output::print(&[row], json)?;
+        Ok(decision.is_allowed)
+    }
+}
+
+/// The ledger and details of an account, if it exists and the caller may read it.
+fn stored_account(ledger: &Administration, id: u128) -> Option<(u32, Party)> {
+    let account = ledger.get(&format!("/v1/accounts/{id}")).ok()?;
+    let party = Party {
+        id,
+        owner: account["user_data_128"].as_str()?.parse().ok()?,
+        code: account["code"].as_u64()?.try_into().ok()?,
+    };
+    Some((account["ledger"].as_u64()?.try_into().ok()?, party))
+}
+
+/// Cases for policies that are not in force yet.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Cases {
+    case: Vec<Case>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Case {
+    /// Who, by roles and attributes.
+    user: Subject,
+    operation: String,
+    #[serde(default)]
+    of: Described,
+    allowed: bool,
+}
+
+fn test(file: &Path, cases: Option<&Path>, json: bool) -> Result<bool> {
+    let policies = compiled(&read(file)?, file)?;
+    let cases = match cases {
+        Some(path) => {
+            toml::from_str::<Cases>(&read(path)?)
+                .with_context(|| path.display().to_string())?
+                .case
+        }
+        None => Vec::new(),
+    };
+    let mut wrong = Vec::new();
+    for (index, case) in (1..).zip(&cases) {
+        let action = operation(&case.operation).with_context(|| format!("case {index}"))?;
+        let environment = case.of.environment().with_context(|| format!("case {index}"))?;
+        let user = case.user.clone().user(index);
+        let decision = auth::evaluator(&policies, &user, action, environment).explain(&case.of.event());
+        if decision.is_allowed != case.allowed {
+            let because = decision.because.join(", ");
+            wrong.push(json!({ "case": index, "operation": case.operation, "allowed": decision.is_allowed, "because": because }));
+        }
+    }
+    if !json {
+        eprintln!(
+            "the policies make sense; {} of {} cases come out as expected",
+            cases.len() - wrong.len(),
+            cases.len()
+        );
+    }
+    output::print(&wrong, json)?;
+    Ok(wrong.is_empty())
+}
+
+fn diff(ledger: &Administration, file: &Path, json: bool) -> Result<bool> {
+    let (old, new) = (stored_policies(ledger)?, compiled(&read(file)?, file)?);
+    let environment = Described::default().environment()?;
+    let mut comparer = Comparer::new(environment);
+    let mut rows: Vec<Value> = Vec::new();
+    // The users whose decisions may change for other values of an input, by that input.
+    let mut uncompared: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for user in users(ledger)? {
+        for action in api::actions() {
+            let [old, new] =
+                [&old, &new].map(|policies| auth::evaluator(policies, &user, action, environment));
+            let difference = comparer.compare(old.grant(), new.grant());
+            for (allowed, example) in [(false, difference.lost), (true, difference.gained)] {
+                rows.extend(example.map(|example| {
+                    json!({ "name": user.name, "operation": action.name, "allowed": allowed, "for_example": example.to_string() })
+                }));
+            }
+            for input in difference.uncompared {
+                uncompared.entry(input).or_default().insert(user.name.clone());
+            }
+        }
+    }
+    for (input, names) in &uncompared {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        eprintln!(
+            "warning: not every value of `{input}` could be compared, so more may change for {}",
+            names.join(", ")
+        );
+    }
+    if !json && rows.is_empty() && uncompared.is_empty() {
+        eprintln!("nothing would change for anybody");
+    }
+    output::print(&rows, json)?;
+    Ok(true)
+}

@@ -1,0 +1,95 @@
+//! The scheduled transfers of a user who has been disabled. They still run unless they are cancelled.
+
+use crate::administration::Administration;
+use crate::output;
+use anyhow::{Context, Result, ensure};
+use ledger::EVENTS_PER_REQUEST_MAX;
+use serde_json::{Value, json};
+
+/// Lists the user's scheduled transfers, and cancels them if asked to. Returns false if one could not be cancelled.
+pub fn review(ledger: &Administration, name: &str, cancel: bool, json: bool) -> Result<bool> {
+    let (mut transfers, is_restricted) = match scheduled_by(ledger, name) {
+        Ok(found) => found,
+        Err(error) if cancel => {
+            return Err(error.context(format!(
+                "{name} is disabled, but their scheduled transfers were not cancelled"
+            )));
+        }
+        Err(error) => {
+            eprintln!(
+                "shanraq: any transfers that {name} scheduled will still run; the schedule cannot be read: {error}"
+            );
+            if json {
+                println!("{}", json!({ "result": "done" }));
+            }
+            return Ok(true);
+        }
+    };
+    if cancel {
+        for page in transfers.chunks_mut(EVENTS_PER_REQUEST_MAX) {
+            let ids: Vec<&Value> = page.iter().map(|transfer| &transfer["id"]).collect();
+            let reply = ledger.post("/v1/transfers/cancel", &json!({ "ids": ids }));
+            let reply = reply.with_context(|| {
+                format!("{name} is disabled, but not all of their scheduled transfers were cancelled")
+            })?;
+            for (index, transfer) in page.iter_mut().enumerate() {
+                transfer["result"] = reply["results"][index]["result"].clone();
+            }
+        }
+    }
+    match json {
+        true => println!("{}", json!({ "result": "done", "scheduled": transfers })),
+        false => output::print(&transfers, false)?,
+    }
+    if !cancel && !transfers.is_empty() {
+        let count = transfers.len();
+        eprintln!(
+            "shanraq: {count} scheduled transfers of {name} will still run; --cancel-scheduled cancels them"
+        );
+    }
+    if is_restricted {
+        let warning = format!(
+            "policies can hide scheduled transfers from you, so {name} may have more, which will still run"
+        );
+        ensure!(!cancel, warning);
+        eprintln!("shanraq: {warning}");
+    }
+    let is_cancelled = |transfer: &Value| {
+        matches!(
+            transfer["result"].as_str(),
+            Some("cancelled" | "already_cancelled")
+        )
+    };
+    Ok(!cancel || transfers.iter().all(is_cancelled))
+}
+
+/// The readable scheduled transfers of one author, and whether there may be hidden ones.
+fn scheduled_by(ledger: &Administration, name: &str) -> Result<(Vec<Value>, bool)> {
+    const SHOWN: [&str; 7] = [
+        "id",
+        "ledger",
+        "code",
+        "debit_account_id",
+        "credit_account_id",
+        "amount",
+        "not_before",
+    ];
+    let (mut transfers, mut continuation) = (Vec::new(), String::new());
+    loop {
+        let page = ledger.get(&format!(
+            "/v1/transfers/scheduled?limit={EVENTS_PER_REQUEST_MAX}{continuation}"
+        ))?;
+        let all = page["transfers"].as_array().context("the node sent no list")?;
+        let theirs = all.iter().filter(|transfer| transfer["author"] == name);
+        transfers.extend(theirs.map(|transfer| {
+            SHOWN
+                .into_iter()
+                .map(|field| (field, transfer[field].clone()))
+                .collect::<Value>()
+        }));
+        match page["next_page"].as_str() {
+            Some(token) => continuation = format!("&page={token}"),
+            None => return Ok((transfers, page["restricted"] == true)),
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Commands that manage users, keys and sessions.
+
+use crate::login::{PASSWORD, Person, closed};
+use crate::support::Said;
+use serde_json::json;
+
+#[test]
+fn a_login_keeps_the_key_that_it_replaces_and_logout_revokes_the_session() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, root) = closed(&folder.path().join("data"), folder.path());
+    root.does(&node, "user add vera --role viewer");
+    let invitation = root.does(&node, "user invite vera").out;
+    let password = json!({ "password": PASSWORD });
+    assert_eq!(
+        node.request(invitation.trim(), "POST", "/v1/access/me/login", &password)
+            .0,
+        200
+    );
+
+    let key = root.key();
+    Said::of(&mut root.command(&node, "logout")).refuses(1, &["session"]);
+    assert_eq!(root.key(), key);
+    let said = root.answers(&node, "login vera", &[PASSWORD, ""], |_| None);
+    assert!(said.contains("root.replaced-1"), "{said}");
+    assert_eq!(Person(folder.path().join("root.replaced-1")).key(), key);
+
+    root.answers(&node, "login vera", &[PASSWORD, ""], |_| None);
+    assert!(!folder.path().join("root.replaced-2").exists());
+    let session = root.key();
+    root.does(&node, "logout");
+    assert!(!root.0.exists());
+    assert_eq!(
+        node.request(&session, "POST", "/v1/accounts/lookup", &json!({ "ids": [1] }))
+            .0,
+        401
+    );
+}
+
+#[test]
+fn disabling_a_user_lists_their_scheduled_transfers_and_cancels_them_on_request() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, root) = closed(&folder.path().join("data"), folder.path());
+    let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 978, "code": 10 }));
+    node.request(
+        &root.key(),
+        "POST",
+        "/v1/accounts",
+        &json!({ "accounts": accounts }),
+    );
+    root.does(&node, "user add shop --program --role teller");
+    let shop = root.does(&node, "key add shop").out;
+    for (id, key) in [(71, shop.trim()), (72, &root.key())] {
+        let transfer = json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 978, "code": 1,
+            "not_before": "2099-01-31T09:00:00Z" });
+        let (_, response) = node.request(key, "POST", "/v1/transfers", &json!({ "transfers": [transfer] }));
+        assert_eq!(response["results"][0]["result"], "created");
+    }
+    let states = || {
+        let (_, response) = node.request(
+            &root.key(),
+            "POST",
+            "/v1/transfers/states",
+            &json!({ "ids": [71, 72] }),
+        );
+        [0, 1].map(|index| response["states"][index]["state"].as_str().unwrap().to_owned())
+    };
+
+    let listed = root.does(&node, "user disable shop --json");
+    assert!(listed.err.contains("--cancel-scheduled"), "{listed:#?}");
+    let listed = listed.json()["scheduled"].clone();
+    assert_eq!(
+        (listed.as_array().unwrap().len(), &listed[0]["id"]),
+        (1, &json!("71"))
+    );
+    assert_eq!(states(), ["scheduled", "scheduled"]);
+    root.does(&node, "user disable shop --cancel-scheduled");
+    assert_eq!(states(), ["failed", "scheduled"]);
+}
+
+#[test]
+fn control_characters_in_stored_text_never_reach_the_terminal() {
+    const HOSTILE: &str = "a\u{1b}]0;title\u{7}\u{9b}2J\u{202e}b";
+    let folder = tempfile::tempdir().unwrap();
+    let (node, root) = closed(&folder.path().join("data"), folder.path());
+    let user = json!({ "name": "anna", "kind": "person", "attributes": { "branch": HOSTILE } });
+    for (method, path, body) in [
+        ("POST", "/v1/access/actors", user),
+        (
+            "PUT",
+            "/v1/access/policies",
+            json!({ "policies": format!("// {HOSTILE}\n") }),
+        ),
+    ] {
+        let (status, response) = node.request(&root.key(), method, path, &body);
+        assert_eq!(status, 200, "{response}");
+    }
+    for line in [
+        "user list",
+        "user list --json",
+        "policy show",
+        "policy show --json",
+    ] {
+        let out = root.does(&node, line).out;
+        assert!(out.contains("title"), "{line}: {out}");
+        assert!(
+            !out.contains(['\u{1b}', '\u{7}', '\u{9b}', '\u{202e}']),
+            "{line}: {out:?}"
+        );
+    }
+    assert_eq!(
+        root.does(&node, "policy show --json").json()["policies"],
+        format!("// {HOSTILE}\n")
+    );
+}

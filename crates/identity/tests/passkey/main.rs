@@ -111,6 +111,18 @@ fn a_device_that_has_a_passkey_makes_no_second_and_knows_whose_it_is() {
 }
 
 #[test]
+fn an_empty_user_handle_counts_as_none() {
+    let mut browser = Browser::start();
+    let party = party(&browser.origin);
+    let passkeys = [register(&mut browser, -7)];
+    let begun = party.begin_login(&Seed::draw(), NOW);
+    let mut answer: Value = serde_json::from_str(&browser.get(&begun.options)).expect("it is JSON");
+    answer["response"]["userHandle"] = json!("");
+    let used = party.finish_login(&begun.pending, &answer.to_string(), ANNA.handle, &passkeys, NOW);
+    assert!(used.is_ok(), "{used:?}");
+}
+
+#[test]
 fn a_passkey_whose_count_goes_back_was_copied() {
     let mut browser = Browser::start();
     let party = party(&browser.origin);

@@ -289,5 +289,11 @@ fn report(
     if let Some(transfers) = listed {
         report["left_out_transfers"] = json!(transfers);
     }
+    if args.to.is_some() && last.height < chain.head() {
+        eprintln!(
+            "warning: users, keys, sessions and policies are restored too. Revoke again whatever was revoked after this point, \
+             before clients connect"
+        );
+    }
     crate::output::print(&[report], args.json)
 }

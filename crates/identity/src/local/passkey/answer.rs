@@ -203,6 +203,8 @@ mod tests {
             (0b0101, "example", Err(PasskeyFault::OtherParty)),
             (0b0001, "ledger.example", Ok(())),
             (0b0100, "ledger.example", Err(PasskeyFault::Unattended)),
+            (0b1_1101, "ledger.example", Ok(())),
+            (0b1_0101, "ledger.example", Err(PasskeyFault::Malformed)),
         ];
         for (flags, party, expected) in table {
             assert_eq!(check(flags, party), expected, "{flags:b} {party}");

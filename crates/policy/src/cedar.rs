@@ -1,5 +1,6 @@
 //! Evaluates with Cedar the expressions that have no compiled form, and caches their results.
 
+use crate::clock::Clock;
 use crate::condition::Inputs;
 use crate::event::{Field, Fields, Kind};
 use crate::source::with_stack;
@@ -54,6 +55,8 @@ pub(crate) struct Expression {
     /// One policy, which permits when the expression is true.
     policy: PolicySet,
     pub reads: Reads,
+    /// The clock that it compares with a constant by `<`, `<=`, `>` or `>=`, if that is all it does.
+    pub clock: Option<Clock>,
     stack_bytes: usize,
     results: Arc<Results>,
 }
@@ -71,7 +74,7 @@ impl std::fmt::Debug for Expression {
 }
 
 /// Stands for the parts of the environment that an expression does not read.
-const UNREAD: Environment = Environment {
+pub(crate) const UNREAD: Environment = Environment {
     network: std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     time_s: 0,
     second_factor_age_s: None,
@@ -86,13 +89,12 @@ impl Expression {
             "conditions": [{ "kind": "when", "body": body }],
         });
         let policy = Policy::from_json(None, policy).map_err(|error| error.to_string())?;
-        let mut reads = Reads::default();
-        reads.add(body);
         Ok(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             text: body.to_string(),
             policy: PolicySet::from_policies([policy]).map_err(|error| error.to_string())?,
-            reads,
+            reads: Reads::of(body),
+            clock: Clock::compared_by(body),
             stack_bytes,
             results,
         })
@@ -156,6 +158,16 @@ impl Expression {
 }
 
 impl Reads {
+    pub(crate) fn of(node: &Value) -> Self {
+        let mut reads = Self::default();
+        reads.add(node);
+        reads
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.fields == Fields::NONE && !self.user && !self.action && self.environment().next().is_none()
+    }
+
     fn add(&mut self, node: &Value) {
         let Some(path) = path(node) else {
             match node {

@@ -1,12 +1,16 @@
 //! Compiles one policy from Cedar's JSON form to a [`Condition`], and notes the literals in it that no request can have.
 
 use crate::Action;
-use crate::cedar::{Expression, Results, path};
+use crate::cedar::{Expression, Reads, Results, path};
 use crate::condition::Condition;
-use crate::event::{Field, Kind};
+use crate::event::{Field, Fields, Kind};
+use crate::source::{INTERPRETED_OPERATORS_MAX, INTERPRETED_VALUES_MAX};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// More inputs than these in one set would repeat a long list of literals too often.
+const INPUTS_MAX: usize = 16;
 
 /// What a policy names.
 #[derive(Clone, Debug, Default)]
@@ -15,14 +19,16 @@ pub(crate) struct Names {
     pub users: BTreeSet<String>,
     /// Operations that it names one by one, not through their permission.
     pub operations: BTreeSet<&'static str>,
-    /// Why some of its comparisons are always false.
-    pub impossible: Vec<String>,
+    /// Why it must not be applied: some of its comparisons are always false, or too costly.
+    pub faults: Vec<String>,
 }
 
 pub(crate) struct Compiler<'a> {
     pub actions: &'a [Action],
     pub results: &'a Arc<Results>,
     pub stack_bytes: usize,
+    /// Stored policies are compiled whatever they cost.
+    pub is_stored: bool,
     pub names: Names,
 }
 
@@ -118,12 +124,21 @@ impl Compiler<'_> {
                 self.expression(&operands["then"])?,
                 self.expression(&operands["else"])?,
             ]))),
+            "==" | "!=" if right["Value"].is_boolean() && path(left).is_none() => {
+                let (tested, is_affirmed) = (self.expression(left)?, right["Value"] == (operator == "=="));
+                Some(if is_affirmed { tested } else { tested.negated() })
+            }
             "==" => self.overlap(&[left], &[right]),
             "!=" => self.overlap(&[left], &[right]).map(Condition::negated),
             "contains" => set(left).and_then(|set| self.overlap(&set, &[right])),
             "containsAny" => set(left)
                 .zip(set(right))
                 .and_then(|(one, other)| self.overlap(&one, &other)),
+            "containsAll" => set(left).zip(set(right)).and_then(|(all, wanted)| {
+                let parts = wanted.iter().map(|one| self.overlap(&all, &[one]));
+                let parts = (wanted.len() <= INPUTS_MAX).then(|| parts.collect::<Option<Vec<_>>>());
+                Some(Condition::all(parts??))
+            }),
             "in" => self.member(left, &set(right).unwrap_or_else(|| vec![right])),
             "<" => less(left, right),
             ">" => less(right, left),
@@ -132,13 +147,16 @@ impl Compiler<'_> {
             "." => field(node, Kind::Flag).map(|flag| Condition::one_of(flag, [1])),
             _ => None,
         };
-        compiled.map_or_else(
-            || {
-                let expression = Expression::new(node, self.stack_bytes, self.results.clone())?;
-                Ok(Condition::Cedar(Arc::new(expression)))
-            },
-            Ok,
-        )
+        compiled.map_or_else(|| self.interpreted(node), Ok)
+    }
+
+    fn interpreted(&mut self, node: &Value) -> Result<Condition, String> {
+        match excess(node) {
+            Some(reason) if !self.is_stored => return Err(reason),
+            reason => self.names.faults.extend(reason),
+        }
+        let expression = Expression::new(node, self.stack_bytes, self.results.clone())?;
+        Ok(Condition::Cedar(Arc::new(expression)))
     }
 
     fn member(&mut self, variable: &Value, groups: &[&Value]) -> Option<Condition> {
@@ -148,8 +166,6 @@ impl Compiler<'_> {
 
     /// Whether any expression on one side equals any on the other. `None` if that has no compiled form.
     fn overlap(&mut self, one: &[&Value], other: &[&Value]) -> Option<Condition> {
-        /// More inputs than these in one set would repeat a long list of literals too often.
-        const INPUTS_MAX: usize = 16;
         for (inputs, values) in [(one, other), (other, one)] {
             if let Some(values) = literals(values).filter(|_| inputs.len() <= INPUTS_MAX) {
                 let parts: Option<Vec<_>> = inputs.iter().map(|input| self.one_of(input, &values)).collect();
@@ -169,6 +185,18 @@ impl Compiler<'_> {
     }
 
     fn one_of(&mut self, input: &Value, values: &[&Value]) -> Option<Condition> {
+        let choice = &input["if-then-else"];
+        if path(&choice["then"]).and(path(&choice["else"])).is_some() {
+            let (then, otherwise) = (
+                self.one_of(&choice["then"], values)?,
+                self.one_of(&choice["else"], values)?,
+            );
+            return Some(Condition::If(Box::new([
+                self.expression(&choice["if"]).ok()?,
+                then,
+                otherwise,
+            ])));
+        }
         let path = path(input)?;
         if input["Var"].is_string() && values.iter().all(|value| value["__entity"].is_object()) {
             return Some(self.entities(&path, values, false));
@@ -217,8 +245,38 @@ impl Compiler<'_> {
     }
 
     fn impossible(&mut self, reason: String) {
-        self.names.impossible.push(reason);
+        self.names.faults.push(reason);
     }
+}
+
+/// The limit that an expression without a compiled form exceeds.
+fn excess(node: &Value) -> Option<String> {
+    /// Its operators and its values.
+    fn size(node: &Value) -> (usize, usize) {
+        let add = |sum: (usize, usize), part| {
+            let part = size(part);
+            (sum.0 + part.0, sum.1 + part.1)
+        };
+        match node {
+            _ if node.get("Value").is_some() || path(node).is_some() => (0, 1),
+            Value::Array(parts) => parts.iter().fold((0, 0), add),
+            // An operator is an object with one key. Its operands may be in a second object.
+            Value::Object(parts) => parts.values().fold((usize::from(parts.len() == 1), 0), add),
+            _ => (0, 0),
+        }
+    }
+    let (operators, values) = size(node);
+    if operators > INTERPRETED_OPERATORS_MAX {
+        return Some(format!(
+            "a comparison has {operators} operators; the limit is {INTERPRETED_OPERATORS_MAX}"
+        ));
+    }
+    (values > INTERPRETED_VALUES_MAX && Reads::of(node).fields != Fields::NONE).then(|| {
+        format!(
+            "a computed comparison has {values} values; the limit is {INTERPRETED_VALUES_MAX}. \
+             A set may be larger if it is tested directly: [\"1\", \"2\"].contains(context.credit.id)"
+        )
+    })
 }
 
 fn entity_type(variable: &str) -> &'static str {

@@ -87,21 +87,32 @@ impl Condition {
 
     /// What remains to be evaluated once the operation and, if given, the user are known. Fields outside `present` are 0.
     pub(crate) fn bind(&self, user: Option<&Actor>, action: &Action, present: Fields) -> Self {
-        let bind = |part: &Self| part.bind(user, action, present);
-        match (self, user) {
-            (Self::All(parts), _) => Self::all(parts.iter().map(bind)),
-            (Self::Any(parts), _) => Self::any(parts.iter().map(bind)),
-            (Self::Not(inner), _) => bind(inner).negated(),
-            (Self::If(parts), _) => match bind(&parts[0]) {
-                Self::Constant(value) => bind(&parts[if value { 1 } else { 2 }]),
-                test => Self::If(Box::new([test, bind(&parts[1]), bind(&parts[2])])),
+        self.map_leaves(&|leaf| leaf.bind_leaf(user, action, present))
+    }
+
+    /// Replaces every comparison, and folds the constants that result.
+    pub(crate) fn map_leaves(&self, replace: &impl Fn(&Self) -> Self) -> Self {
+        let map = |part: &Self| part.map_leaves(replace);
+        match self {
+            Self::All(parts) => Self::all(parts.iter().map(map)),
+            Self::Any(parts) => Self::any(parts.iter().map(map)),
+            Self::Not(inner) => map(inner).negated(),
+            Self::If(parts) => match map(&parts[0]) {
+                Self::Constant(value) => map(&parts[if value { 1 } else { 2 }]),
+                test => Self::If(Box::new([test, map(&parts[1]), map(&parts[2])])),
             },
+            leaf => replace(leaf),
+        }
+    }
+
+    fn bind_leaf(&self, user: Option<&Actor>, action: &Action, present: Fields) -> Self {
+        match (self, user) {
             (Self::Action(names), _) => Self::Constant(names.contains(action.name)),
             (Self::Role(role), Some(user)) => Self::Constant(user.roles.contains(role)),
             (Self::User(name), Some(user)) => Self::Constant(user.name == *name),
             (Self::EqualsAttribute(field, name), Some(user)) => {
                 let value = user.attributes.get(name).and_then(|text| field.parse(text));
-                bind(&Self::one_of(*field, value))
+                Self::one_of(*field, value).bind_leaf(Some(user), action, present)
             }
             // An attribute is never empty, so it never equals a field that has no value.
             (Self::EqualsAttribute(field, _), None) if !present.has(*field) => Self::Constant(false),

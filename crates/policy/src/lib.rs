@@ -8,6 +8,7 @@
 
 mod action;
 mod cedar;
+mod clock;
 mod compare;
 mod compile;
 mod condition;
@@ -23,7 +24,9 @@ pub use compare::{Comparer, Difference};
 pub use event::{Environment, Event, Flags, Party};
 pub use grant::{Decision, Evaluator, Grant, Verdict};
 pub use policies::{Policies, PolicyError, Problem};
-pub use source::{BYTES_MAX, NESTING_MAX, OPERATORS_MAX, POLICIES_MAX};
+pub use source::{
+    BYTES_MAX, INTERPRETED_OPERATORS_MAX, INTERPRETED_VALUES_MAX, NESTING_MAX, OPERATORS_MAX, POLICIES_MAX,
+};
 
 /// The built-in roles.
 pub const ROLE_NAMES: [&str; 8] = [

@@ -1,5 +1,6 @@
 //! Finds policies that can never take effect. Cedar's validator accepts these because their types are correct.
 
+use crate::clock::Clock;
 use crate::condition::{Condition, Inputs};
 use crate::event::{Field, Fields};
 use crate::policies::Rule;
@@ -8,7 +9,7 @@ use crate::{Action, Control};
 
 /// Why a policy, or a comparison in it, can never match. `None` if it may.
 pub(crate) fn never_matches(rule: &Rule, actions: &[Action]) -> Option<String> {
-    if let Some(reason) = rule.names.impossible.first() {
+    if let Some(reason) = rule.names.faults.first() {
         return Some(reason.clone());
     }
     if let Some(role) = rule.names.roles.iter().find(|role| !access::is_role_name(role)) {
@@ -65,19 +66,27 @@ pub(crate) fn never_matches(rule: &Rule, actions: &[Action]) -> Option<String> {
 fn can_match(condition: &Condition, action: &Action) -> bool {
     action.shapes().any(|present| {
         let bound = condition.bind(None, action, present);
-        let samples = Samples::new([&bound], present);
-        let mut is_sampled_exactly = samples.are_complete();
-        bound.for_each_leaf(&mut |leaf| {
-            let is_compiled = !matches!(leaf, Condition::Equal(..) | Condition::Cedar(_));
-            is_sampled_exactly &= is_compiled || leaf.fields() == Fields::NONE;
-        });
-        let may_match = |event| {
-            let inputs = Inputs {
-                event: Some(&event),
-                ..Inputs::default()
-            };
-            bound.evaluate(&inputs) != Some(false)
+        let has_a_moment = |clock: Clock| {
+            let intervals = clock.intervals(&bound);
+            intervals.is_none_or(|mut intervals| intervals.any(|then| has_an_event(&then, present)))
         };
-        !is_sampled_exactly || samples.events().any(may_match)
+        has_an_event(&bound, present) && Clock::ALL.into_iter().all(has_a_moment)
     })
+}
+
+fn has_an_event(bound: &Condition, present: Fields) -> bool {
+    let samples = Samples::new([bound], present);
+    let mut is_sampled_exactly = samples.are_complete();
+    bound.for_each_leaf(&mut |leaf| {
+        let is_compiled = !matches!(leaf, Condition::Equal(..) | Condition::Cedar(_));
+        is_sampled_exactly &= is_compiled || leaf.fields() == Fields::NONE;
+    });
+    let may_match = |event| {
+        let inputs = Inputs {
+            event: Some(&event),
+            ..Inputs::default()
+        };
+        bound.evaluate(&inputs) != Some(false)
+    };
+    !is_sampled_exactly || samples.events().any(may_match)
 }

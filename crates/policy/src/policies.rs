@@ -187,6 +187,7 @@ impl RuleReader<'_> {
             actions: self.actions,
             results: self.results,
             stack_bytes: statement.stack_bytes(),
+            is_stored: self.validator.is_none(),
             names: Names::default(),
         };
         let condition = compiler
@@ -210,7 +211,7 @@ impl RuleReader<'_> {
 
     fn validate(&self, validator: &Validator, policy: Policy, rule: &Rule) -> Result<(), Problem> {
         // This explains `action == Action::"post"` better than Cedar's own error does.
-        if let Some(reason) = rule.names.impossible.first() {
+        if let Some(reason) = rule.names.faults.first() {
             return Err(self.problem(None, reason));
         }
         let set = PolicySet::from_policies([policy]).map_err(|error| self.located(&error))?;

@@ -14,6 +14,11 @@ pub const NESTING_MAX: usize = 32;
 /// The most operators in one policy. The elements of a set do not count.
 pub const OPERATORS_MAX: usize = 1_000;
 
+/// The most operators in one expression that Cedar interprets. Cedar's memory grows with the square of an expression's depth.
+pub const INTERPRETED_OPERATORS_MAX: usize = 100;
+/// The most values in one expression that Cedar interprets for each event. It builds its sets again each time.
+pub const INTERPRETED_VALUES_MAX: usize = 200;
+
 /// The text of one policy, up to its semicolon.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Statement<'a> {

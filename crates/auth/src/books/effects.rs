@@ -127,7 +127,7 @@ impl Gateway {
             }
         }
         Ok(Ruling {
-            is_allowed: is_unambiguous && are_allowed(permissions, &effects, &sides, &holds),
+            is_allowed: is_unambiguous && are_allowed(deadline, permissions, &effects, &sides, &holds)?,
             preconditions: Preconditions {
                 missing_accounts,
                 unused_transfers: holds.unused,
@@ -137,31 +137,44 @@ impl Gateway {
     }
 }
 
-fn are_allowed(permissions: &Permissions, effects: &[Transfer], sides: &Sides, holds: &Holds) -> bool {
+fn are_allowed(
+    deadline: Instant,
+    permissions: &Permissions,
+    effects: &[Transfer],
+    sides: &Sides,
+    holds: &Holds,
+) -> Result<bool, AuthError> {
+    /// Expressions that Cedar interprets are slow, so a large request can outlast its deadline here.
+    const DEADLINE_CHECKED_EVERY: usize = 64;
     let now = SystemClock::wall();
     let mut indexes = 0..;
-    effects
-        .split_inclusive(|effect| !effect.flags.contains(Flags::LINKED))
-        .all(|chain| {
-            let debited = debited_per_account(chain);
-            chain.iter().zip(&mut indexes).all(|(effect, index)| {
-                let event = transfer_event(effect, sides.at(index));
-                let released = holds.of(effect).map_or(0, |hold| hold.amount.0 - effect.amount.0);
-                let total = debited.get(&effect.debit_account_id).copied().unwrap_or(0);
-                let allows_larger =
-                    |amount| amount <= event.amount || permissions.allows(&Event { amount, ..event });
-                let allows_when_due = || match permissions {
-                    Permissions::Some(evaluator) if event.flags.scheduled && effect.timestamp > now => {
-                        evaluator.at(effect.timestamp.0 / SECOND_NS).allows(&event)
-                    }
-                    _ => true,
-                };
-                permissions.allows(&event)
-                    && allows_larger(released)
-                    && allows_larger(total)
-                    && allows_when_due()
-            })
-        })
+    for chain in effects.split_inclusive(|effect| !effect.flags.contains(Flags::LINKED)) {
+        let debited = debited_per_account(chain);
+        for (effect, index) in chain.iter().zip(&mut indexes) {
+            if (index + 1) % DEADLINE_CHECKED_EVERY == 0 && Instant::now() > deadline {
+                return Err(AuthError::DeadlineExceeded);
+            }
+            let event = transfer_event(effect, sides.at(index));
+            let released = holds.of(effect).map_or(0, |hold| hold.amount.0 - effect.amount.0);
+            let total = debited.get(&effect.debit_account_id).copied().unwrap_or(0);
+            let allows_larger =
+                |amount| amount <= event.amount || permissions.allows(&Event { amount, ..event });
+            let allows_when_due = || match permissions {
+                Permissions::Some(evaluator) if event.flags.scheduled && effect.timestamp > now => {
+                    evaluator.at(effect.timestamp.0 / SECOND_NS).allows(&event)
+                }
+                _ => true,
+            };
+            if !(permissions.allows(&event)
+                && allows_larger(released)
+                && allows_larger(total)
+                && allows_when_due())
+            {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
 }
 
 /// What a chain of several transfers takes from each account. A hold that the chain also posts counts once.

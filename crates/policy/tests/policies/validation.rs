@@ -1,7 +1,10 @@
 //! What is refused when policies are applied, and that stored policies load all the same.
 
 use crate::support::{ACTIONS, at, evaluator, policies, user};
-use policy::{BYTES_MAX, Event, NESTING_MAX, OPERATORS_MAX, POLICIES_MAX, Party, Policies, Problem};
+use policy::{
+    BYTES_MAX, Event, INTERPRETED_OPERATORS_MAX, INTERPRETED_VALUES_MAX, NESTING_MAX, OPERATORS_MAX,
+    POLICIES_MAX, Party, Policies, Problem,
+};
 
 fn problems(text: &str) -> Vec<Problem> {
     match Policies::validate(text, &ACTIONS) {
@@ -72,6 +75,10 @@ fn a_policy_that_can_never_match_is_refused_and_a_stored_one_gets_a_warning() {
         r#"context.debit.id == "01938c5e-7b1a-7def-8123-456789abcdef""#,
         "context.code == 70000",
         "context.amount < 0",
+        r#"context.time.toTime() > duration("22h") && context.time.toTime() < duration("6h")"#,
+        r#"duration("24h") <= context.time.toTime()"#,
+        r#"context.time > datetime("2030-01-02") && context.time < datetime("2030-01-01")"#,
+        "context.second_factor_age > 600 && context.second_factor_age < 300",
         "context.amount > 10 && context.amount < 5",
         r#"context.account.id == "2""#,
         r#"context.account.id like "7*""#,
@@ -97,6 +104,10 @@ fn a_policy_that_can_never_match_is_refused_and_a_stored_one_gets_a_warning() {
 fn a_policy_that_matches_rarely_is_accepted() {
     for condition in [
         "context.amount > 10 && context.amount < 12",
+        r#"context.time.toTime() > duration("22h") || context.time.toTime() < duration("6h")"#,
+        r#"context.time.toTime() > duration("22h") && context.time.toTime() < duration("22h2s")"#,
+        r#"context.time < datetime("2020-01-01") && context.time.toTime() > duration("22h")"#,
+        "context.second_factor_age > 600",
         "[context.account.code, context.debit.code, context.credit.code].contains(77)",
         "context.debit.owner == context.credit.owner && context.debit.code == 7",
         r#"context.debit.owner == """#,
@@ -129,13 +140,27 @@ fn policies_work_up_to_each_limit_and_are_refused_beyond_it() {
             " + 1".repeat(count)
         ))
     };
+    let computed = |count: usize| {
+        let amounts: Vec<String> = (1..=count).map(|amount| format!("-{amount}")).collect();
+        forbid_posting(&format!(
+            r#"context.credit.id == "7" && ![{}].contains(context.amount + 1)"#,
+            amounts.join(", ")
+        ))
+    };
     let several = |count: usize| nested(0).repeat(count);
     let padded = |bytes: usize| nested(0) + &" ".repeat(bytes - nested(0).len());
     for (within, beyond) in [
         (nested(NESTING_MAX - 1), nested(NESTING_MAX)),
         (chained(OPERATORS_MAX / 4 - 1), chained(OPERATORS_MAX / 4 + 1)),
         (branched(OPERATORS_MAX - 10), branched(OPERATORS_MAX)),
-        (summed(OPERATORS_MAX - 10), summed(OPERATORS_MAX)),
+        (
+            summed(INTERPRETED_OPERATORS_MAX - 1),
+            summed(INTERPRETED_OPERATORS_MAX),
+        ),
+        (
+            computed(INTERPRETED_VALUES_MAX - 2),
+            computed(INTERPRETED_VALUES_MAX - 1),
+        ),
         (nested(0), several(POLICIES_MAX + 1)),
         (padded(BYTES_MAX), padded(BYTES_MAX + 1)),
         (nested(0), nested(500_000)),
@@ -169,10 +194,12 @@ fn a_set_of_ten_thousand_accounts_works() {
     let ids: Vec<String> = (0..10_000)
         .map(|index| format!("\"{}\"", first + 2 * index))
         .collect();
-    let condition = format!(
-        "[{}].containsAny([context.debit.id, context.credit.id])",
-        ids.join(", ")
-    );
-    let policies = policies(&forbid_posting(&condition));
-    assert!((0..2_000).all(|index| pays(&policies, first + index) == (index % 2 == 1)));
+    for test in [
+        "containsAny([context.debit.id, context.credit.id])",
+        "containsAll([context.credit.id]) == true",
+        "contains(if context.amount < 0 then context.debit.id else context.credit.id) != false",
+    ] {
+        let policies = policies(&forbid_posting(&format!("[{}].{test}", ids.join(", "))));
+        assert!((0..2_000).all(|index| pays(&policies, first + index) == (index % 2 == 1)));
+    }
 }

@@ -17,7 +17,7 @@ mod saved;
 pub use actor::{Actor, ActorKind, Credential, RoleName, is_role_name, is_user_name};
 pub use change::{Change, Command, PROBE, first_administrator};
 pub use key::{Key, KeyVerifier, Session};
-pub use link::is_link;
+pub use link::{is_link, link_url};
 pub use result::ChangeResult;
 pub use saved::RestoreError;
 

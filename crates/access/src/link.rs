@@ -18,12 +18,17 @@ pub fn is_link(kind: &str) -> bool {
     kind.starts_with(KIND_PREFIX)
 }
 
+/// The issuer's URL, if a credential of this kind is a link.
+#[must_use]
+pub fn link_url(kind: &str) -> Option<&str> {
+    kind.strip_prefix(KIND_PREFIX)
+}
+
 impl Actor {
     /// The user's links, as the issuer's URL and the subject.
     pub fn links(&self) -> impl Iterator<Item = (&str, &str)> {
         let credentials = self.credentials.iter();
-        credentials
-            .filter_map(|(kind, stored)| Some((kind.strip_prefix(KIND_PREFIX)?, stored.value.as_str())))
+        credentials.filter_map(|(kind, stored)| Some((link_url(kind)?, stored.value.as_str())))
     }
 }
 

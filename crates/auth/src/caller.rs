@@ -1,6 +1,7 @@
 //! The sender of a request, as authenticated when the request or stream began.
 
 use crate::Action;
+use crate::login::NameRule;
 use access::{Actor, Key};
 use ledger::ActorId;
 use serde::{Deserialize, Serialize};
@@ -48,7 +49,10 @@ pub enum Proof {
 pub struct TokenClaims {
     pub issuer_url: String,
     pub subject: String,
+    pub audiences: Vec<String>,
     pub name: Option<String>,
+    /// The settings from which the name follows.
+    pub name_rule: Option<NameRule>,
     /// When it expires, in nanoseconds since the epoch.
     pub ends: u64,
 }

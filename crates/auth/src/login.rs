@@ -17,6 +17,7 @@ pub use issuers::{IssuerSetting, SignOnPlace, SignOnSetting, written as written_
 pub use own::OwnLogin;
 pub(crate) use own::not_a_person;
 pub use passkeys::{OwnPasskey, Question, Shown};
+pub(crate) use past_sign_ons::NameRule;
 pub(crate) use past_sign_ons::PastSignOns;
 pub(crate) use sessions::own_access_only;
 pub use sessions::{NewSession, PasswordLogin};
@@ -254,7 +255,7 @@ impl Logins {
         let identity: Arc<Identity> = match self.issuers.remembered(&access, &self.secrets, token, now) {
             Some(identity) => identity,
             None => {
-                let (logins, token) = (self.clone(), token.to_owned());
+                let (logins, access, token) = (self.clone(), access.clone(), token.to_owned());
                 let checked = tokio::task::spawn_blocking(move || {
                     logins.issuers.identify(&access, &logins.secrets, &token, now)
                 });
@@ -267,7 +268,11 @@ impl Logins {
         Ok(TokenClaims {
             issuer_url: identity.issuer.clone(),
             subject: identity.subject.clone(),
+            audiences: identity.audiences.clone(),
             name: identity.name.clone(),
+            name_rule: IssuerSetting::with_url(&access, &identity.issuer)
+                .as_ref()
+                .map(NameRule::of),
             ends: identity.ends.0,
         })
     }

@@ -7,6 +7,7 @@ mod issuers;
 mod key_file;
 mod policies;
 pub(crate) mod privileges;
+pub(crate) mod promotion;
 
 pub use issuers::issuer_name_of;
 pub(crate) use key_file::is_recovered;
@@ -21,6 +22,7 @@ use ledger::{ACCESS_SINCE, ActorId};
 use node::{Preconditions, Reply, RequestBody, SubmitError, SystemClock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How long an invitation is valid.
 const INVITATION_NS: u64 = 3 * 86_400 * SECOND_NS;
@@ -100,16 +102,18 @@ impl Gateway {
         .await
     }
 
+    /// Returns warnings for the caller.
     pub async fn change_user(
         &self,
         request: Request<'_>,
         name: &str,
         asked: UserChange,
-    ) -> Result<(), AuthError> {
+    ) -> Result<Vec<String>, AuthError> {
+        let are_credentials_revoked = AtomicBool::new(false);
         let change = Change::ChangeActor {
             name: name.to_owned(),
             revision: None,
-            roles: asked.roles,
+            roles: asked.roles.clone(),
             attributes: asked.attributes,
             is_disabled: asked.is_disabled,
         };
@@ -122,11 +126,16 @@ impl Gateway {
             if asked.revision.is_some_and(|revision| revision != user.revision) {
                 return Err(AuthError::refused(ChangeResult::Stale));
             }
-            let mut changes = Vec::new();
+            let roles = asked.roles.as_ref().unwrap_or(&user.roles);
+            let mut changes = promotion::revocations(access, user, roles, None);
+            let is_reset = !changes.is_empty();
+            are_credentials_revoked.store(is_reset, Ordering::Relaxed);
             match asked.is_disabled {
                 Some(true) if access.has_had_credential(user) => changes.extend(remember_credential(user)),
                 // The previous release could issue keys to a disabled user, and no list showed them.
-                Some(false) if user.is_disabled => changes.extend(access.keys_of(user).map(revoke)),
+                Some(false) if user.is_disabled && !is_reset => {
+                    changes.extend(access.keys_of(user).map(revoke))
+                }
                 _ => {}
             }
             for (issuer, subject) in &asked.links {
@@ -134,7 +143,7 @@ impl Gateway {
                 let sessions = access
                     .keys_of(user)
                     .filter(|key| signed_on_at(key) == Some(issuer));
-                let are_revoked = !link.is_empty() && !user.is_disabled;
+                let are_revoked = !link.is_empty() && !user.is_disabled && !is_reset;
                 changes.extend(
                     link.into_iter()
                         .chain(sessions.filter(|_| are_revoked).map(revoke)),
@@ -144,7 +153,14 @@ impl Gateway {
             changes.push(change.clone());
             Ok(changes)
         })
-        .await
+        .await?;
+        let warning = format!(
+            "a security officer could have kept a credential of {name}, so their keys, sessions, password, second factors and links \
+             are revoked; give them a new key, invitation or link"
+        );
+        Ok(Vec::from_iter(
+            are_credentials_revoked.into_inner().then_some(warning),
+        ))
     }
 
     pub async fn create_key(&self, request: Request<'_>, asked: NewKey) -> Result<IssuedKey, AuthError> {
@@ -206,6 +222,7 @@ impl Gateway {
             Ok(replaced
                 .map(revoke)
                 .chain(remember_credential(owner))
+                .chain(manager.and_then(|manager| promotion::record(manager.actor, owner)))
                 .chain([added])
                 .collect())
         })

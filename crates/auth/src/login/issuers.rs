@@ -176,7 +176,13 @@ impl IssuerSetting {
         serde_json::from_str(text).map_err(|error| error.to_string())
     }
 
-    /// Whether a stored setting is for the issuer with this URL. Every request with a token asks this, so it does not parse the text.
+    /// The stored setting of the issuer with this URL.
+    pub(crate) fn with_url(access: &Access, url: &str) -> Option<Self> {
+        let (_, text) = written(access).find(|(_, text)| Self::has_url(text, url))?;
+        Self::read(text).ok()
+    }
+
+    /// Whether a stored setting is for the issuer with this URL, without parsing it.
     pub(crate) fn has_url(text: &str, url: &str) -> bool {
         let rest = text.strip_prefix(r#"{"issuer":{"url":"#);
         rest.is_some_and(|rest| rest.starts_with(&serde_json::Value::from(url).to_string()))

@@ -10,14 +10,15 @@ use access::{Change, ChangeResult};
 use journal::{Block, Results};
 use ledger::Height;
 use node::{Node, ReadError};
+use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Mutex;
 
 /// How an issuer's tokens were turned into names. If it has changed, an old sign-on says nothing about who has the name now.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct NameRule {
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct NameRule {
     url: String,
     claim: String,
     prefix: String,

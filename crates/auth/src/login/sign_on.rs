@@ -5,10 +5,11 @@
 
 use super::issuers::{ADDED_BY, IssuerSetting, SignOnPlace};
 use super::past_sign_ons::NameRule;
-use super::{NewSession, Proven, refusal, written_issuers};
+use super::{NewSession, Proven, refusal};
 use crate::authorizer::SECOND_NS;
 use crate::caller::TokenClaims;
 use crate::users::privileges::check_user_change;
+use crate::users::promotion;
 use crate::{AuthError, Gateway, Request};
 use access::{Access, Actor, ActorKind, Change, ChangeResult, Key};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -91,16 +92,22 @@ pub(crate) fn service_account_of<'a>(
     access: &'a Access,
     claims: &TokenClaims,
 ) -> Result<Option<&'a Arc<Actor>>, AuthError> {
-    if !written_issuers(access).any(|(_, text)| IssuerSetting::has_url(text, &claims.issuer_url)) {
-        return Err(AuthError::Credentials(
-            "the token's identity provider is no longer trusted",
-        ));
-    }
+    let issuer = IssuerSetting::with_url(access, &claims.issuer_url);
+    let issuer = issuer.filter(|setting| {
+        setting
+            .issuer
+            .audiences
+            .iter()
+            .any(|audience| claims.audiences.contains(audience))
+    });
+    let issuer = issuer.ok_or(AuthError::Credentials(
+        "the token's identity provider or audience is no longer trusted",
+    ))?;
     let linked = access.linked(&claims.issuer_url, &claims.subject);
     let named = || {
         access
             .named(&local_name(claims.name.as_ref()?))
-            .filter(|named| !access.has_had_link(named))
+            .filter(|named| !access.has_had_link(named) && claims.name_rule == Some(NameRule::of(&issuer)))
     };
     let Some(account) = linked
         .or_else(named)
@@ -193,7 +200,7 @@ impl Gateway {
             let link = |name: &str| Change::link(name, &identity.issuer, Some(&identity.subject));
             let (name, author, changes) = match self.find_person(request, &access, place, identity).await? {
                 Found::Linked(person) => match role_change(&access, place, identity, person)? {
-                    Some((author, change)) => (person.name.clone(), author, vec![change]),
+                    Some((author, changes)) => (person.name.clone(), author, changes),
                     None => return Ok(person.name.clone()),
                 },
                 Found::Claimable(person) => (person.name.clone(), person.number, vec![link(&person.name)]),
@@ -351,13 +358,13 @@ fn claimed_roles(identity: &Identity) -> Result<&BTreeSet<String>, AuthError> {
     })
 }
 
-/// The change that gives a person whom the issuer added the roles of their claims, and the user who is recorded as making it.
+/// The changes that give a person whom the issuer added the roles of their claims, and the user who is recorded as making them.
 fn role_change(
     access: &Access,
     place: &SignOnPlace,
     identity: &Identity,
     person: &Actor,
-) -> Result<Option<(u64, Change)>, AuthError> {
+) -> Result<Option<(u64, Vec<Change>)>, AuthError> {
     if !place.setting.sets_roles_of(&place.name, person) || *claimed_roles(identity)? == person.roles {
         return Ok(None);
     }
@@ -368,7 +375,11 @@ fn role_change(
         attributes: None,
         is_disabled: None,
     };
-    Ok(Some((provisioner(access, place, &change)?, change)))
+    let author = provisioner(access, place, &change)?;
+    let mut changes =
+        promotion::revocations(access, person, claimed_roles(identity)?, Some(&identity.issuer));
+    changes.push(change);
+    Ok(Some((author, changes)))
 }
 
 /// An issuer adds and changes people in the name of the user who configured it, and can do only what that user could do now.

@@ -1,6 +1,6 @@
 //! Configures identity providers, and links users to their accounts there.
 
-use super::{Manager, privileges, revoke};
+use super::{Manager, privileges, promotion, revoke};
 use crate::login::{IssuerSetting, SETTING, signed_on_at, written_issuers};
 use crate::{AuthError, Gateway, Request};
 use access::{Access, Actor, Change};
@@ -117,8 +117,14 @@ pub(super) fn link(
             None => {}
         }
     }
-    Ok(vec![
+    let mut changes = vec![
         Change::link(&user.name, &url, subject),
         Change::linked_explicitly(&user.name),
-    ])
+    ];
+    changes.extend(
+        subject
+            .and(manager)
+            .and_then(|manager| promotion::record(manager.actor, user)),
+    );
+    Ok(changes)
 }

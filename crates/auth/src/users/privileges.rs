@@ -48,12 +48,13 @@ pub(crate) fn check_user_change(
     let changes_attributes = attributes
         .as_ref()
         .is_some_and(|attributes| *attributes != user.attributes);
-    if roles.contains(ADMINISTRATOR) {
+    // A demotion counts too: the manager could issue a key for the user before their role is restored.
+    if user.is_administrator() || roles.contains(ADMINISTRATOR) {
         forbid_if(!user.is_administrator(), GRANT_ADMINISTRATOR)?;
         let is_enabled_again = user.is_disabled && *is_disabled == Some(false);
         forbid_if(
             *roles != user.roles || changes_attributes || is_enabled_again,
-            "only an administrator may change or enable an administrator",
+            "only an administrator may change the roles or attributes of an administrator, or enable one",
         )?;
     }
     // Losing a role raises one's rights too, if a policy forbids something to that role.

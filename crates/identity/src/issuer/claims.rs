@@ -44,6 +44,8 @@ pub struct Identity {
     pub issuer: String,
     /// The issuer's permanent id for them (`sub`).
     pub subject: String,
+    /// The audiences that the token is for.
+    pub audiences: Vec<String>,
     /// The name claim with the prefix. `None` if the claim is missing, or is an unverified email address.
     pub name: Option<String>,
     /// The local roles that follow from the token. `None` if the issuer left the claim out because it was too large.
@@ -67,6 +69,7 @@ impl ClaimRules {
         let subject = subject.filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len()));
         Ok(Identity {
             issuer: issuer.to_owned(),
+            audiences: super::token::audiences(claims),
             subject: subject.ok_or(TokenFault::Nameless)?.to_owned(),
             name: name.map(|name| format!("{}{name}", self.prefix)),
             roles: self.roles_of(claims),

@@ -51,12 +51,10 @@ pub(super) fn check(
     if claims.get("iss").and_then(Value::as_str) != Some(expected.issuer) {
         return Err(TokenFault::UnknownIssuer);
     }
-    // Cognito's access tokens have no `aud`. They name the client that they were issued to.
-    let client = claims
-        .get("client_id")
-        .filter(|_| claims.get("token_use").is_some_and(|kind| kind == "access"));
-    let audiences = claims.get("aud").or(client).map(audiences).unwrap_or_default();
-    if !audiences.iter().any(|it| expected.audiences.contains(it)) {
+    if !audiences(&claims)
+        .iter()
+        .any(|it| expected.audiences.contains(it))
+    {
         return Err(TokenFault::Audience);
     }
     check_times(&claims, now)?;
@@ -82,11 +80,16 @@ fn signed_claims(token: &str, header: &Header, keys: &KeySet) -> Result<Map<Stri
     Err(fault)
 }
 
-/// One text is one audience, whatever is in it.
-fn audiences(value: &Value) -> Vec<String> {
-    match value {
-        Value::String(one) => vec![one.clone()],
-        several => words(several).into_iter().collect(),
+/// The audiences that a token is for. One text is one audience, whatever is in it.
+pub(super) fn audiences(claims: &Map<String, Value>) -> Vec<String> {
+    // Cognito's access tokens have no `aud`. They name the client that they were issued to.
+    let client = claims
+        .get("client_id")
+        .filter(|_| claims.get("token_use").is_some_and(|kind| kind == "access"));
+    match claims.get("aud").or(client) {
+        None => Vec::new(),
+        Some(Value::String(one)) => vec![one.clone()],
+        Some(several) => words(several).into_iter().collect(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `shanraq user` and `shanraq role`: people and programs, and what their roles may do.
 
-use crate::administration::{Administration, segment};
+use crate::administration::{Administration, print_warnings, segment};
 use crate::commands::access::hand_over;
 use crate::commands::{policy::stored_policies, user_schedule};
 use crate::output;
@@ -146,7 +146,7 @@ pub fn run(args: &UserArgs) -> Result<bool> {
             if asked == json!({}) {
                 bail!("nothing is to change: give --role, --attribute, --no-roles or --no-attributes");
             }
-            change(&set.name, asked)?;
+            print_warnings(&change(&set.name, asked)?);
             warn_of_unused_roles(&ledger, &set.roles);
             told(args.remote.json, &format!("{} is changed", set.name));
         }

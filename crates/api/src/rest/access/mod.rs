@@ -98,11 +98,8 @@ pub(crate) async fn change_actor(
     request: Request,
 ) -> Answer {
     let input = Input::read(&edge, &call, request).await?;
-    done(
-        edge.gateway
-            .change_user(call.request(), &name, requests::actor_change(&input.body)?)
-            .await,
-    )
+    let change = requests::actor_change(&input.body)?;
+    done_with(edge.gateway.change_user(call.request(), &name, change).await?)
 }
 
 pub(crate) async fn set_policies(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
@@ -112,10 +109,7 @@ pub(crate) async fn set_policies(State(edge): State<Edge>, call: Call, request: 
         .gateway
         .set_policies(call.request(), asked.text, asked.instead_of)
         .await?;
-    json(&Done {
-        result: "done",
-        warnings,
-    })
+    done_with(warnings)
 }
 
 #[derive(Serialize)]
@@ -127,9 +121,13 @@ struct Done {
 
 pub(in crate::rest) fn done(changed: Result<(), AuthError>) -> Answer {
     changed?;
+    done_with(Vec::new())
+}
+
+fn done_with(warnings: Vec<String>) -> Answer {
     json(&Done {
         result: "done",
-        warnings: Vec::new(),
+        warnings,
     })
 }
 

@@ -135,7 +135,11 @@ fn role_names(fields: &Fields<'_, '_>) -> Result<BTreeMap<String, String>, ApiEr
     let entries = entries.into_iter();
     entries
         .map(|(name, role)| {
-            let role = role.string(&Place::Key(&at, &name))?.into_owned();
+            let here = Place::Key(&at, &name);
+            let role = role.string(&here)?.into_owned();
+            if !access::is_role_name(&role) {
+                return Err(here.fail("must be a role's name: letters, digits and _"));
+            }
             Ok((name.into_owned(), role))
         })
         .collect()
@@ -161,6 +165,10 @@ struct Told<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     redirect: Option<String>,
     adds_people: bool,
+    name_claim: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    roles_claim: Option<String>,
+    role_names: BTreeMap<String, String>,
 }
 
 pub(crate) async fn issuers(State(edge): State<Edge>, RawQuery(query): RawQuery, _: Call) -> Answer {
@@ -180,6 +188,9 @@ pub(crate) async fn issuers(State(edge): State<Edge>, RawQuery(query): RawQuery,
             client,
             redirect,
             adds_people: setting.adds_people,
+            name_claim: setting.issuer.claims.name,
+            roles_claim: setting.issuer.claims.roles,
+            role_names: setting.issuer.claims.role_names,
         })
     });
     json(&Issuers {

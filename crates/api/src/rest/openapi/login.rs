@@ -207,6 +207,15 @@ fn answers() -> Vec<Field> {
         vec![
             ("client", text("What this ledger is called there.")),
             ("redirect", text("Where browsers come back to.")),
+            (
+                "name_claim",
+                text("The claim that names a user at their first sign-on."),
+            ),
+            ("roles_claim", text("The claim with groups or roles.")),
+            (
+                "role_names",
+                any_object("The local role for each group or role of the provider."),
+            ),
         ],
     );
     let question = answer(

@@ -58,6 +58,7 @@ async fn a_security_officer_provisions_others_but_never_an_administrator_or_them
         ("POST", "keys", json!({ "name": "root" }), 403),
         ("POST", "actors/root/invitation", json!({}), 403),
         ("PUT", "actors/root", json!({ "attributes": { "branch": "north" } }), 403),
+        ("PUT", "actors/former", json!({ "roles": ["viewer"] }), 403),
         ("PUT", "actors/former", json!({ "disabled": true }), 200),
         ("PUT", "actors/former", json!({ "disabled": false }), 403),
         ("PUT", "issuers/own", grants_administrator, 403),

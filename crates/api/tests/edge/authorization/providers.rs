@@ -389,8 +389,83 @@ async fn an_access_token_is_a_service_account_by_link_or_by_name_but_never_an_ad
 
     let mut stream = bank.submit(&cognito).await.unwrap();
     assert_eq!(stream.book(wire_transfer(1, 1, 2, 5)).await, "Created");
+    for (id, settings, expected) in [
+        (
+            2,
+            json!({ "name_claim": "sub", "audiences": ["ledger", "other"] }),
+            "Created",
+        ),
+        (
+            3,
+            json!({ "name_claim": "sub", "audiences": ["other"] }),
+            "API-0018",
+        ),
+        (
+            4,
+            json!({ "name_claim": "sub", "name_prefix": "bank." }),
+            "API-0018",
+        ),
+        (5, json!({ "name_claim": "sub" }), "Created"),
+    ] {
+        provider.trust(&bank, settings).await;
+        assert_eq!(stream.book(wire_transfer(id, 1, 2, 5)).await, expected);
+    }
     bank.post(&bank.root, "/v1/access/issuers/bank/end", json!({}))
         .await
         .ok();
-    assert_eq!(stream.book(wire_transfer(2, 1, 2, 5)).await, "API-0018");
+    assert_eq!(stream.book(wire_transfer(6, 1, 2, 5)).await, "API-0018");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_to_administrator_revokes_what_a_security_officer_could_have_kept() {
+    let (bank, provider) = (Bank::empty().await, Provider::start().await);
+    let officer = bank.program("olga", &["security_officer"]).await;
+    let issue = async |name: &str| {
+        let issued = bank
+            .post(&officer, "/v1/access/keys", json!({ "name": name }))
+            .await
+            .ok();
+        text(&issued["key"]).to_owned()
+    };
+    let promote = async |name: &str| {
+        let path = format!("/v1/access/actors/{name}");
+        bank.put(&bank.root, &path, json!({ "roles": ["administrator"] }))
+            .await
+            .ok()["warnings"]
+            .is_array()
+    };
+
+    // Keys that an administrator issued stay.
+    let own = bank.program("shop", &["teller"]).await;
+    assert!(!promote("shop").await);
+    assert_eq!(who(&bank, &own).await, "shop");
+
+    add_person(&bank, "anna", "teller").await;
+    let kept = issue("anna").await;
+    assert!(promote("anna").await);
+    assert_eq!(bank.get(&kept, "/v1/ledgers").await.status, 401);
+
+    // The officer's own issuer claims a person by name.
+    bank.put(&officer, "/v1/access/issuers/bank", provider.settings(json!({})))
+        .await
+        .ok();
+    add_person(&bank, "bela", "teller").await;
+    assert_eq!(provider.becomes(&bank, "1", "bela").await, "bela");
+    assert!(promote("bela").await);
+    assert_eq!(provider.becomes(&bank, "1", "bela").await, "422");
+
+    let settings =
+        json!({ "roles_claim": "groups", "role_names": { "chiefs": "administrator" }, "adds_people": true });
+    provider.trust(&bank, settings).await;
+    assert_eq!(provider.becomes(&bank, "2", "cora").await, "cora");
+    let kept = issue("cora").await;
+    let session = provider
+        .sign_on(&bank, json!({ "sub": "2", "groups": ["chiefs"] }))
+        .await
+        .ok();
+    assert_eq!(
+        bank.get(text(&session["key"]), "/v1/access/me").await.ok()["roles"],
+        json!(["administrator"])
+    );
+    assert_eq!(bank.get(&kept, "/v1/ledgers").await.status, 401);
 }

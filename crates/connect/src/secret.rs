@@ -34,12 +34,12 @@ impl Secret {
         Self(text.into())
     }
 
-    /// The first line of a file.
+    /// The first line of a file, which may have a byte order mark or be in UTF-16.
     ///
     /// # Errors
     /// [`SecretError`], which names the file.
     pub fn from_file(path: &Path) -> Result<Self, SecretError> {
-        let text = std::fs::read_to_string(path).map_err(|source| SecretError::Unreadable {
+        let text = toml_file::read_text(path).map_err(|source| SecretError::Unreadable {
             path: path.to_owned(),
             source,
         })?;
@@ -97,6 +97,7 @@ mod tests {
             " a b ",
             "spaces belong to it"
         );
+        assert_eq!(read("c", "\u{feff}key\r\n").expect("it has one"), "key");
         for text in ["", "\n", "\nsecond\n"] {
             let error = read("void", text).expect_err("it is empty").to_string();
             assert!(error.ends_with("void is empty"), "{error}");

@@ -44,6 +44,8 @@ pub struct PortError {
     pub text: String,
     /// Whether the same call may be made again as it is; it always may where ids decide.
     pub retryable: bool,
+    /// Whether the ledger answered that the user may not make the call. Nothing of that call was done.
+    pub is_denied: bool,
     /// What lies below, if anything.
     #[source]
     pub source: Option<Box<dyn std::error::Error + Send + Sync>>,
@@ -56,6 +58,7 @@ impl PortError {
         Self {
             text: text.into(),
             retryable,
+            is_denied: false,
             source: None,
         }
     }
@@ -119,6 +122,9 @@ pub enum PaymentsError {
     /// Reading failed, or the file was changed meanwhile.
     #[error("PAY-0013: reading failed")]
     Read(#[source] std::io::Error),
+    /// The user's roles or policies do not allow a call.
+    #[error("PAY-0014: the ledger denied a request, and booked nothing of it: {0}")]
+    Denied(String),
 }
 
 impl PaymentsError {
@@ -139,6 +145,7 @@ impl PaymentsError {
             Self::TooLarge { .. } => "PAY-0011",
             Self::Ledger { .. } => "PAY-0012",
             Self::Read(_) => "PAY-0013",
+            Self::Denied(_) => "PAY-0014",
         }
     }
 
@@ -169,7 +176,10 @@ impl PaymentsError {
 
 impl From<PortError> for PaymentsError {
     fn from(error: PortError) -> Self {
-        Self::Port(error)
+        match error.is_denied {
+            true => Self::Denied(error.text),
+            false => Self::Port(error),
+        }
     }
 }
 
@@ -206,6 +216,7 @@ mod tests {
                 text: "has another scale".to_owned(),
             },
             PaymentsError::Read(std::io::Error::other("was changed")),
+            PaymentsError::Denied("you may not do this".to_owned()),
         ];
         for (number, error) in (1..).zip(&all) {
             assert_eq!(error.code(), format!("PAY-{number:04}"));

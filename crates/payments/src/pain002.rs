@@ -291,7 +291,7 @@ fn not_answered() -> Issue {
         line: 0,
         path: String::new(),
         reason: Reason::Narrative,
-        text: "the import broke off before the ledger answered; importing the file again is safe and tells"
+        text: "the import stopped before this payment had a result; importing the file again is safe"
             .to_owned(),
     }
 }

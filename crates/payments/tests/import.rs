@@ -246,7 +246,7 @@ fn an_import_that_broke_off_tells_what_was_answered() {
     assert_eq!(text.matches("<TxSts>RJCT</TxSts>").count() as u64, totals.refused);
     assert_eq!(text.matches("<TxSts>PDNG</TxSts>").count() as u64, totals.pending);
     assert!(text.contains("<GrpSts>PART</GrpSts>") && text.contains("<DtldSts>PDNG</DtldSts>"));
-    assert!(text.contains("the import broke off before the ledger answered"));
+    assert!(text.contains("the import stopped before this payment had a result"));
     // Before booking there is nothing to tell.
     let mut port = MemoryLedger {
         fail_at: Some(1),

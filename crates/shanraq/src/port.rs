@@ -1,6 +1,6 @@
 //! The ledger as imports and statements need it, over gRPC. Owns: nothing but the conversion.
 
-use crate::remote::Remote;
+use crate::remote::{Denied, Remote};
 use anyhow::Error;
 use ledger::{
     Account, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription, RowKind, RowNumber,
@@ -218,7 +218,11 @@ impl StatementPort for GrpcPort {
 }
 
 fn fault(error: Error) -> PortError {
-    PortError::new(format!("{error:#}"), true)
+    let is_denied = error.is::<Denied>();
+    PortError {
+        is_denied,
+        ..PortError::new(format!("{error:#}"), !is_denied)
+    }
 }
 
 fn unreadable(error: ConvertError) -> PortError {

@@ -110,6 +110,9 @@ impl Remote {
                     Err(status) => status,
                 };
                 doubtful |= is_doubtful(&status);
+                if status.code() == Code::PermissionDenied && !doubtful {
+                    bail!(Denied(told(&status, doubtful)));
+                }
                 if !retryable(&status) || tokio::time::Instant::now() >= deadline {
                     bail!("{}", told(&status, doubtful));
                 }
@@ -118,6 +121,11 @@ impl Remote {
         })
     }
 }
+
+/// The node refused a call because the user may not make it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Denied(String);
 
 /// Host and port of an address that may be a URL.
 pub fn place(to: &str) -> Result<Address> {

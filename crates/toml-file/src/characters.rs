@@ -72,7 +72,7 @@ enum Within {
 }
 
 /// The first character that cannot be where it is. `is_whole` is false where bytes that are no text have become U+FFFD.
-pub fn first_fault(text: &str, is_whole: bool) -> Option<FaultyCharacter> {
+pub fn first_fault(text: &str, is_whole: bool, comment: &str) -> Option<FaultyCharacter> {
     let (mut line, mut column) = (1, 0);
     let mut place = Within::Outside;
     // Characters that belong to what came before: further quotes, or what a backslash protects.
@@ -90,7 +90,7 @@ pub fn first_fault(text: &str, is_whole: bool) -> Option<FaultyCharacter> {
             continue;
         }
         match place {
-            Within::Outside if letter == '#' => place = Within::Comment,
+            Within::Outside if text[at..].starts_with(comment) => place = Within::Comment,
             Within::Outside if matches!(letter, '"' | '\'') => {
                 let by_three = run(&text[at..], letter) >= 3;
                 taken = if by_three { 2 } else { 0 };
@@ -159,7 +159,7 @@ mod tests {
             ("key–file = 1", "line 1, column 4", "type - instead"),
             ("dir\u{435}ctory = 1", "line 1, column 4", "(U+0435)"),
         ] {
-            let fault = first_fault(text, true).expect(text).to_string();
+            let fault = first_fault(text, true, "#").expect(text).to_string();
             assert!(
                 fault.starts_with(place) && fault.contains(said),
                 "{text}: {fault}"
@@ -178,7 +178,7 @@ mod tests {
             "a = '\\' # ü\n",
         ] {
             toml::from_str::<toml::Table>(text).expect(text);
-            assert_eq!(first_fault(text, true), None, "{text}");
+            assert_eq!(first_fault(text, true, "#"), None, "{text}");
         }
     }
 }

@@ -18,12 +18,34 @@ use std::path::Path;
 /// The file cannot be read; or, as [`ErrorKind::InvalidData`], it holds what TOML cannot have and eyes cannot see: the message names
 /// line, column and what to type instead.
 pub fn read_to_string(path: &Path) -> Result<String> {
-    let invalid = |reason: String| Error::new(ErrorKind::InvalidData, reason);
-    let (text, is_whole) = decode(&std::fs::read(path)?).map_err(|reason| invalid(reason.to_owned()))?;
-    match characters::first_fault(&text, is_whole) {
+    read_source(path, "#")
+}
+
+/// [`read_to_string`] for another language that is ASCII outside its strings and comments. `comment` begins a comment.
+///
+/// # Errors
+/// As [`read_to_string`].
+pub fn read_source(path: &Path, comment: &str) -> Result<String> {
+    let (text, is_whole) = decode(&std::fs::read(path)?).map_err(invalid)?;
+    match characters::first_fault(&text, is_whole, comment) {
         None => Ok(text),
-        Some(fault) => Err(invalid(fault.to_string())),
+        Some(fault) => Err(invalid(fault)),
     }
+}
+
+/// Reads any text in UTF-8 or UTF-16, and drops its byte order mark.
+///
+/// # Errors
+/// The file cannot be read, or is in another encoding.
+pub fn read_text(path: &Path) -> Result<String> {
+    match decode(&std::fs::read(path)?).map_err(invalid)? {
+        (text, true) => Ok(text),
+        (_, false) => Err(invalid("the file is not in UTF-8; save it as UTF-8")),
+    }
+}
+
+fn invalid(reason: impl ToString) -> Error {
+    Error::new(ErrorKind::InvalidData, reason.to_string())
 }
 
 /// The text, and whether every byte of it could be read; what could not has become U+FFFD.

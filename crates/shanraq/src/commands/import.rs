@@ -270,7 +270,7 @@ impl Summary {
             "{file}: {settled} settled, {already_settled} settled before, {refused} refused"
         )];
         if self.pending > 0 {
-            lines[0] += &format!(", {} not answered", self.pending);
+            lines[0] += &format!(", {} without a result", self.pending);
         }
         if self.waiting > 0 {
             lines[0] += &format!(", {} wait for their day", self.waiting);
@@ -392,7 +392,10 @@ pub fn payments_file(
         Err(ImportFailure { error, report: None }) => {
             let is_ledger = matches!(
                 error,
-                PaymentsError::Port(_) | PaymentsError::Answer(_) | PaymentsError::Ledger { .. }
+                PaymentsError::Port(_)
+                    | PaymentsError::Answer(_)
+                    | PaymentsError::Ledger { .. }
+                    | PaymentsError::Denied(_)
             );
             let said = if is_ledger { broke_off() } else { refused(name) };
             return Err(error).context(said);

@@ -6,6 +6,7 @@ use crate::output;
 use crate::remote::RemoteArgs;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use connect::Secret;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -84,7 +85,8 @@ struct Set {
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
-    let (theirs, role) = text.split_once('=').ok_or("write THEIRS=ROLE")?;
+    // A group may be an LDAP name, such as CN=Tellers,OU=Groups.
+    let (theirs, role) = text.rsplit_once('=').ok_or("write THEIRS=ROLE")?;
     Ok((theirs.to_owned(), role.to_owned()))
 }
 
@@ -121,16 +123,30 @@ fn asked(set: &Set) -> Result<Value> {
         "adds_people": set.add_people,
     });
     // A node of the previous release refuses these fields, so they are sent only when they are used.
-    if set.max_age.is_some() || !set.second_factor_acr.is_empty() || !set.second_factor_amr.is_empty() {
-        asked["max_age"] = json!(set.max_age);
-        asked["second_factor_acr"] = json!(set.second_factor_acr);
-        asked["second_factor_amr"] = json!(set.second_factor_amr);
+    for (name, value, is_used) in [
+        ("max_age", json!(set.max_age), set.max_age.is_some()),
+        (
+            "second_factor_acr",
+            json!(set.second_factor_acr),
+            !set.second_factor_acr.is_empty(),
+        ),
+        (
+            "second_factor_amr",
+            json!(set.second_factor_amr),
+            !set.second_factor_amr.is_empty(),
+        ),
+    ] {
+        if is_used {
+            asked[name] = value;
+        }
     }
-    let secret = set.secret_file.as_ref().map(|file| {
-        let secret = std::fs::read_to_string(file);
-        secret.with_context(|| format!("--secret-file: {}", file.display()))
-    });
-    let secret = secret.transpose()?.map(|secret| secret.trim_end().to_owned());
+    let secret = set
+        .secret_file
+        .as_deref()
+        .map(Secret::from_file)
+        .transpose()
+        .context("--secret-file")?;
+    let secret = secret.map(|secret| secret.reveal().trim_end().to_owned());
     let authorities = set.issuer_authorities.as_ref();
     let authorities = authorities.map(|file| file.display().to_string());
     for (name, value) in [

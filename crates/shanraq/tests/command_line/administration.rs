@@ -112,3 +112,55 @@ fn control_characters_in_stored_text_never_reach_the_terminal() {
         format!("// {HOSTILE}\n")
     );
 }
+
+#[test]
+fn each_option_of_an_issuer_works_alone_and_a_group_may_be_an_ldap_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, root) = closed(&folder.path().join("data"), folder.path());
+    let set = "issuer set bank --url http://127.0.0.1:1 --client ledger --redirect http://localhost/login/bank/back";
+    for option in [
+        "--max-age 60",
+        "--second-factor-acr gold",
+        "--second-factor-amr hwk",
+        "--role CN=Tellers,OU=Groups=teller",
+    ] {
+        root.does(&node, &format!("{set} {option}"));
+    }
+    let listed = root.does(&node, "issuer list --json").json();
+    assert_eq!(
+        listed[0]["role_names"],
+        json!({ "CN=Tellers,OU=Groups": "teller" })
+    );
+    Said::of(&mut root.command(&node, &format!("{set} --role tills=head-teller!")))
+        .refuses(1, &["role_names/tills"]);
+}
+
+#[test]
+fn a_policy_file_may_have_any_comment_and_an_import_says_that_a_policy_denied_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, root) = closed(&folder.path().join("data"), folder.path());
+    for (name, text) in [
+        (
+            "limit.cedar",
+            "// Größe: the teller’s \"limit, 10 €\nforbid (principal, action, resource) when { context.amount > 1000 };",
+        ),
+        (
+            "bank.toml",
+            "[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n\
+            [[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n",
+        ),
+        (
+            "pay.csv",
+            "payment_id,debtor_account,creditor_account,amount,currency\n1,KZ719980000000009001,DE89370400440532013000,50.00,EUR\n",
+        ),
+    ] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    let run = |line| Said::of(root.command(&node, line).current_dir(folder.path()));
+    assert_eq!(run("policy apply limit.cedar").code, 0);
+    let imported = run("import --mapping bank.toml pay.csv");
+    assert!(
+        imported.code == 1 && imported.out.contains("PAY-0014"),
+        "{imported:#?}"
+    );
+}

@@ -102,7 +102,7 @@ pub fn run(args: &PolicyArgs) -> Result<bool> {
 }
 
 fn read(file: &Path) -> Result<String> {
-    toml_file::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))
+    toml_file::read_source(file, "//").with_context(|| format!("cannot read {}", file.display()))
 }
 
 fn compiled(text: &str, file: &Path) -> Result<Policies> {
@@ -203,7 +203,13 @@ impl Explain {
             return Ok(true);
         }
         let mut of = self.of.clone();
-        of.complete(|id| stored_account(ledger, id));
+        of.complete(|id| {
+            let account = stored_account(ledger, id);
+            if account.is_none() {
+                eprintln!("warning: account {id} does not exist or you may not read it, so give its ledger, owner and code as options");
+            }
+            account
+        });
         let evaluator = auth::evaluator(&stored_policies(ledger)?, &user, action, of.environment()?);
         let decision = evaluator.explain(&of.event());
         let because = match (decision.because.is_empty(), decision.is_allowed) {
@@ -263,7 +269,9 @@ fn test(file: &Path, cases: Option<&Path>, json: bool) -> Result<bool> {
     let policies = compiled(&read(file)?, file)?;
     let cases = match cases {
         Some(path) => {
-            toml::from_str::<Cases>(&read(path)?)
+            let text =
+                toml_file::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+            toml::from_str::<Cases>(&text)
                 .with_context(|| path.display().to_string())?
                 .case
         }

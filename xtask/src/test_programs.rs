@@ -70,6 +70,7 @@ fn install_tools() -> Result<()> {
     let tools = [
         ("chromium-headless-shell", "chromium-headless-shell"),
         ("curl", "curl"),
+        ("etcd", "etcd-server"),
         ("lego", "lego"),
         ("node", "nodejs"),
         ("npm", "npm"),

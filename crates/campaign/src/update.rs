@@ -2,7 +2,7 @@
 //! what must hold meanwhile. Must not: know what either program does inside.
 //!
 //! The earlier program makes the cluster and keeps it; nodes and projections of it and of the new one live side by side until all
-//! are new. Only then the new rules come into force. Each new node also gets a listener for members, which the earlier ones do not know.
+//! are new. Only then the new rules come into force. Each new node also gets a listener for members, if it had none.
 
 use crate::history::{check, check_reads};
 use crate::load::{Clients, Record, THINK, World, settle};
@@ -92,11 +92,14 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// What rendering the files anew would add. The earlier program refuses it, so it must not start again.
+    /// Adds the members' port where the earlier program rendered none. That program refuses the setting, so it must not start again.
     fn give_members_port(&self, host: &str) -> Result<()> {
         let file = self.directory.join(host).join("etc/node.toml");
         let text =
             std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+        if text.contains("\nmembers_port") {
+            return Ok(());
+        }
         let with = text.replacen(
             "[cluster]\n",
             &format!("[cluster]\nmembers_port = {MEMBERS_PORT}\n"),
@@ -140,15 +143,19 @@ pub async fn run(old: &Path, new: &Path, directory: &Path, seed: u64) -> Result<
     client.submit_accounts(world.accounts()).await?;
     let mut clients = Clients::start(&record, &addresses, world, seed, THINK).await?;
 
+    // Scheduled transfers came with the newest rules that clients can observe.
+    let has_old_rules = client.submit_transfers(vec![scheduled(world, 1)]).await.is_err();
     let before = tokio::task::block_in_place(|| update(&cluster))?;
     clients.check()?;
-    ensure!(before.is_err(), "rules came into force beside an earlier program");
-    let waiting = scheduled(world);
-    let early = client.submit_transfers(vec![waiting]).await;
-    ensure!(
-        early.is_err(),
-        "a scheduled transfer was taken before its rules were in force: {early:?}"
-    );
+    let waiting = scheduled(world, 2);
+    if has_old_rules {
+        ensure!(before.is_err(), "rules came into force beside an earlier program");
+        let early = client.submit_transfers(vec![waiting]).await;
+        ensure!(
+            early.is_err(),
+            "a scheduled transfer was taken before its rules were in force: {early:?}"
+        );
+    }
     tokio::task::block_in_place(|| cluster.cluster(new, "activate", &[]))?;
     let taken = client.submit_transfers(vec![waiting]).await?;
     ensure!(taken[0].result.name() == "created", "{taken:?}");
@@ -197,13 +204,13 @@ fn update(cluster: &Cluster<'_>) -> Result<Result<String>> {
     Ok(early)
 }
 
-fn scheduled(world: World) -> Transfer {
+fn scheduled(world: World, number: u128) -> Transfer {
     let accounts = world.accounts();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let tomorrow = now.unwrap_or_default() + Duration::from_secs(86_400);
     let ids: Vec<AccountId> = accounts.iter().take(2).map(|account| account.id).collect();
     Transfer {
-        id: TransferId(u128::MAX - 1),
+        id: TransferId(u128::MAX - number),
         debit_account_id: ids[0],
         credit_account_id: ids[1],
         amount: Amount(1),

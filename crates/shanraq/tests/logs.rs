@@ -212,6 +212,10 @@ fn every_line_reaches_the_store_once_whatever_befalls_it_and_the_shipper() {
     host.write("postgresql/postgresql-Tue.json", &format!("{of_postgres}\n"));
     let rsyslog = Rsyslog::start(&file);
     wait("the store is asked", || store.lock().unwrap().turned_away > 0);
+    wait("the shipper has logged the refusal", || {
+        let logged = host.does(&["logs", "--dir", ".", "--service", "shipper"]);
+        String::from_utf8_lossy(&logged.stdout).contains("LOG-0001")
+    });
     drop(rsyslog);
     host.write("node.log", &node_lines(LINES / 2..LINES));
     host.write(

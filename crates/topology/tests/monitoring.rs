@@ -127,8 +127,19 @@ fn every_operation_on_the_books_counts_in_the_right_budget() {
     };
     let (book, read) = (chosen("book"), chosen("read"));
     let mut seen = 0;
-    for row in table.split("Operation::new(").skip(1) {
-        let permission = row.split(", ").nth(1).unwrap_or_default();
+    let actions = fs::read_to_string(root().join("crates/auth/src/action.rs")).unwrap();
+    for row in table.split("Operation::").skip(1) {
+        let mut permission = row.split(", ").nth(1).unwrap_or_default();
+        if let Some(name) = permission.strip_prefix("action::") {
+            let definition = actions.split_once(&format!("pub const {name}:")).unwrap().1;
+            permission = definition
+                .split_once("Permission::")
+                .unwrap()
+                .1
+                .split(',')
+                .next()
+                .unwrap();
+        }
         let sort = match permission {
             "Post" | "ManageAccounts" => &book,
             "ReadBooks" if !row.contains("\"feed\"") => &read,

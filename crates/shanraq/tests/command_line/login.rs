@@ -131,10 +131,10 @@ fn somebody_who_was_invited_logs_in_and_stays_so_when_the_node_starts_anew() {
     let answers = [invitation.trim(), PASSWORD, PASSWORD];
     let said = aida.answers(&node, "login --invited", &answers, |said| {
         secret = shown_secret(said);
-        Some(app(&secret, -1))
+        Some(app(&secret, 0))
     });
     assert!(said.contains("good for one login without the app"), "{said}");
-    let code = app(&secret, 0);
+    let code = app(&secret, 1);
     aida.answers(&node, "login aida", &[PASSWORD, &code], |_| None);
     drop(node);
 

@@ -34,16 +34,16 @@ impl Secret {
         Self(text.into())
     }
 
-    /// The first line of a file, which may have a byte order mark or be in UTF-16.
+    /// The first line of a file, without a byte order mark.
     ///
     /// # Errors
     /// [`SecretError`], which names the file.
     pub fn from_file(path: &Path) -> Result<Self, SecretError> {
-        let text = toml_file::read_text(path).map_err(|source| SecretError::Unreadable {
+        let text = std::fs::read_to_string(path).map_err(|source| SecretError::Unreadable {
             path: path.to_owned(),
             source,
         })?;
-        match text.lines().next() {
+        match text.trim_start_matches('\u{feff}').lines().next() {
             Some(line) if !line.is_empty() => Ok(Self::new(line)),
             _ => Err(SecretError::Empty {
                 path: path.to_owned(),

@@ -33,17 +33,6 @@ pub fn read_source(path: &Path, comment: &str) -> Result<String> {
     }
 }
 
-/// Reads any text in UTF-8 or UTF-16, and drops its byte order mark.
-///
-/// # Errors
-/// The file cannot be read, or is in another encoding.
-pub fn read_text(path: &Path) -> Result<String> {
-    match decode(&std::fs::read(path)?).map_err(invalid)? {
-        (text, true) => Ok(text),
-        (_, false) => Err(invalid("the file is not in UTF-8; save it as UTF-8")),
-    }
-}
-
 fn invalid(reason: impl ToString) -> Error {
     Error::new(ErrorKind::InvalidData, reason.to_string())
 }

@@ -258,7 +258,7 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
             .takes("CreateTransaction").parameters(&["IdempotencyKey"]).refuses(&[422]))
         .grpc("CreateTransaction"),
     // A stream may also open accounts and describe ledgers: each of its requests needs what the operation alone would.
-    Operation::of(Writer, action::SUBMIT, "Create accounts and transfers, any number of requests under way at once.")
+    Operation::of(Writer, action::SUBMIT, "Create accounts and transfers, with any number of requests in flight.")
         .changes_state().audited()
         .grpc("Submit"),
     Operation::of(Reader, action::LOOKUP_ACCOUNTS, "Accounts by id, in the order asked; missing ones are left out.")
@@ -336,7 +336,7 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
     Operation::new(AnyNode, Watch, "status", "How the node is, and who writes as far as it knows.")
         .rest(Rest::new("GET", "/status", || get(handlers::status), Schema("NodeStatus")))
         .grpc("Status"),
-    Operation::new(Writer, Operate, "handover", "The writer answers what it took in and gives its place up; its process starts anew.")
+    Operation::new(Writer, Operate, "handover", "The writer finishes its pending requests and steps down. Its process then restarts.")
         .changes_state().audited()
         .rest(Rest::new("POST", "/cluster/handover", || post(handlers::handover), Schema("NodeStatus"))
             .parameters(&["To"]).refuses(&[400, 404, 503, 504])),
@@ -354,7 +354,7 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
         .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/open", || post(access::open), Schema("GivenKey"))
             .takes("OpenAccess").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),
-    Operation::new(Writer, Nothing, "recoverAccess", "A new key for an administrator, given to whoever has the ledger's key file.")
+    Operation::new(Writer, Nothing, "recoverAccess", "Issue a new administrator key to the holder of the ledger's key file.")
         .changes_state().audited()
         .rest(Rest::new("POST", "/v1/access/recover", || post(access::recover), Schema("GivenKey"))
             .takes("RecoverAccess").at_most(SMALL_BODY_BYTES_MAX).refuses(&[422])),

@@ -247,6 +247,7 @@ async fn the_id_tokens_of_common_providers_add_people_with_their_roles() {
         ("Entra ID", "preferred_username", "groups", "anna.lee@localhost",
             json!({ "sub": "AAAAAAAAAAAAAAAAAAAAAIkzqFVrSaSaFHy782bbtaQ", "preferred_username": "Anna.Lee@localhost", "groups": ["tills"] })),
         ("Entra ID", "email", "roles", "bo@localhost", json!({ "sub": "b-_Q", "email": "Bo@localhost", "xms_edov": true, "roles": ["tills"] })),
+        ("Entra ID", "oid", "roles", "690222be-", json!({ "sub": "c-_Q", "oid": "690222be-ff1a-4d56-abd1-7e4f7d38e474", "roles": ["tills"] })),
         ("Okta", "sub", "groups", "00uid4bxxw6i6tv4m0g3", json!({ "sub": "00uid4BxXw6I6TV4m0g3", "groups": ["Everyone", "tills"] })),
         ("Auth0", "sub", "http://localhost/roles", "auth0-5f7c8ec7-", json!({ "sub": "auth0|5f7c8ec7", "http://localhost/roles": ["tills"] })),
         ("Keycloak", "preferred_username", "realm_access.roles", "kim",

@@ -6,6 +6,7 @@ mod printing;
 mod address;
 mod administration;
 mod amount;
+mod archive_line;
 mod archive_points;
 mod archive_store;
 mod archiving;

@@ -1,8 +1,9 @@
 //! `shanraq backup`: what an archive holds, and a stopped node's ledger brought into one.
 
 use super::backup_points::{self, PointAction};
+use crate::archive_line::LineArgs;
 use crate::archive_points;
-use crate::archive_store::{LineArgs, StoreArgs};
+use crate::archive_store::StoreArgs;
 use crate::commands::verify::hex;
 use crate::data_directory::require_ledger;
 use crate::filling::{lock, open_local, read_keys};

@@ -2,7 +2,8 @@
 //! ledger goes its own way from there.
 
 use crate::address;
-use crate::archive_store::{LineArgs, StoreArgs};
+use crate::archive_line::LineArgs;
+use crate::archive_store::StoreArgs;
 use crate::commands::backup::moment;
 use crate::commands::past;
 use crate::commands::serve::removing_at_stop;

@@ -107,6 +107,12 @@ pub enum PostgresError {
     /// Sessions of ours that were given up still wait at the server for a standby; another would be one more.
     #[error("PGJ-0015: {0} sessions of ours wait at the server for a standby: none confirms what it commits")]
     Crowded(i64),
+    /// An import has claimed the journal and has not finished.
+    #[error(
+        "PGJ-0016: the journal is incomplete: `shanraq migrate` or `shanraq restore` is still filling it, or was interrupted; \
+         repeat that command, or empty the journal with `drop schema shanraq cascade` and `shanraq journal migrate`"
+    )]
+    Incomplete,
 }
 
 impl PostgresError {
@@ -129,6 +135,7 @@ impl PostgresError {
             Self::Answer { .. } => "PGJ-0013",
             Self::Unconfirmed(_) => "PGJ-0014",
             Self::Crowded(_) => "PGJ-0015",
+            Self::Incomplete => "PGJ-0016",
         }
     }
 
@@ -303,9 +310,10 @@ mod tests {
             },
             PostgresError::Answer { action, reason },
             PostgresError::Unconfirmed(Box::new(setting)),
+            PostgresError::Incomplete,
         ];
         let codes: Vec<_> = errors.iter().map(PostgresError::code).collect();
-        let numbers = [3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14];
+        let numbers = [3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16];
         assert_eq!(codes, numbers.map(|number| format!("PGJ-{number:04}")));
         for error in &errors {
             assert!(

@@ -5,17 +5,18 @@ mod import;
 
 use crate::append::{Parcel, Statements};
 use crate::chunks::{PREFIX_BYTES, complete, fits};
+use crate::claim::{Replacing, claim, claimant, require_complete};
 use crate::link::{AbortHandle, Link, Purpose, scalar};
 use crate::reader::FinalHead;
 use crate::schema::{check_version, ensure_partitions, partition_heights};
 use crate::seek::TIMELINE;
 use crate::settings::take_back;
-use crate::tables::{Mark, Uuid, block, last_final, visible};
+use crate::tables::{Mark, block, last_final, visible};
 use crate::{ConnectOptions, PostgresError, PostgresOptions, PostgresReader};
 use futures::future::try_join3;
 use journal::{
-    AppendError, Block, BlockHash, BlockReader, Draft, Head, Journal, JournalError, Opener, Sealer, ShardId,
-    Term, WriterId, epoch_draft,
+    AppendError, Block, BlockHash, BlockReader, Draft, Head, Journal, JournalError, Opener, Sealer, Term,
+    WriterId, epoch_draft,
 };
 use ledger::{Height, TimestampNs};
 use std::io;
@@ -24,7 +25,7 @@ use std::time::Duration;
 use storage::KeyRing;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::types::Type;
 
 /// How often an epoch block meets another block before the attempt is given up. The claim lets each writer before
 /// land one block more at most.
@@ -39,8 +40,10 @@ pub struct PostgresJournal {
     keys: KeyRing,
     sealer: Sealer,
     session: Option<WriterSession>,
-    /// The claim that every append checks.
-    claim: Option<Claim>,
+    /// The term that was begun here.
+    term: Option<Term>,
+    /// The id under which an unfinished import holds the claim, also through a term of its own.
+    importer: Option<WriterId>,
     head: Head,
     final_head: Arc<FinalHead>,
     reader: Arc<PostgresReader>,
@@ -63,24 +66,6 @@ struct WriterSession {
     statements: Option<Statements>,
 }
 
-/// For what the journal was claimed.
-#[derive(Clone, Copy, Debug)]
-enum Claim {
-    /// Blocks of one term.
-    Term(Term),
-    /// Blocks of any terms, as they stand in another journal.
-    Import(WriterId),
-}
-
-impl Claim {
-    fn claimant(self) -> WriterId {
-        match self {
-            Self::Term(term) => term.writer,
-            Self::Import(claimant) => claimant,
-        }
-    }
-}
-
 struct Stopped {
     why: PostgresError,
     /// The block whose outcome is unknown, if one is.
@@ -91,7 +76,7 @@ impl PostgresJournal {
     /// Connects, checks schema and settings, and finds the last final block. Writes nothing.
     ///
     /// # Errors
-    /// [`PostgresError`].
+    /// [`PostgresError`]; `Incomplete` while an import has not finished.
     pub fn open(options: PostgresOptions, keys: KeyRing) -> Result<Self, PostgresError> {
         Self::open_abortable(options, keys, AbortHandle::default())
     }
@@ -110,8 +95,17 @@ impl PostgresJournal {
     }
 
     fn try_open(options: PostgresOptions, keys: KeyRing, abort: AbortHandle) -> Result<Self, PostgresError> {
-        options.durability.check()?;
         let mut session = WriterSession::open(&options, &abort)?;
+        require_complete(&mut session.link, options.shard)?;
+        Self::with_session(session, options, keys, abort)
+    }
+
+    fn with_session(
+        mut session: WriterSession,
+        options: PostgresOptions,
+        keys: KeyRing,
+        abort: AbortHandle,
+    ) -> Result<Self, PostgresError> {
         let final_head = Arc::new(FinalHead::default());
         let reader = PostgresReader::sharing(&options, keys.clone(), final_head.clone());
         let mut head = Head::default();
@@ -130,7 +124,8 @@ impl PostgresJournal {
         Ok(Self {
             sealer: Sealer::new(&keys, options.shard),
             session: Some(session),
-            claim: None,
+            term: None,
+            importer: None,
             head,
             final_head,
             reader: Arc::new(reader),
@@ -178,13 +173,13 @@ impl PostgresJournal {
     fn check(&self, term: Term, draft: &Draft) -> Result<(), AppendError> {
         let refuse = |error| Err(AppendError::Fatal(error));
         let head = &self.head;
-        let is_begun = match self.claim {
-            Some(Claim::Term(ours)) => term == ours,
+        let is_begun = match (self.term, self.importer) {
+            (Some(ours), _) => term == ours,
             // The rule of every journal: the same term as before, or one above it.
-            Some(Claim::Import(_)) => {
+            (None, Some(_)) => {
                 (term.epoch, term.writer) == (head.epoch, head.writer) || term.epoch > head.epoch
             }
-            None => false,
+            (None, None) => false,
         };
         if !is_begun {
             return refuse(JournalError::Draft("its term was not begun here"));
@@ -213,7 +208,7 @@ impl PostgresJournal {
         let parcel = Parcel {
             shard: self.options.shard,
             before: &self.head,
-            claimant: self.claim.expect("the journal was claimed").claimant(),
+            claimant: self.importer.unwrap_or(term.writer),
         };
         let session = self.session.as_mut().expect("it was just made ready");
         let statements = session.statements.as_ref().expect("they were just made ready");
@@ -264,9 +259,14 @@ impl PostgresJournal {
         let top = visible(&mut session.link, shard)?;
         let height = top.map_or(Height(0), |mark| mark.height);
         session.partitions_until = ensure_partitions(&mut session.link, Height(height.0 + 1))?;
-        let epoch = session.claim(shard, top.map_or(0, |mark| mark.epoch), writer)?;
+        let (ours, replacing) = match self.importer {
+            Some(importer) => (importer, Replacing::Only(Some(importer))),
+            None => (writer, Replacing::AnyWriter),
+        };
+        let above = top.map_or(0, |mark| mark.epoch);
+        let epoch = claim(&mut session.link, shard, above, ours, replacing)?;
         let term = Term { epoch, writer };
-        self.claim = Some(Claim::Term(term));
+        self.term = Some(term);
         for _ in 0..CONFLICTS_MAX {
             let last = self.visible_block()?;
             self.head = last.as_ref().map(Head::of).unwrap_or_default();
@@ -277,7 +277,7 @@ impl PostgresJournal {
                 // A block of a writer before us landed there meanwhile; under our claim it was its last.
                 Err(PostgresError::Superseded(_)) => {
                     let session = self.session.as_mut().expect("it is open");
-                    if session.claimant(shard)? != Some(writer) {
+                    if claimant(&mut session.link, shard)? != Some(ours) {
                         return Err(PostgresError::Superseded("a later term was claimed"));
                     }
                 }
@@ -321,7 +321,7 @@ impl PostgresJournal {
         };
         tracing::warn!(code = why.code(), error = %why, outcome = %error, "the journal in PostgreSQL stopped");
         self.session = None;
-        self.claim = None;
+        self.term = None;
         self.stopped = Some(Stopped { why, unsettled });
         error
     }
@@ -329,6 +329,7 @@ impl PostgresJournal {
 
 impl WriterSession {
     fn open(options: &PostgresOptions, abort: &AbortHandle) -> Result<Self, PostgresError> {
+        options.durability.check()?;
         let mut link = Link::open(&options.connect, Purpose::Append, abort.clone())?;
         let server = check_server(&mut link, &options.connect.target())?;
         check_version(&mut link)?;
@@ -339,32 +340,6 @@ impl WriterSession {
             statements: None,
             link,
         })
-    }
-
-    /// Claims the next term above `above`, and gives its epoch.
-    fn claim(&mut self, shard: ShardId, above: u64, writer: WriterId) -> Result<u64, PostgresError> {
-        let (shard, above) = (shard.0 as i32, above as i64);
-        let epoch: i64 = self.link.change("claim the next term", async |client| {
-            let sql = "select shanraq.claim_term($1, $2, $3)";
-            let parameters: [(&(dyn ToSql + Sync), Type); 3] = [
-                (&shard, Type::INT4),
-                (&above, Type::INT8),
-                (&Uuid(writer), Type::UUID),
-            ];
-            client.query_typed_one(sql, &parameters).await?.try_get(0)
-        })?;
-        Ok(epoch as u64)
-    }
-
-    /// Whose claim stands.
-    fn claimant(&mut self, shard: ShardId) -> Result<Option<WriterId>, PostgresError> {
-        let shard = shard.0 as i32;
-        let found = self.link.ask("read the claim", async |client| {
-            let sql = "select writer from shanraq.term_claim where shard = $1";
-            let row = client.query_typed_opt(sql, &[(&shard, Type::INT4)]).await?;
-            row.map(|row| row.try_get::<_, Uuid>(0)).transpose()
-        })?;
-        Ok(found.map(|Uuid(writer)| writer))
     }
 
     /// Partition and statements for the block after `before`.

@@ -8,6 +8,7 @@
 
 mod append;
 mod chunks;
+mod claim;
 mod error;
 mod fill_log;
 mod finality;

@@ -1,6 +1,7 @@
 //! The reader's side: final blocks only. Owns: sessions for reading. Must not: give out a part of a block, or one that
 //! may still vanish, under the name of a final one.
 
+use crate::claim::require_complete;
 use crate::link::{AbortHandle, Link, Purpose};
 use crate::schema::check_version;
 use crate::tables::{Mark, block, last_final, mark, open, rows, visible, whole};
@@ -71,7 +72,7 @@ impl PostgresReader {
     /// A reader that stands alone, at the primary or at a standby, and has looked once.
     ///
     /// # Errors
-    /// [`PostgresError`].
+    /// [`PostgresError`]; `Incomplete` while an import has not finished.
     pub fn open(connect: ConnectOptions, shard: ShardId, keys: KeyRing) -> Result<Self, PostgresError> {
         let reader = Self {
             connect,
@@ -83,6 +84,7 @@ impl PostgresReader {
             failures: AtomicUsize::new(0),
             left: AtomicUsize::new(0),
         };
+        reader.with_link(|link| require_complete(link, shard))?;
         reader.refresh()?;
         Ok(reader)
     }

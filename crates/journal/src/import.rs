@@ -10,6 +10,14 @@ pub trait Import: Journal {
     /// [`AppendError`]; some may have been appended, as the head tells. A block that would get another hash here is refused as
     /// [`JournalError::Draft`], and not written.
     fn import(&mut self, blocks: &[BlockCopy]) -> Result<Head, AppendError>;
+
+    /// Ends the import. A journal that keeps others out while it is incomplete admits them from now on.
+    ///
+    /// # Errors
+    /// [`AppendError`]; the journal may still be marked as incomplete.
+    fn finish_import(&mut self) -> Result<(), AppendError> {
+        Ok(())
+    }
 }
 
 /// A block that stands in another journal, ready to be sealed again.

@@ -70,6 +70,15 @@ pub enum NodeError {
     /// What a follower alone may do was asked of a node that writes.
     #[error("NOD-0024: the node does not follow")]
     NotFollowing,
+    /// `restore` or `migrate` has not finished filling the data directory.
+    #[error(
+        "NOD-0026: the ledger is incomplete: `shanraq restore` or `shanraq migrate` is still filling {path}, or was \
+         interrupted; repeat that command"
+    )]
+    Incomplete {
+        /// The unfinished journal.
+        path: PathBuf,
+    },
 }
 
 /// The process's exit code when another has taken the writer's place, or may have: start it again, and it follows.

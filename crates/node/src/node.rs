@@ -458,9 +458,11 @@ impl Node {
     }
 }
 
-/// Takes the directory's lock.
+/// Takes the lock of a data directory, and refuses one that is only partly filled.
 pub(crate) fn lock(directory: &Path) -> Result<DirectoryLock, NodeError> {
-    DirectoryLock::acquire(directory).map_err(|source| match source.kind() {
+    let lock = DirectoryLock::acquire(directory);
+    Layout::new(&NodeOptions::new(directory)).require_complete()?;
+    lock.map_err(|source| match source.kind() {
         std::io::ErrorKind::WouldBlock => NodeError::Locked {
             path: directory.to_owned(),
         },

@@ -24,6 +24,8 @@ const BLOCKS_AHEAD: usize = 64;
 pub struct Layout {
     /// Segments of the journal.
     pub journal: PathBuf,
+    /// The journal while `restore` or `migrate` fills it. It is renamed to `journal` when it is complete.
+    pub unfinished: PathBuf,
     /// The history index.
     pub history: PathBuf,
     /// Snapshots of the state.
@@ -39,9 +41,23 @@ impl Layout {
         let directory = &options.directory;
         Self {
             journal: directory.join("journal"),
+            unfinished: directory.join("journal.migrating"),
             history: directory.join("history"),
             snapshots: directory.join("snapshots"),
             keys: options.key_file.clone().unwrap_or_else(|| directory.join("keys")),
+        }
+    }
+
+    /// Refuses a directory that `restore` or `migrate` has not finished filling.
+    ///
+    /// # Errors
+    /// [`NodeError::Incomplete`].
+    pub fn require_complete(&self) -> Result<(), NodeError> {
+        match self.unfinished.exists() {
+            true => Err(NodeError::Incomplete {
+                path: self.unfinished.clone(),
+            }),
+            false => Ok(()),
         }
     }
 }

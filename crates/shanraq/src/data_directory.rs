@@ -12,18 +12,26 @@ pub fn absolute(directory: &Path) -> PathBuf {
 
 /// Whether anything is in a directory; one that does not exist holds nothing.
 pub fn holds_anything(directory: &Path) -> Result<bool> {
-    match std::fs::read_dir(directory) {
-        Ok(mut entries) => Ok(entries.next().is_some()),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        Err(error) => {
-            Err(error).with_context(|| format!("cannot look into {}", absolute(directory).display()))
-        }
-    }
+    Ok(!entries(directory)?.is_empty())
 }
 
-/// Whether a journal is in a data directory.
+/// The paths in a directory, without the `lost+found` of a mount point. A missing directory has none.
+pub fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
+    let listed = match std::fs::read_dir(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        listed => listed.and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect()),
+    };
+    let mut paths: Vec<PathBuf> =
+        listed.with_context(|| format!("cannot look into {}", absolute(directory).display()))?;
+    paths.retain(|path| !path.ends_with("lost+found"));
+    Ok(paths)
+}
+
+/// Whether a journal is in a data directory. One that `restore` or `migrate` has not finished is an error.
 pub fn holds_ledger(directory: &Path) -> Result<bool> {
-    holds_anything(&Layout::new(&NodeOptions::new(directory)).journal)
+    let layout = Layout::new(&NodeOptions::new(directory));
+    layout.require_complete()?;
+    holds_anything(&layout.journal)
 }
 
 /// For commands that only read: an error where there is nothing to read.

@@ -1,8 +1,12 @@
-//! A journal that is filled with a ledger's blocks. Owns: where it may be, and that no part of one can be taken for a whole ledger.
+//! The target of `restore` and `migrate`: a journal in a directory or in PostgreSQL that is filled with a ledger's blocks.
+//!
+//! No node accepts the target before [`Target::finish`]. A directory is filled in place, so it may be a mount point, a symbolic
+//! link, or the only place that its owner may write to.
 
 use crate::commands::verify::hex;
 use crate::config::server;
-use anyhow::{Context, Result, bail};
+use crate::data_directory::entries;
+use anyhow::{Context, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use journal::{
@@ -14,8 +18,9 @@ use ledger::Height;
 use node::{Layout, NodeOptions};
 use rand::TryRng;
 use rand::rngs::SysRng;
+use std::io::ErrorKind;
 use std::num::NonZeroU32;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{DirectoryLock, FileSystem, KeyRing, Storage};
@@ -48,9 +53,6 @@ pub enum JournalPlace {
     Postgres(Box<PostgresOptions>),
 }
 
-/// Beside the target directory, with this behind its name, stands what is being filled. It takes the target's name when
-/// all of it is there and proved, so that no node can be started on a part.
-const UNFINISHED: &str = ".migrating";
 /// One flush takes so many blocks, or the first that have so many bytes.
 const BLOCKS_AT_ONCE: usize = 1_024;
 const BYTES_AT_ONCE: usize = 4 << 20;
@@ -95,131 +97,159 @@ pub fn read_keys(path: &Path) -> Result<KeyRing> {
     Ok(KeyRing::read_file(&FileSystem, path)?)
 }
 
-/// A journal that is filled.
+/// A journal that is being filled.
 pub struct Target {
     pub journal: Box<dyn Import>,
-    directory: Option<Filled>,
-}
-
-/// A directory that is filled under another name.
-struct Filled {
-    filled: PathBuf,
-    directory: PathBuf,
-    lock: DirectoryLock,
+    directory: Option<TargetDirectory>,
 }
 
 impl Target {
-    /// Opens an empty journal, or a directory that an interrupted command left, with the keys beside it.
+    /// Opens an empty journal, or one that an interrupted command left, and copies the keys. The caller checks that existing
+    /// blocks belong to its source.
     pub fn open(
         place: &JournalPlace,
         key_file: &Path,
         keys: &KeyRing,
         to_key_file: Option<&Path>,
     ) -> Result<Self> {
-        match place {
-            JournalPlace::Directory(directory) => {
-                Self::open_directory(directory, key_file, keys, to_key_file)
+        // Before the target is touched, so that a refusal leaves nothing behind.
+        let copied_keys = to_key_file.filter(|path| !path.exists());
+        if let Some(path) = to_key_file.filter(|path| path.exists()) {
+            copy_keys(key_file, path).context("--to-key-file")?;
+        }
+        let (journal, directory): (Box<dyn Import>, _) = match place {
+            JournalPlace::Directory(path) => {
+                let directory = TargetDirectory::open(path, to_key_file.is_none().then_some(key_file))?;
+                (Box::new(directory.open_unfinished(keys)?), Some(directory))
             }
             JournalPlace::Postgres(options) => {
-                let mut journal = PostgresJournal::open((**options).clone(), keys.clone())?;
-                journal.begin_import(fresh()?).context(
-                    "only an empty journal is filled; one that an interrupted migration left is emptied by \
-                     `drop schema shanraq cascade` and `shanraq journal migrate`",
-                )?;
-                if let Some(path) = to_key_file {
-                    copy_keys(key_file, path)?;
-                }
-                Ok(Self {
-                    journal: Box::new(journal),
-                    directory: None,
-                })
+                let journal = PostgresJournal::begin_import((**options).clone(), keys.clone(), fresh()?);
+                let journal = journal.map_err(|error| match error {
+                    PostgresError::Superseded(_) => anyhow::Error::from(error).context(
+                        "only an empty journal is filled; `drop schema shanraq cascade` and `shanraq journal migrate` \
+                         delete the ledger that is there",
+                    ),
+                    error => error.into(),
+                })?;
+                (Box::new(journal), None)
             }
+        };
+        if let Some(path) = copied_keys {
+            copy_keys(key_file, path).context("--to-key-file")?;
+            directory.iter().try_for_each(|it| it.give_to_owner(path))?;
         }
-    }
-
-    fn open_directory(
-        directory: &Path,
-        key_file: &Path,
-        keys: &KeyRing,
-        to_key_file: Option<&Path>,
-    ) -> Result<Self> {
-        if directory.exists() {
-            if std::fs::read_dir(directory)?.next().is_some() {
-                bail!("{} is not empty", directory.display());
-            }
-            if is_mounted(directory)? {
-                bail!(
-                    "{} is a disk of its own: name a directory on it",
-                    directory.display()
-                );
-            }
-        }
-        let filled = unfinished(directory);
-        let lock = lock(&filled)?;
-        let layout = Layout::new(&NodeOptions::new(&filled));
-        copy_keys(key_file, to_key_file.unwrap_or(&layout.keys))?;
-        FileSystem.create_directory(&layout.journal)?;
-        let journal = open_local(&filled, keys).map_err(|error| match error.downcast_ref() {
-            Some(JournalError::Damaged { .. }) => error.context(format!(
-                "what an interrupted command left is of no use: remove {}, and repeat",
-                filled.display()
-            )),
-            _ => error,
-        })?;
-        Ok(Self {
-            journal: Box::new(journal),
-            directory: Some(Filled {
-                filled,
-                directory: directory.to_owned(),
-                lock,
-            }),
-        })
+        Ok(Self { journal, directory })
     }
 
     pub fn reader(&self) -> Arc<dyn BlockReader> {
         self.journal.reader()
     }
 
-    /// All is there: a node may be started on it. Gives what was filled; nobody else opens it as long as the lock is held.
-    pub fn finish(self, keys: &KeyRing) -> Result<(Arc<dyn BlockReader>, Option<DirectoryLock>)> {
-        let Some(Filled {
-            filled,
-            directory,
-            lock,
-        }) = self.directory
-        else {
+    /// Declares the journal complete, so that a node may start on it. Returns its blocks and, for a directory, the lock that
+    /// keeps nodes out while the caller still reads them.
+    pub fn finish(mut self, keys: &KeyRing) -> Result<(Arc<dyn BlockReader>, Option<DirectoryLock>)> {
+        self.journal.finish_import()?;
+        let Some(directory) = self.directory else {
             return Ok((self.journal.reader(), None));
         };
         drop(self.journal);
-        // An empty directory of that name gives way.
-        FileSystem.rename(&filled, &directory)?;
-        FileSystem.sync_directory(above(&directory))?;
-        Ok((open_local(&directory, keys)?.reader(), Some(lock)))
+        let layout = &directory.layout;
+        directory.give_all_to_owner(&layout.unfinished)?;
+        let renamed = FileSystem.rename(&layout.unfinished, &layout.journal);
+        renamed
+            .and_then(|()| FileSystem.sync_directory(&directory.path))
+            .with_context(|| format!("cannot rename {}", layout.unfinished.display()))?;
+        let blocks = open_journal(&layout.journal, keys)?.reader();
+        directory.give_all_to_owner(&layout.journal)?;
+        Ok((blocks, Some(directory.lock)))
     }
 }
 
-/// Beside this directory's name its blocks are collected.
+/// A locked data directory whose journal is filled under the name [`Layout::unfinished`].
+struct TargetDirectory {
+    path: PathBuf,
+    layout: Layout,
+    lock: DirectoryLock,
+}
+
+impl TargetDirectory {
+    /// Creates or locks the directory, marks it as unfinished, and copies `key_file` into it.
+    fn open(path: &Path, key_file: Option<&Path>) -> Result<Self> {
+        let layout = Layout::new(&NodeOptions::new(path));
+        // The first check keeps a lock file out of a foreign directory. The second excludes a node that started meanwhile.
+        require_empty(path, &layout)?;
+        let lock = lock(path)?;
+        require_empty(path, &layout)?;
+        let created = FileSystem.create_directory(&layout.unfinished);
+        created.with_context(|| format!("cannot create {}", layout.unfinished.display()))?;
+        if let Some(key_file) = key_file {
+            copy_keys(key_file, &layout.keys)?;
+        }
+        let path = path.to_owned();
+        Ok(Self { path, layout, lock })
+    }
+
+    fn open_unfinished(&self, keys: &KeyRing) -> Result<LocalJournal> {
+        let unfinished = &self.layout.unfinished;
+        let journal = open_journal(unfinished, keys).map_err(|error| match error.downcast_ref() {
+            Some(JournalError::Damaged { .. }) => error.context(format!(
+                "what an interrupted command left is of no use: remove {}, and repeat",
+                unfinished.display()
+            )),
+            _ => error,
+        })?;
+        self.give_all_to_owner(unfinished)?;
+        Ok(journal)
+    }
+
+    /// Applies [`Self::give_to_owner`] to the journal, the keys and the lock.
+    fn give_all_to_owner(&self, journal: &Path) -> Result<()> {
+        let mut paths = entries(journal)?;
+        paths.extend([journal, self.lock.path(), &self.layout.keys].map(Path::to_owned));
+        let mut existing = paths.iter().filter(|path| path.exists());
+        existing.try_for_each(|path| self.give_to_owner(path))
+    }
+
+    /// Gives a file that root created to the directory's owner, who will run the node.
+    fn give_to_owner(&self, file: &Path) -> Result<()> {
+        if !topology::host::is_root() {
+            return Ok(());
+        }
+        let owner = std::fs::metadata(&self.path)?;
+        let given = lchown(file, Some(owner.uid()), Some(owner.gid()));
+        given.with_context(|| format!("cannot give {} to user {}", file.display(), owner.uid()))
+    }
+}
+
+/// Refuses a directory that holds anything but what an interrupted command may have left.
+fn require_empty(directory: &Path, layout: &Layout) -> Result<()> {
+    let (lock, partial_keys) = (directory.join("lock"), layout.keys.with_extension("tmp"));
+    let ours = [&layout.unfinished, &layout.keys, &partial_keys, &lock];
+    if let Some(other) = entries(directory)?.iter().find(|path| !ours.contains(path)) {
+        bail!(
+            "{} is not empty: it holds {}",
+            directory.display(),
+            other.display()
+        );
+    }
+    Ok(())
+}
+
+/// Where the blocks of a data directory are collected until all are there.
 pub fn unfinished(directory: &Path) -> PathBuf {
-    let mut name = directory.as_os_str().to_owned();
-    name.push(UNFINISHED);
-    PathBuf::from(name)
-}
-
-fn above(directory: &Path) -> &Path {
-    let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new("."))
-}
-
-/// Whether a file system begins here, so that nothing can take this place.
-fn is_mounted(directory: &Path) -> Result<bool> {
-    Ok(std::fs::metadata(directory)?.dev() != std::fs::metadata(above(directory))?.dev())
+    Layout::new(&NodeOptions::new(directory)).unfinished
 }
 
 /// The journal of a data directory, without a node: no term begins.
 pub fn open_local(directory: &Path, keys: &KeyRing) -> Result<LocalJournal> {
-    let path = Layout::new(&NodeOptions::new(directory)).journal;
+    let layout = Layout::new(&NodeOptions::new(directory));
+    layout.require_complete()?;
+    open_journal(&layout.journal, keys)
+}
+
+fn open_journal(path: &Path, keys: &KeyRing) -> Result<LocalJournal> {
     let (journal, found) =
-        LocalJournal::open(Arc::new(FileSystem), &path, keys.clone(), LocalOptions::default())?;
+        LocalJournal::open(Arc::new(FileSystem), path, keys.clone(), LocalOptions::default())?;
     if let Some(cut) = found.cut {
         let (file, bytes) = (cut.file.display(), cut.bytes);
         eprintln!("shanraq: cut a torn tail of {bytes} bytes from {file}; it was never acknowledged");
@@ -228,7 +258,10 @@ pub fn open_local(directory: &Path, keys: &KeyRing) -> Result<LocalJournal> {
 }
 
 pub fn lock(directory: &Path) -> Result<DirectoryLock> {
-    DirectoryLock::acquire(directory).with_context(|| format!("{} is in use", directory.display()))
+    DirectoryLock::acquire(directory).map_err(|error| match error.kind() {
+        ErrorKind::WouldBlock => anyhow!("{} is in use by another process", directory.display()),
+        _ => anyhow!(error).context(format!("cannot write to {}", directory.display())),
+    })
 }
 
 /// Names a writer.
@@ -242,10 +275,11 @@ pub fn fresh() -> Result<WriterId> {
 fn copy_keys(from: &Path, to: &Path) -> Result<()> {
     let keys = FileSystem.read(from)?;
     if !to.exists() {
-        return Ok(FileSystem.replace(to, &keys)?);
+        let written = FileSystem.replace(to, &keys);
+        return written.with_context(|| format!("cannot write {}", to.display()));
     }
     if FileSystem.read(to)? != keys {
-        bail!("--to-key-file: {} holds other keys", to.display());
+        bail!("{} holds other keys", to.display());
     }
     Ok(())
 }

@@ -1,31 +1,44 @@
-//! Filling an empty journal from another one. Owns: the claim for it, and how many blocks one commit takes.
-//! Invariant: the blocks are final where they come from, so one may be sent before the one before it is final here.
+//! Fills a journal from another one, many blocks with one commit.
+//!
+//! The blocks are final where they come from, so one may be sent before its predecessor is final here. Until the import has
+//! finished, its claim keeps nodes and standalone readers from opening the journal.
 
-use super::{Claim, PostgresJournal};
-use crate::PostgresError;
+use super::{PostgresJournal, WriterSession};
 use crate::append::{Parcel, Rows};
 use crate::chunks::{CHUNK_BYTES, fits};
+use crate::claim::{Replacing, claim, claimant, importer, is_importer};
 use crate::tables::{Mark, visible};
+use crate::{AbortHandle, PostgresError, PostgresOptions};
 use journal::{AppendError, BlockCopy, Head, Import, JournalError, WriterId};
+use storage::KeyRing;
 
 impl PostgresJournal {
-    /// Takes blocks of other terms from now on, in their order, to fill an empty journal from another one: by [`Import::import`], or
-    /// one by one under each block's own term. `claimant` must be fresh and random. Ends with the next term; the last block is final
-    /// for other readers only with that.
+    /// Opens an empty journal, or one whose import was interrupted, to append the blocks of another journal after its head: by
+    /// [`Import::import`], or one by one under each block's own term. `random` must be fresh. The caller checks that existing
+    /// blocks belong to its source, and ends with [`Import::finish_import`].
     ///
     /// # Errors
-    /// [`PostgresError::Superseded`] when the journal is not empty; others as they come.
-    pub fn begin_import(&mut self, claimant: WriterId) -> Result<(), PostgresError> {
-        self.connect_again()?;
-        let shard = self.options.shard;
-        let session = self.session.as_mut().expect("it was just opened");
-        if visible(&mut session.link, shard)?.is_some() {
+    /// [`PostgresError::Superseded`] when the journal holds a complete ledger; others as they come.
+    pub fn begin_import(
+        options: PostgresOptions,
+        keys: KeyRing,
+        random: WriterId,
+    ) -> Result<Self, PostgresError> {
+        let (shard, abort, ours) = (options.shard, AbortHandle::default(), importer(random));
+        let mut session = WriterSession::open(&options, &abort)?;
+        let link = &mut session.link;
+        let found = claimant(link, shard)?;
+        if !found.is_some_and(is_importer) && visible(link, shard)?.is_some() {
             return Err(PostgresError::Superseded("the journal is not empty"));
         }
-        session.claim(shard, 0, claimant)?;
-        self.head = Head::default();
-        self.claim = Some(Claim::Import(claimant));
-        Ok(())
+        claim(link, shard, 0, ours, Replacing::Only(found))?;
+        let mut journal = Self::with_session(session, options, keys, abort)?;
+        journal.importer = Some(ours);
+        if let Some(last) = journal.visible_block()? {
+            journal.head = Head::of(&last);
+            journal.final_head.advance(Mark::of_head(&journal.head));
+        }
+        Ok(journal)
     }
 
     /// Commits as many of the blocks as there are partitions for, and gives how many.
@@ -71,7 +84,7 @@ impl PostgresJournal {
 impl Import for PostgresJournal {
     fn import(&mut self, mut blocks: &[BlockCopy]) -> Result<Head, AppendError> {
         self.refuse_if_stopped()?;
-        let Some(Claim::Import(claimant)) = self.claim else {
+        let (Some(claimant), None) = (self.importer, self.term) else {
             return Err(AppendError::Fatal(JournalError::Draft(
                 "no import was begun here",
             )));
@@ -80,5 +93,24 @@ impl Import for PostgresJournal {
             blocks = &blocks[self.import_some(claimant, blocks)?..];
         }
         Ok(self.head)
+    }
+
+    /// Hands the claim to nobody, which also ends a term that was begun here. Other readers see the last block as final only
+    /// after the next term has begun.
+    fn finish_import(&mut self) -> Result<(), AppendError> {
+        self.refuse_if_stopped()?;
+        let Some(ours) = self.importer else {
+            return Ok(());
+        };
+        let link = &mut self
+            .session
+            .as_mut()
+            .expect("there is one while not stopped")
+            .link;
+        let (shard, nobody) = (self.options.shard, WriterId(0));
+        let released = claim(link, shard, self.head.epoch, nobody, Replacing::Only(Some(ours)));
+        released.map_err(|why| self.stop(why))?;
+        (self.importer, self.term) = (None, None);
+        Ok(())
     }
 }

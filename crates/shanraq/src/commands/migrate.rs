@@ -23,8 +23,7 @@ use storage::{DirectoryLock, KeyRing};
 ///
 /// Nodes of the source must be stopped; one that still writes to PostgreSQL loses its term. The source is left as it is
 /// (in PostgreSQL with one more block, which ends whatever was under way). The target must be empty, its schema made by
-/// `shanraq journal migrate`. A migration into a directory that was interrupted goes on when it is repeated; until it is
-/// done the directory has `.migrating` behind its name.
+/// `shanraq journal migrate`. Repeat an interrupted migration to resume it; no node accepts the target until it is complete.
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
     /// Data directory, or `postgresql://user@host:port/database` of a member of `shanraq_writer`.
@@ -154,12 +153,14 @@ impl Source {
 }
 
 fn copy(source: &Source, target: &mut Target, bar: &ProgressBar) -> Result<()> {
+    const FOREIGN: &str =
+        "--to: an interrupted command left other blocks there; empty the target, and repeat";
     let there = target.journal.head();
     if there.height > source.head.height {
-        bail!("--to: holds {} blocks, more than --from", there.height);
+        bail!("{FOREIGN}: it holds {} blocks, more than --from", there.height);
     }
     if there.height > Height(0) {
-        same(source.reader.read(there.height)?.hash, there.hash, there.height)?;
+        same(source.reader.read(there.height)?.hash, there.hash, there.height).context(FOREIGN)?;
     }
     let blocks = source.reader.scan(Height(there.height.0 + 1));
     let blocks = blocks.map(|block| block.context("--from"));

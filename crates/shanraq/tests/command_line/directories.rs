@@ -3,6 +3,7 @@
 use crate::support::{Node, Said, run, shanraq};
 use std::fs;
 use std::io::Write as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::Path;
 
 fn up(directory: &Path) -> Said {
@@ -127,13 +128,73 @@ fn what_a_migration_left_damaged_is_named_so_that_it_can_be_removed() {
     Node::at(&from).does("account create --id 1 --ledger 1 --code 1");
     let migrate = format!("migrate --from {} --to {}", from.display(), to.display());
     assert_eq!(run(&migrate).code, 0);
-    let left = to.with_extension("migrating");
-    fs::rename(&to, &left).expect("renamed");
-    let files = fs::read_dir(left.join("journal")).expect("a journal");
+    let left = to.join("journal.migrating");
+    fs::rename(to.join("journal"), &left).expect("renamed");
+    let files = fs::read_dir(&left).expect("a journal");
     let first = files.map(|file| file.expect("a file").path()).min();
     let first = fs::File::options().write(true).open(first.expect("a segment"));
     first.expect("opened").write_all(&[0; 512]).expect("written");
     run(&migrate).refuses(1, &[&format!("remove {}", left.display())]);
     fs::remove_dir_all(left).expect("removed");
     assert_eq!(run(&migrate).code, 0);
+}
+
+/// Copies the ledger in `place/source` to `to`, from the working directory `within`.
+fn migrate(place: &Path, within: &str, to: &str) -> Said {
+    let mut migrate = shanraq();
+    migrate.current_dir(place.join(within));
+    migrate.args(["migrate", "--json", "--to", to, "--from"]);
+    Said::of(migrate.arg(place.join("source")))
+}
+
+#[test]
+fn an_empty_directory_is_filled_in_place_however_it_is_named() {
+    let place = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| place.path().join(name);
+    Node::at(&path("source")).does("account create --id 1 --ledger 1 --code 1");
+    for name in [
+        "slash",
+        "dot",
+        "linked",
+        "mount/lost+found",
+        "closed/data",
+        "used/notes",
+    ] {
+        fs::create_dir_all(path(name)).expect("a directory");
+    }
+    symlink("linked", path("link")).expect("a link");
+    let set_mode = |mode| fs::set_permissions(path("closed"), fs::Permissions::from_mode(mode));
+    set_mode(0o555).expect("the parent is read-only");
+    // Only root may give a directory away; for any other user the owner stays the same.
+    let _ = chown(path("closed/data"), Some(65_534), Some(65_534));
+    for (within, to, filled) in [
+        ("", "slash/", "slash"),
+        ("dot", ".", "dot"),
+        ("", "link", "linked"),
+        ("", "mount", "mount"),
+        ("", "closed/data", "closed/data"),
+    ] {
+        let before = fs::metadata(path(filled)).expect("it exists");
+        let hash = migrate(place.path(), within, to).json()["hash"].clone();
+        assert_eq!(
+            fs::metadata(path(filled)).expect("it exists").ino(),
+            before.ino(),
+            "{to}"
+        );
+        for directory in [path(filled), path(filled).join("journal")] {
+            for entry in fs::read_dir(directory).expect("a directory").flatten() {
+                let file = entry.metadata().expect("a file");
+                assert_eq!(
+                    (file.uid(), file.gid()),
+                    (before.uid(), before.gid()),
+                    "{entry:?}"
+                );
+            }
+        }
+        let verified = Said::of(shanraq().args(["verify", "--json", "--dir"]).arg(path(filled)));
+        assert_eq!(verified.json()["hash"], hash, "{to}");
+    }
+    set_mode(0o755).expect("it can be removed");
+    migrate(place.path(), "", "used").refuses(1, &["is not empty", "notes"]);
+    assert!(!path("used/lock").exists());
 }

@@ -1,10 +1,9 @@
 //! A ledger goes from a directory into PostgreSQL and back; a node serves from each, and nothing is filled twice.
 
-use crate::support::{DATABASE, Node, World, all, run, shanraq, stdout};
+use crate::support::{DATABASE, Node, World, all, run, shanraq, stdout, wait_for};
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 fn migrate(world: &World, from: &str, to: &str, more: &[&str]) -> Command {
     let mut command = shanraq();
@@ -73,6 +72,15 @@ fn a_ledger_goes_into_postgresql_and_back_with_every_hash_the_same() {
     );
     end(node);
 
+    // A node of the cluster has the same keys.
+    std::fs::copy(embedded.join("keys"), world.path("keys")).unwrap();
+    let sql = |sql| world.servers.primary.sql_in(DATABASE, sql);
+    let _ = sql("alter table shanraq.journal add constraint interrupt check (height < 20)");
+    refusal(&mut migrate(&world, text(&embedded), &url, &[]));
+    let _ = sql("alter table shanraq.journal drop constraint interrupt");
+    let incomplete = refusal(&mut world.serve_command("config.toml", "member", "127.0.0.1:0"));
+    assert!(incomplete.contains("PGJ-0016"), "{incomplete}");
+
     let there = report(&mut migrate(&world, text(&embedded), &url, &[]));
     let proved = verified(&embedded);
     assert_eq!(there["height"], proved["height"]);
@@ -83,8 +91,6 @@ fn a_ledger_goes_into_postgresql_and_back_with_every_hash_the_same() {
         "{again}"
     );
 
-    // A node of the cluster has the same keys.
-    std::fs::copy(embedded.join("keys"), world.path("keys")).unwrap();
     let node = world.serve("member");
     assert_eq!(node.credits_of_2(), "1500");
     assert!(all(&node.pay(100..400), "exists"));
@@ -170,26 +176,29 @@ fn a_migration_that_was_killed_leaves_no_ledger_and_goes_on_when_repeated() {
     }
     end(node);
     let before = verified(&embedded);
-    let (mut kills, mut pause) = (0, Duration::from_millis(5));
-    while kills == 0 || !copy.exists() {
-        // One that ended before it could be killed shows nothing.
-        if copy.exists() {
-            std::fs::remove_dir_all(&copy).unwrap();
-        }
+    let (complete, unfinished) = (copy.join("journal"), copy.join("journal.migrating"));
+    // A run that ends before it can be killed shows nothing.
+    wait_for("a migration is killed while it copies", || {
+        let _ = std::fs::remove_dir_all(&copy);
         let mut command = migrate(&world, text(&embedded), text(&copy), &[]);
         let mut child = command.stdout(Stdio::null()).spawn().unwrap();
-        std::thread::sleep(pause);
-        let ended = child.try_wait().unwrap();
-        assert!(ended.is_none_or(|status| status.success()), "{ended:?}");
+        let has_blocks = || std::fs::read_dir(&unfinished).is_ok_and(|mut it| it.next().is_some());
+        while !has_blocks() && child.try_wait().unwrap().is_none() {
+            std::thread::yield_now();
+        }
         child.kill().unwrap();
         child.wait().unwrap();
-        // It stands under its own name only when it is whole.
-        if !copy.exists() {
-            kills += 1;
-            pause = pause * 5 / 4;
-        }
+        (!complete.exists()).then_some(())
+    });
+    for command in [
+        &["serve", "--listen", "127.0.0.1:0"][..],
+        &["up", "--once"],
+        &["verify"],
+    ] {
+        let refused = refusal(shanraq().args(command).arg("--dir").arg(&copy));
+        assert!(refused.contains("NOD-0026"), "{refused}");
     }
-    eprintln!("{kills} kills");
+    report(&mut migrate(&world, text(&embedded), text(&copy), &[]));
     let after = verified(&copy);
     assert_eq!(
         (&after["ok"], &after["hash"]),

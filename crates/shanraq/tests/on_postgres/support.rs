@@ -147,7 +147,7 @@ impl World {
         Node::start(&mut self.serve_command(config, directory, listen))
     }
 
-    fn serve_command(&self, config: &str, directory: &str, listen: &str) -> Command {
+    pub fn serve_command(&self, config: &str, directory: &str, listen: &str) -> Command {
         let mut command = shanraq();
         command
             .args(["serve", "--json", "--listen", listen, "--config"])

@@ -69,6 +69,8 @@ pub struct ApiConfig {
     pub tls: ServerTls,
     /// Where people open the ledger in their browser: passkeys are bound to it. Default: `localhost` and the port, for a node alone.
     pub relying_party: Option<RelyingParty>,
+    /// The URLs of the identity providers from which TLS 1.2 is accepted. Default: none.
+    pub tls12_issuers: Vec<String>,
     /// How long a client may take to say which protocol it speaks, TLS included, and to send the head of an HTTP/1.1 request.
     pub head_timeout: Duration,
     /// How long a client may leave its answers unread before its connection ends.
@@ -104,6 +106,7 @@ impl Default for ApiConfig {
             balancers: Vec::new(),
             tls: ServerTls::default(),
             relying_party: None,
+            tls12_issuers: Vec::new(),
             head_timeout: Duration::from_secs(10),
             unread_timeout: Duration::from_secs(60),
             drain_timeout: Duration::from_secs(10),
@@ -226,6 +229,7 @@ async fn run(
             node,
             operation::actions(),
             party,
+            config.tls12_issuers.clone(),
             cluster.is_some(),
             observer,
         )),

@@ -1,25 +1,26 @@
 //! Where an archive is and how it is reached. Owns: the settings, and what makes a store of them.
 
+mod credentials;
+#[cfg(test)]
+mod requests_tests;
+
 use crate::ArchiveError;
 use crate::transport::Transport;
-use connect::Tls;
 use connect::tls::{Credentials, TlsPaths};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use connect::{Proxy, Tls};
+use credentials::Source;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore, RetryConfig};
 use serde::Deserialize;
+use std::net::IpAddr;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{FileSystem, Storage as _};
 
-/// What a credentials file may say, as Amazon's tools write it.
-const CREDENTIALS: [(&str, AmazonS3ConfigKey); 3] = [
-    ("aws_access_key_id", AmazonS3ConfigKey::AccessKeyId),
-    ("aws_secret_access_key", AmazonS3ConfigKey::SecretAccessKey),
-    ("aws_session_token", AmazonS3ConfigKey::Token),
-];
+/// Stands for an endpoint that is left to its default, which is Amazon's and uses TLS.
+const AMAZON: &str = "https://";
 
 /// Where an archive is.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
@@ -33,10 +34,28 @@ pub struct ArchivePlace {
     /// Where the bucket is. Default: `us-east-1`.
     #[serde(default)]
     pub region: Option<String>,
-    /// A file of mode 0600 with `aws_access_key_id = …` and `aws_secret_access_key = …`. Default: the environment's `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`.
+    /// A private file with `aws_access_key_id = …` and `aws_secret_access_key = …`, which is read again for every request. Default: the
+    /// environment's `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else web identity.
     #[serde(default, deserialize_with = "toml_file::path::deserialize_option")]
     pub credentials_file: Option<PathBuf>,
+    /// The role to assume with a web identity token. Default: the environment's `AWS_ROLE_ARN`.
+    #[serde(default)]
+    pub role_arn: Option<String>,
+    /// The file with that token, which is read again for every renewal. Default: the environment's `AWS_WEB_IDENTITY_TOKEN_FILE`.
+    #[serde(default, deserialize_with = "toml_file::path::deserialize_option")]
+    pub web_identity_token_file: Option<PathBuf>,
+    /// The service that exchanges the token for credentials. It is required with `endpoint`. Default: Amazon's STS in `region`.
+    #[serde(default)]
+    pub sts_endpoint: Option<String>,
+    /// An HTTP proxy through which the store and its STS are reached: `http://host:port`. Default: none.
+    #[serde(default)]
+    pub proxy: Option<String>,
+    /// Whether TLS 1.2 is accepted from the store and its STS. Default: false.
+    #[serde(default)]
+    pub allow_tls12: bool,
+    /// Whether uploads carry a SHA-256 checksum, which Object Lock requires. Default: true.
+    #[serde(default)]
+    pub checksums: Option<bool>,
     /// Who vouches for the store's certificate (PEM). Default: whom the system believes.
     #[serde(default, deserialize_with = "toml_file::path::deserialize_option")]
     pub authorities: Option<PathBuf>,
@@ -70,16 +89,39 @@ impl ArchivePlace {
     /// # Errors
     /// [`ArchiveError::Place`].
     pub fn check(&self) -> Result<(), ArchiveError> {
-        let endpoint = self.endpoint.as_deref().unwrap_or("https://");
-        let here = ["https://", "http://127.", "http://localhost:", "http://[::1]"];
         let reason = match self.url.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => return Ok(()),
             Some(("s3", place)) if place.is_empty() || place.starts_with('/') => "names no bucket",
-            Some(("s3", _)) if here.iter().any(|here| endpoint.starts_with(here)) => return Ok(()),
-            Some(("s3", _)) => "endpoint: must be https://host:port, or on this machine http://",
+            Some(("s3", _)) => return self.check_s3(),
             _ => "is neither file:///path nor s3://bucket/path",
         };
         Err(self.refused(reason))
+    }
+
+    fn check_s3(&self) -> Result<(), ArchiveError> {
+        for (name, url) in [("endpoint", &self.endpoint), ("sts_endpoint", &self.sts_endpoint)] {
+            if url.as_deref().is_some_and(|url| !is_protected(url)) {
+                return Err(self.refused(format!(
+                    "{name}: must be https://host:port, or on this machine http://"
+                )));
+            }
+        }
+        if self.proxy()?.is_some() && !self.endpoint.as_deref().unwrap_or(AMAZON).starts_with("https://") {
+            return Err(self.refused("proxy: applies only to a store that is reached by https://"));
+        }
+        if self.credentials_file.is_some()
+            && (self.role_arn.is_some() || self.web_identity_token_file.is_some())
+        {
+            return Err(
+                self.refused("credentials_file: cannot be combined with role_arn or web_identity_token_file")
+            );
+        }
+        Ok(())
+    }
+
+    fn proxy(&self) -> Result<Option<Proxy>, ArchiveError> {
+        let proxy = self.proxy.as_deref().map(str::parse).transpose();
+        proxy.map_err(|error| self.refused(format!("proxy: {error}")))
     }
 
     pub(crate) fn open(&self) -> Result<Opened, ArchiveError> {
@@ -101,28 +143,45 @@ impl ArchivePlace {
 
     fn open_s3(&self, place: &str) -> Result<Opened, ArchiveError> {
         let (bucket, path) = place.split_once('/').unwrap_or((place, ""));
-        let tls = self.tls()?;
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(bucket)
-            .with_region(self.region.as_deref().unwrap_or("us-east-1"))
-            .with_allow_http(!tls.is_on())
-            .with_http_connector(Transport { tls })
-            .with_retry(RetryConfig {
-                max_retries: 3,
-                retry_timeout: Duration::from_secs(15),
-                ..RetryConfig::default()
-            });
+        let source = Source::choose(self, |name| std::env::var(name).ok());
+        let source = source.map_err(|reason| self.refused(reason))?;
+        let credentials = match source {
+            Source::Keys(provider) => provider,
+            Source::Role(role) => {
+                let sts = self.builder(bucket, self.sts_endpoint.as_deref())?;
+                role.provider(sts).map_err(|error| self.refused(error))?
+            }
+        };
+        // Without explicit credentials, the library would ask the instance metadata service.
+        let mut builder = self
+            .builder(bucket, self.endpoint.as_deref())?
+            .with_credentials(credentials);
         if let Some(endpoint) = &self.endpoint {
             builder = builder.with_endpoint(endpoint.trim_end_matches('/'));
         }
-        for (key, value) in self.credentials()? {
-            builder = builder.with_config(key, value);
+        if self.checksums.unwrap_or(true) {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
         let store = builder.build().map_err(|error| self.refused(error))?;
         Ok((Arc::new(store), path.trim_matches('/').to_owned()))
     }
 
-    fn tls(&self) -> Result<Tls, ArchiveError> {
+    /// A builder whose requests are protected as `endpoint` demands.
+    fn builder(&self, bucket: &str, endpoint: Option<&str>) -> Result<AmazonS3Builder, ArchiveError> {
+        let tls = self.tls(endpoint.unwrap_or(AMAZON))?;
+        Ok(AmazonS3Builder::new()
+            .with_bucket_name(bucket)
+            .with_region(self.region.as_deref().unwrap_or("us-east-1"))
+            .with_allow_http(!tls.is_on())
+            .with_http_connector(Transport::new(tls, self.proxy()?))
+            .with_retry(RetryConfig {
+                max_retries: 3,
+                retry_timeout: Duration::from_secs(15),
+                ..RetryConfig::default()
+            }))
+    }
+
+    fn tls(&self, endpoint: &str) -> Result<Tls, ArchiveError> {
         let refused = |error| self.refused(format!("authorities: {error}"));
         let encrypted = match &self.authorities {
             Some(file) => {
@@ -134,50 +193,23 @@ impl ArchivePlace {
             }
             None => Tls::Off,
         };
-        let endpoint = self.endpoint.as_deref().unwrap_or("https://");
-        encrypted.for_url(endpoint).map_err(refused)
-    }
-
-    /// Never those that a cloud gives its machines: whoever is meant is named.
-    fn credentials(&self) -> Result<Vec<(AmazonS3ConfigKey, String)>, ArchiveError> {
-        let found: Vec<_> = match &self.credentials_file {
-            Some(file) => {
-                let refused = |reason: String| self.refused(format!("{}: {reason}", file.display()));
-                let is_private = FileSystem.is_private(file);
-                if !is_private.map_err(|error| refused(error.to_string()))? {
-                    return Err(refused(
-                        "others than its owner may read it (chmod 600)".to_owned(),
-                    ));
-                }
-                let text = toml_file::read_to_string(file).map_err(|error| refused(error.to_string()))?;
-                parse_credentials(&text)
-            }
-            None => {
-                let variable = |(name, key): (&str, AmazonS3ConfigKey)| {
-                    Some((key, std::env::var(name.to_uppercase()).ok()?))
-                };
-                CREDENTIALS.into_iter().filter_map(variable).collect()
-            }
-        };
-        for (name, key) in &CREDENTIALS[..2] {
-            if !found.iter().any(|(there, _)| there == key) {
-                return Err(self.refused(format!(
-                    "{name} is missing: credentials_file names a file with it"
-                )));
-            }
-        }
-        Ok(found)
+        let tls = encrypted.for_url(endpoint).map_err(refused)?;
+        Ok(tls.allowing_tls12(self.allow_tls12))
     }
 }
 
-fn parse_credentials(text: &str) -> Vec<(AmazonS3ConfigKey, String)> {
-    let pair = |line: &str| {
-        let (name, value) = line.split_once('=')?;
-        let known = |(known, _): &&(&str, AmazonS3ConfigKey)| known.eq_ignore_ascii_case(name.trim());
-        let (_, key) = CREDENTIALS.iter().find(known)?;
-        Some((*key, value.trim().trim_matches(['"', '\'']).to_owned()))
+/// Whether requests to this URL are encrypted or stay on this machine.
+fn is_protected(url: &str) -> bool {
+    // The library panics on a URL that it cannot turn into a request.
+    let Ok(url) = url.parse::<hyper::Uri>() else {
+        return false;
     };
-    text.lines().filter_map(pair).collect()
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    match url.scheme_str() {
+        Some("https") => !host.is_empty(),
+        Some("http") => host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback()),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -211,7 +243,37 @@ mod tests {
             ),
             (ArchivePlace::at("s3://"), "names no bucket"),
             (s3("http://192.0.2.1:9000"), "must be https://"),
+            (s3("http://127.0.0.1.invalid:9000"), "must be https://"),
+            (s3("https://local host"), "must be https://"),
             (s3("http://127.0.0.1:9000"), "may read it"),
+            (
+                ArchivePlace {
+                    sts_endpoint: Some("http://192.0.2.1".to_owned()),
+                    ..s3("http://[::1]:9000")
+                },
+                "sts_endpoint: must be",
+            ),
+            (
+                ArchivePlace {
+                    proxy: Some("127.0.0.1:3128".to_owned()),
+                    ..s3("https://127.0.0.1:9000")
+                },
+                "proxy: must be",
+            ),
+            (
+                ArchivePlace {
+                    proxy: Some("http://127.0.0.1:3128".to_owned()),
+                    ..s3("http://127.0.0.1:9000")
+                },
+                "proxy: applies only",
+            ),
+            (
+                ArchivePlace {
+                    role_arn: Some("role".to_owned()),
+                    ..s3("http://127.0.0.1:9000")
+                },
+                "cannot be combined",
+            ),
         ] {
             let refusal = refusal(&place);
             assert!(

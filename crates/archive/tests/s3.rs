@@ -2,12 +2,15 @@
 
 #[path = "../../connect/tests/support/certificates.rs"]
 mod certificates;
+#[path = "../../connect/tests/support/outside.rs"]
+mod outside;
 mod support;
 
 use archive::{ArchivePlace, Archiver, Chain, Store};
 use certificates::{Authority, Wanted};
 use journal::Journal;
 use ledger::Height;
+use outside::StandIn;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -106,10 +109,8 @@ fn seaweed(directory: &Path, port: u16, room: u32) -> Command {
     command
 }
 
-#[test]
-fn a_chain_goes_into_a_store_that_fills_up_and_dies() {
-    let place = tempfile::tempdir().unwrap();
-    let directory = place.path();
+/// Writes the files that the server and its clients need, and returns the place of an archive in `bucket`.
+fn prepare(directory: &Path, port: u16, bucket: &str) -> ArchivePlace {
     Authority::new("store").write(directory, &Wanted::default());
     let credentials = directory.join("credentials");
     fs::write(
@@ -119,20 +120,55 @@ fn a_chain_goes_into_a_store_that_fills_up_and_dies() {
     .unwrap();
     fs::set_permissions(&credentials, fs::Permissions::from_mode(0o600)).unwrap();
     fs::create_dir(directory.join("journal")).unwrap();
-    let mut journal = open(&directory.join("journal"));
     fs::write(directory.join("empty"), "").unwrap();
-    let port = free_ports::reserve(8);
-    let store = Store::open(&ArchivePlace {
+    ArchivePlace {
         endpoint: Some(format!("https://127.0.0.1:{port}")),
         credentials_file: Some(credentials),
         authorities: Some(directory.join("authorities.pem")),
-        ..ArchivePlace::at("s3://bank/main")
-    });
-    let store = Arc::new(store.unwrap());
-    let archived = || {
-        let line = store.lines(&store.ledger(None).unwrap()).unwrap().pop().unwrap();
-        hashes(&Chain::open(store.clone(), keys(), &line).unwrap())
+        ..ArchivePlace::at(&format!("s3://{bucket}/main"))
+    }
+}
+
+fn only_chain(store: &Arc<Store>) -> Chain {
+    let line = store.lines(&store.ledger(None).unwrap()).unwrap().pop().unwrap();
+    Chain::open(store.clone(), keys(), &line).unwrap()
+}
+
+#[test]
+fn a_chain_goes_through_a_proxy_into_a_bucket_with_object_lock() {
+    let place = tempfile::tempdir().unwrap();
+    let (directory, port) = (place.path(), free_ports::reserve(8));
+    let proxy = StandIn::proxy(([127, 0, 0, 1], port).into());
+    let place = ArchivePlace {
+        proxy: Some(format!("http://{}", proxy.address)),
+        ..prepare(directory, port, "locked")
     };
+    let _server = Server::start(directory, port, 1_000);
+    let retention = "<ObjectLockConfiguration xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><ObjectLockEnabled>Enabled</ObjectLockEnabled>\
+        <Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    fs::write(directory.join("retention"), retention).unwrap();
+    let with_lock = ["--header", "x-amz-bucket-object-lock-enabled: true"];
+    assert_eq!(put_with(directory, port, "locked", "empty", &with_lock), "200");
+    assert_eq!(put(directory, port, "locked?object-lock=", "retention"), "200");
+
+    let store = Arc::new(Store::open(&place).unwrap());
+    let mut journal = open(&directory.join("journal"));
+    let mut archiver = Archiver::new(store.clone()).merging(2);
+    for blocks in 1..=4 {
+        write(&mut journal, blocks);
+        archiver.archive(&*journal.reader()).unwrap();
+    }
+    assert_eq!(hashes(&only_chain(&store)), hashes(&*journal.reader()));
+    assert!(!proxy.requests().is_empty());
+}
+
+#[test]
+fn a_chain_goes_into_a_store_that_fills_up_and_dies() {
+    let place = tempfile::tempdir().unwrap();
+    let (directory, port) = (place.path(), free_ports::reserve(8));
+    let store = Arc::new(Store::open(&prepare(directory, port, "bank")).unwrap());
+    let mut journal = open(&directory.join("journal"));
+    let archived = || hashes(&only_chain(&store));
 
     let server = Server::start(directory, port, 1);
     let mut archiver = Archiver::new(store.clone()).merging(2);
@@ -174,7 +210,12 @@ fn fill(directory: &Path, port: u16) {
 
 /// Puts a file there, and gives the answer's status.
 fn put(directory: &Path, port: u16, name: &str, file: &str) -> String {
+    put_with(directory, port, name, file, &[])
+}
+
+fn put_with(directory: &Path, port: u16, name: &str, file: &str, options: &[&str]) -> String {
     let mut curl = Command::new("curl");
+    curl.args(options);
     curl.args(["--silent", "--output", "answer", "--write-out", "%{http_code}"]);
     curl.args(["--cacert", "authorities.pem", "--upload-file", file]);
     curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "me:it"]);

@@ -39,19 +39,21 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// `actions` are all operations that exist. Passkeys are bound to `party`.
+    /// `actions` are all operations that exist. Passkeys are bound to `party`. TLS 1.2 is accepted from the identity
+    /// providers whose URLs are in `tls12_issuers`.
     #[must_use]
     pub fn new(
         node: Node,
         actions: Vec<&'static Action>,
         party: Option<RelyingParty>,
+        tls12_issuers: Vec<String>,
         is_in_cluster: bool,
         observer: Observer,
     ) -> Self {
         let gateway = Self {
             authenticator: Authenticator::new(node.keys()),
             authorizer: Authorizer::new(actions),
-            logins: Arc::new(Logins::new(&node, party)),
+            logins: Arc::new(Logins::new(&node, party, tls12_issuers)),
             abuse: Abuse::default(),
             accounts: AccountCache::default(),
             past_sign_ons: PastSignOns::default(),

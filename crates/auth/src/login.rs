@@ -91,7 +91,7 @@ pub(crate) struct Proven {
 }
 
 impl Logins {
-    pub(crate) fn new(node: &Node, party: Option<RelyingParty>) -> Self {
+    pub(crate) fn new(node: &Node, party: Option<RelyingParty>, tls12_issuers: Vec<String>) -> Self {
         let half = available_parallelism().map_or(1, |cores| cores.get() / 2);
         let secrets = Secrets::new(node.keys());
         Self {
@@ -99,7 +99,7 @@ impl Logins {
             nobodys_totp: factors::nobodys_totp(&secrets),
             secrets,
             guesses: Guesses::default(),
-            issuers: Issuers::default(),
+            issuers: Issuers::new(tls12_issuers),
             party,
         }
     }
@@ -222,7 +222,7 @@ impl Logins {
         name: &str,
         setting: &IssuerSetting,
     ) -> Result<(), IdentityError> {
-        setting.try_open(name, &self.secrets)?;
+        setting.try_open(name, &self.secrets, &[])?;
         let mut others = written_issuers(access).filter(|(other, _)| *other != name);
         match others.find(|(_, text)| IssuerSetting::has_url(text, &setting.issuer.url)) {
             Some((other, _)) => Err(IdentityError::Setting {

@@ -1,9 +1,10 @@
 //! Connections to nodes and to etcd. Owns: how they are made and how a dead one is noticed. Must not: know a service.
 
 use crate::tls::{Credentials, FileFault, PeerFault};
-use crate::{Tls, Token};
+use crate::{Proxy, Tls, Token};
 use hyper_rustls::{HttpsConnector, MaybeHttpsStream};
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use std::error::Error as StdError;
@@ -174,6 +175,8 @@ pub struct Connector {
     tcp: HttpConnector,
     tls: Tls,
     configuration: fn(&Credentials) -> Arc<ClientConfig>,
+    /// Used for TLS connections only.
+    proxy: Option<Proxy>,
 }
 
 /// What a [`Connector`] opens.
@@ -193,13 +196,15 @@ impl Connector {
             tcp,
             tls,
             configuration: Credentials::client_http2,
+            proxy: None,
         }
     }
 
     /// The same for HTTP/1.1.
     #[cfg(feature = "objects")]
-    pub(crate) fn for_http1(self) -> Self {
+    pub(crate) fn for_http1(self, proxy: Option<Proxy>) -> Self {
         Self {
+            proxy,
             configuration: Credentials::client,
             ..self
         }
@@ -212,7 +217,18 @@ impl Connector {
         let mut parts = to.clone().into_parts();
         parts.scheme = Some(uri::Scheme::HTTPS);
         let encrypted = Uri::from_parts(parts)?;
-        let mut connector = HttpsConnector::from((self.tcp.clone(), (self.configuration)(credentials)));
+        let configuration = (self.configuration)(credentials);
+        if let Some(proxy) = &self.proxy {
+            let tunnel = Tunnel::new(proxy.to_string().parse()?, self.tcp);
+            let connected = HttpsConnector::from((tunnel, configuration))
+                .call(encrypted)
+                .await;
+            return connected.map_err(|error| match PeerFault::find(&*error) {
+                Some(fault) => fault.into(),
+                None => format!("through the proxy {proxy}: {error}").into(),
+            });
+        }
+        let mut connector = HttpsConnector::from((self.tcp.clone(), configuration));
         let error = match connector.call(encrypted).await {
             Ok(connected) => return Ok(connected),
             Err(error) => error,

@@ -2,7 +2,7 @@
 //! Must not: keep a connection, follow a redirect, or know what an answer means.
 
 use crate::tls::PeerFault;
-use crate::{Address, Host, Tls, Token};
+use crate::{Address, Host, Proxy, Tls, Token};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::fmt;
@@ -14,8 +14,8 @@ use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{
-    Buffers, ConnectionDetails, Connector, DefaultConnector, LazyBuffers, NextTimeout, TcpConnector,
-    Transport, TransportAdapter,
+    Buffers, ConnectProxyConnector, ConnectionDetails, Connector, DefaultConnector, Either, LazyBuffers,
+    NextTimeout, TcpConnector, Transport, TransportAdapter,
 };
 use ureq::{Agent, Body, RequestBuilder};
 
@@ -125,15 +125,38 @@ impl std::error::Error for HttpError {}
 /// # Errors
 /// [`HttpError`].
 pub fn ask(to: &Address, path: &str, question: Question<'_>, options: &Options) -> Result<Answer, HttpError> {
+    ask_through(None, to, path, question, options)
+}
+
+/// Like [`ask`], but a TLS connection is tunnelled through `proxy`. An unencrypted one never uses it.
+///
+/// # Errors
+/// [`HttpError`].
+pub fn ask_through(
+    proxy: Option<&Proxy>,
+    to: &Address,
+    path: &str,
+    question: Question<'_>,
+    options: &Options,
+) -> Result<Answer, HttpError> {
     let Tls::On(credentials) = &options.tls else {
-        let agent = Agent::with_parts(settings(options), DefaultConnector::default(), Lookup::default());
+        let agent = Agent::with_parts(
+            settings(options, None),
+            DefaultConnector::default(),
+            Lookup::default(),
+        );
         return ask_by(&agent, &format!("http://{to}{path}"), question, options);
     };
-    let connector = TcpConnector::default().chain(TlsConnector {
-        config: credentials.client(),
-        server: server_name(to),
-    });
-    let agent = Agent::with_parts(settings(options), connector, Lookup::default());
+    let proxy = proxy.map(|proxy| ureq::Proxy::new(&proxy.to_string()));
+    let proxy = proxy.transpose().map_err(HttpError)?;
+    let connector =
+        ().chain(ConnectProxyConnector::default())
+            .chain(TcpConnector::default())
+            .chain(TlsConnector {
+                config: credentials.client(),
+                server: server_name(to),
+            });
+    let agent = Agent::with_parts(settings(options, proxy), connector, Lookup::default());
     let answer = ask_by(&agent, &format!("https://{to}{path}"), question, options);
     match answer {
         // It has not heard the question.
@@ -148,15 +171,15 @@ pub fn ask(to: &Address, path: &str, question: Question<'_>, options: &Options) 
     }
 }
 
-fn settings(options: &Options) -> Config {
+fn settings(options: &Options, proxy: Option<ureq::Proxy>) -> Config {
     Config::builder()
         .timeout_global(Some(options.within))
         .http_status_as_error(false)
         .max_redirects(0)
         .max_redirects_will_error(false)
         .max_idle_connections(0)
-        // Who we ask stands in our own settings; a proxy that the environment names is for the way out.
-        .proxy(None)
+        // The environment's proxy is never used: most requests stay inside the cluster.
+        .proxy(proxy)
         .build()
 }
 
@@ -202,14 +225,18 @@ struct TlsConnector {
 }
 
 impl<In: Transport> Connector<In> for TlsConnector {
-    type Out = TlsTransport;
+    type Out = Either<In, TlsTransport>;
 
     fn connect(
         &self,
         details: &ConnectionDetails<'_>,
         connected: Option<In>,
-    ) -> Result<Option<TlsTransport>, ureq::Error> {
+    ) -> Result<Option<Self::Out>, ureq::Error> {
         let connected = connected.ok_or(ureq::Error::ConnectionFailed)?;
+        // The library opens the connection to a proxy with the same chain of connectors.
+        if !details.needs_tls() {
+            return Ok(Some(Either::A(connected)));
+        }
         let server = self.server.clone().ok_or(ureq::Error::HostNotFound)?;
         let mut connection = ClientConnection::new(self.config.clone(), server)
             .map_err(|error| ureq::Error::Io(std::io::Error::other(error)))?;
@@ -220,10 +247,10 @@ impl<In: Transport> Connector<In> for TlsConnector {
             details.config.input_buffer_size(),
             details.config.output_buffer_size(),
         );
-        Ok(Some(TlsTransport {
+        Ok(Some(Either::B(TlsTransport {
             buffers: LazyBuffers::new(size.0, size.1),
             stream: StreamOwned::new(connection, socket),
-        }))
+        })))
     }
 }
 

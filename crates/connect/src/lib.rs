@@ -15,11 +15,13 @@ pub mod http;
 pub mod objects;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+mod proxy;
 mod secret;
 pub mod tls;
 mod token;
 
 pub use address::{Address, AddressError, Host};
+pub use proxy::{Proxy, ProxyError};
 pub use secret::{Secret, SecretError};
 pub use tls::Tls;
 pub use token::{MEMBER_HEADER, Token};

@@ -1,8 +1,8 @@
 //! HTTP over connections that are kept, for many requests and large bodies, as to an object store. Must not: know what is asked, or try
 //! again.
 
-use crate::Tls;
 use crate::grpc::Connector;
+use crate::{Proxy, Tls};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::error::Error;
@@ -20,7 +20,18 @@ where
     B::Data: Send,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    let connector = Connector::new(tls, Some(connect_timeout)).for_http1();
+    client_through(None, tls, connect_timeout)
+}
+
+/// Like [`client`], but TLS connections are tunnelled through `proxy`. Unencrypted ones never use it.
+#[must_use]
+pub fn client_through<B>(proxy: Option<Proxy>, tls: Tls, connect_timeout: Duration) -> Client<Connector, B>
+where
+    B: Body + Send + 'static + Unpin,
+    B::Data: Send,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let connector = Connector::new(tls, Some(connect_timeout)).for_http1(proxy);
     Client::builder(TokioExecutor::new())
         .pool_idle_timeout(IDLE)
         .pool_timer(TokioTimer::new())

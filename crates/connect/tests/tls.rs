@@ -2,11 +2,14 @@
 
 #[path = "support/certificates.rs"]
 mod certificates;
+#[path = "support/outside.rs"]
+mod outside;
 
 use certificates::{Authority, Wanted, paths};
 use connect::http::{self, Question, ask};
 use connect::tls::{Credentials, FileFault, Listener, PeerCertificate, PeerFault, TlsPaths, Visitors};
 use connect::{Address, Tls};
+use outside::StandIn;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -291,5 +294,53 @@ fn a_file_that_cannot_be_used_is_named() {
     assert!(
         error.starts_with("TLS-0001") && error.contains("key.pem"),
         "{error}"
+    );
+}
+
+/// A server that offers only TLS 1.2, and a client that trusts its CA.
+fn old_server(directory: &TempDir) -> (StandIn, Tls) {
+    let tls = Tls::On(Authority::new("outside").issue(directory.path(), &Wanted::default()));
+    (StandIn::tls12(directory.path(), |_| "hi".to_owned()), tls)
+}
+
+#[tokio::test]
+async fn only_a_client_that_opts_in_accepts_tls_1_2() {
+    let directory = directory();
+    let (server, strict) = old_server(&directory);
+    let lenient = strict.clone().allowing_tls12(true);
+    assert_eq!(question(server.address.into(), lenient.clone()).await, Ok(200));
+    let refusal = question(server.address.into(), strict.clone()).await.unwrap_err();
+    assert!(refusal.contains("TLS-0015"), "{refusal}");
+
+    for (tls, expected) in [(lenient, None), (strict, Some(PeerFault::TooOld))] {
+        let options = connect::grpc::Options {
+            tls,
+            ..Default::default()
+        };
+        let endpoint = connect::grpc::endpoint(&format!("https://{}", server.address), &options);
+        let refusal = endpoint.unwrap().connect().await.err();
+        assert_eq!(refusal.map(|error| PeerFault::find(&error).unwrap()), expected);
+    }
+}
+
+#[test]
+fn a_request_is_tunnelled_through_a_proxy_and_never_bypasses_it() {
+    let directory = directory();
+    let (server, tls) = old_server(&directory);
+    let options = http::Options {
+        tls: tls.allowing_tls12(true),
+        ..http::Options::new(Duration::from_secs(30))
+    };
+    let through = |proxy: &StandIn| {
+        let url = format!("http://{}", proxy.address).parse().unwrap();
+        http::ask_through(Some(&url), &server.address.into(), "/", Question::Get, &options)
+    };
+    let proxy = StandIn::proxy(server.address);
+    assert_eq!(through(&proxy).unwrap().body, b"hi");
+    assert_eq!((proxy.requests().len(), server.requests().len()), (1, 1));
+    let refusal = through(&StandIn::proxy(proxy.address)).unwrap_err().to_string();
+    assert!(
+        refusal.contains("proxy") && server.requests().is_empty(),
+        "{refusal}"
     );
 }

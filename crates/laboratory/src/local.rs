@@ -450,6 +450,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         projection: true,
         sentinel: true,
         pre_promote: None,
+        tls12_issuers: Vec::new(),
         public_url: (mode == HostMode::Loopback)
             .then(|| format!("http://localhost:{}", Ports::default().balancer_api)),
         // Its network is one of this machine alone.

@@ -17,9 +17,27 @@ pub struct StoreArgs {
     #[arg(long, global = true)]
     region: Option<String>,
     /// A file with `aws_access_key_id = …` and `aws_secret_access_key = …`. Default: the environment's AWS_ACCESS_KEY_ID and
-    /// AWS_SECRET_ACCESS_KEY.
+    /// AWS_SECRET_ACCESS_KEY, or else web identity.
     #[arg(long, global = true)]
     credentials_file: Option<PathBuf>,
+    /// The role to assume with a web identity token. Default: the environment's AWS_ROLE_ARN.
+    #[arg(long, global = true, value_name = "ARN")]
+    role_arn: Option<String>,
+    /// The file with the web identity token. Default: the environment's AWS_WEB_IDENTITY_TOKEN_FILE.
+    #[arg(long, global = true, value_name = "FILE")]
+    web_identity_token_file: Option<PathBuf>,
+    /// The service that exchanges the token for credentials. Required with --endpoint. Default: Amazon's STS in the region.
+    #[arg(long, global = true, value_name = "URL")]
+    sts_endpoint: Option<String>,
+    /// Reach the store through this HTTP proxy: `http://host:port`.
+    #[arg(long, global = true, value_name = "URL")]
+    proxy: Option<String>,
+    /// Accept a store that offers only TLS 1.2.
+    #[arg(long, global = true)]
+    allow_tls12: bool,
+    /// Upload without SHA-256 checksums, for a store that refuses them. Object Lock needs them.
+    #[arg(long, global = true)]
+    no_checksums: bool,
     /// Who vouches for the store's certificate (PEM). Default: whom the system believes.
     #[arg(long, global = true)]
     store_authorities: Option<PathBuf>,
@@ -40,6 +58,12 @@ impl StoreArgs {
             endpoint: self.endpoint.clone(),
             region: self.region.clone(),
             credentials_file: self.credentials_file.clone(),
+            role_arn: self.role_arn.clone(),
+            web_identity_token_file: self.web_identity_token_file.clone(),
+            sts_endpoint: self.sts_endpoint.clone(),
+            proxy: self.proxy.clone(),
+            allow_tls12: self.allow_tls12,
+            checksums: Some(!self.no_checksums),
             authorities: self.store_authorities.clone(),
             bytes_per_second: self.bytes_per_second,
         }

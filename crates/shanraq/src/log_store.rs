@@ -3,9 +3,9 @@
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use connect::http::{Answer, HttpError, Options, Question, ask};
+use connect::http::{Answer, HttpError, Options, Question, ask_through};
 use connect::tls::{Credentials, TlsPaths};
-use connect::{Address, Secret, Tls, Token};
+use connect::{Address, Proxy, Secret, Tls, Token};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +16,7 @@ const WITHIN: Duration = Duration::from_secs(60);
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 
 /// Where it is, as a command line names it.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct StorePlace {
     /// A store with Elasticsearch's interface: `https://name:port`.
     #[arg(long, value_name = "URL")]
@@ -27,12 +27,20 @@ pub struct StorePlace {
     /// Who vouches for the store's certificate (PEM). Default: whom the system believes.
     #[arg(long, value_name = "FILE")]
     pub authorities: Option<PathBuf>,
+    /// Reach the store through this HTTP proxy: `http://host:port`.
+    #[arg(long, value_name = "URL")]
+    pub proxy: Option<String>,
+    /// Accept a store that offers only TLS 1.2.
+    #[arg(long)]
+    pub allow_tls12: bool,
 }
 
 /// A store that can be asked.
 #[derive(Debug)]
 pub struct LogStore {
     address: Address,
+    proxy: Option<Proxy>,
+    credentials_file: Option<PathBuf>,
     options: Options,
 }
 
@@ -53,11 +61,23 @@ impl LogStore {
             })?),
             false => Tls::Off,
         };
+        let proxy = place
+            .proxy
+            .as_deref()
+            .map(str::parse)
+            .transpose()
+            .context("--proxy")?;
+        ensure!(
+            is_encrypted || proxy.is_none(),
+            "--proxy: applies only to a store that is reached by https://"
+        );
         let token = place.credentials_file.as_deref().map(token).transpose()?;
         Ok(Self {
             address: Address::parse("--to", address)?,
+            proxy,
+            credentials_file: place.credentials_file.clone(),
             options: Options {
-                tls,
+                tls: tls.allowing_tls12(place.allow_tls12),
                 token: token.unwrap_or_default(),
                 answer_bytes_max: ANSWER_BYTES_MAX,
                 ..Options::new(WITHIN)
@@ -66,7 +86,12 @@ impl LogStore {
     }
 
     pub fn ask(&self, path: &str, question: Question<'_>) -> Result<Answer, HttpError> {
-        ask(&self.address, path, question, &self.options)
+        let mut options = self.options.clone();
+        // The file is read for every request, so that a password can be rotated. It may be unreadable while it is replaced.
+        if let Some(Ok(current)) = self.credentials_file.as_deref().map(token) {
+            options.token = current;
+        }
+        ask_through(self.proxy.as_ref(), &self.address, path, question, &options)
     }
 }
 

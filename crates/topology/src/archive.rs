@@ -1,6 +1,10 @@
 //! Where the nodes archive the ledger. Owns: the table `[archive]` of the topology, which is that of every node's configuration.
 
-use serde::{Deserialize, Serialize};
+use crate::TopologyError;
+use crate::outside::check_proxy;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::ffi::OsString;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 
@@ -17,14 +21,139 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_file: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role_arn: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_identity_token_file: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sts_endpoint: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorities: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_tls12: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksums: Option<bool>,
+    /// A duration such as `500ms` or `5s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keep: Option<Keep>,
-    /// Default: none.
+    pub scrub_bytes_per_second: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub drill: Option<DrillPlan>,
+    pub keep: Option<Keep>,
+    /// Default: one drill a day. A node that is configured by hand runs none unless it is told to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill: Option<Drills>,
+}
+
+impl Archive {
+    /// The table as a node reads it: it has a drill plan, or no `drill` at all.
+    pub(crate) fn for_node(&self) -> Self {
+        let daily = DrillPlan {
+            every: Interval(86_400),
+            at: None,
+            directory: None,
+        };
+        let drill = match &self.drill {
+            None => Some(Drills::Planned(daily)),
+            Some(Drills::Off) => None,
+            planned => planned.clone(),
+        };
+        Self {
+            drill,
+            ..self.clone()
+        }
+    }
+
+    /// The URL, followed by the options with which `backup` and `restore` reach the store.
+    #[must_use]
+    pub fn command_line(&self) -> Vec<OsString> {
+        let text = |value: &Option<String>| value.clone().map(OsString::from);
+        let path = |value: &Option<PathBuf>| value.clone().map(OsString::from);
+        let options = [
+            ("--endpoint", text(&self.endpoint)),
+            ("--region", text(&self.region)),
+            ("--credentials-file", path(&self.credentials_file)),
+            ("--role-arn", text(&self.role_arn)),
+            ("--web-identity-token-file", path(&self.web_identity_token_file)),
+            ("--sts-endpoint", text(&self.sts_endpoint)),
+            ("--store-authorities", path(&self.authorities)),
+            ("--proxy", text(&self.proxy)),
+        ];
+        let mut words = vec![OsString::from(&self.url)];
+        for (option, value) in options {
+            words.extend(value.into_iter().flat_map(|value| [option.into(), value]));
+        }
+        words.extend(self.allow_tls12.then(|| "--allow-tls12".into()));
+        words.extend((self.checksums == Some(false)).then(|| "--no-checksums".into()));
+        words
+    }
+
+    /// Finds mistakes at render time that would otherwise stop every node.
+    pub(crate) fn check(&self) -> Result<(), TopologyError> {
+        let refuse =
+            |name: &str, problem: &str| Err(TopologyError::field(format!("archive.{name}"), problem));
+        let uses_role = self.role_arn.is_some() || self.web_identity_token_file.is_some();
+        if uses_role && self.credentials_file.is_some() {
+            return refuse(
+                "credentials_file",
+                "cannot be combined with role_arn or web_identity_token_file",
+            );
+        }
+        if uses_role {
+            self.check_sts_endpoint()?;
+        }
+        if self.interval.as_deref().is_some_and(|it| !is_duration(it)) {
+            return refuse("interval", "must be a duration above zero, such as 500ms or 5s");
+        }
+        let endpoint = self.endpoint.as_deref().unwrap_or("https://");
+        check_proxy("archive", self.proxy.as_deref(), endpoint)
+    }
+
+    /// A token that is meant for another store must not go to Amazon by default.
+    pub(crate) fn check_sts_endpoint(&self) -> Result<(), TopologyError> {
+        if self.endpoint.is_some() && self.sts_endpoint.is_none() {
+            let problem = "must be set when web identity is used with `endpoint`";
+            return Err(TopologyError::field("archive.sts_endpoint", problem));
+        }
+        Ok(())
+    }
+}
+
+fn is_duration(text: &str) -> bool {
+    let count = |unit: &&str| text.strip_suffix(unit)?.parse::<NonZeroU64>().ok();
+    ["ms", "s", "m", "h"].iter().find_map(count).is_some()
+}
+
+/// The value of `drill` in the topology: `false`, or a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Drills {
+    Off,
+    Planned(DrillPlan),
+}
+
+impl<'de> Deserialize<'de> for Drills {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // An untagged enum would hide which field of the table is wrong.
+        match toml::Value::deserialize(deserializer)? {
+            toml::Value::Boolean(false) => Ok(Self::Off),
+            table @ toml::Value::Table(_) => table.try_into().map(Self::Planned).map_err(D::Error::custom),
+            _ => Err(D::Error::custom(
+                "drill must be false, or a table such as { every = \"1d\" }",
+            )),
+        }
+    }
+}
+
+impl Serialize for Drills {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Off => serializer.serialize_bool(false),
+            Self::Planned(plan) => plan.serialize(serializer),
+        }
+    }
 }
 
 /// Of how many days, weeks and months the last point stays.

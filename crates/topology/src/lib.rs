@@ -18,6 +18,7 @@ mod limits;
 mod log_store;
 mod monitor;
 mod network;
+mod outside;
 mod packed;
 mod pgbackrest;
 pub mod processes;
@@ -31,7 +32,7 @@ mod traces;
 mod uptake;
 
 pub use address::at;
-pub use archive::{Archive, DrillPlan, Interval, Keep, TimeOfDay};
+pub use archive::{Archive, DrillPlan, Drills, Interval, Keep, TimeOfDay};
 pub use certificates::{Certificates, OPERATOR_FILES, TlsMode, gateway_files};
 pub use error::TopologyError;
 pub use etcd_access::{
@@ -44,6 +45,7 @@ pub use limits::Limits;
 pub use log_store::LogStore;
 pub use monitor::{MailServer, Monitor, MonitorPorts, Receiver, RemoteWrite, Severity};
 pub use network::{AddressRange, Network};
+pub use outside::check_tls12_issuers;
 pub use packed::PackedHost;
 pub use pgbackrest::PgBackRest;
 pub use render::{

@@ -1,6 +1,7 @@
 //! Where the hosts' logs go. Owns: the table `[logs]` of the topology and what is allowed in it.
 
 use crate::TopologyError;
+use crate::outside::check_proxy;
 use crate::topology::check_path;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -18,6 +19,12 @@ pub struct LogStore {
     /// Who vouches for the store's certificate (PEM). Default: whom the system believes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorities: Option<PathBuf>,
+    /// An HTTP proxy through which the store is reached: `http://host:port`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    /// Whether a store that offers only TLS 1.2 is accepted. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_tls12: bool,
 }
 
 impl LogStore {
@@ -61,7 +68,7 @@ impl LogStore {
                 check_path(&format!("logs.{name}"), file)?;
             }
         }
-        Ok(())
+        check_proxy("logs", self.proxy.as_deref(), &self.to)
     }
 }
 
@@ -93,5 +100,18 @@ mod tests {
         }
         let error = check("to = \"https://h:1\"\nauthorities = \"a.pem\"").unwrap_err();
         assert!(error.to_string().contains("logs.authorities"), "{error}");
+        let with_proxy = |to: &str, proxy: &str| check(&format!("to = \"{to}\"\nproxy = \"{proxy}\""));
+        assert!(with_proxy("https://localhost:9200", "http://[::1]:3128").is_ok());
+        for (to, proxy) in [
+            ("http://localhost:9200", "http://localhost:3128"),
+            ("https://localhost:9200", "localhost:3128"),
+            ("https://localhost:9200", "http://me:secret@localhost:3128"),
+        ] {
+            let error = with_proxy(to, proxy).unwrap_err().to_string();
+            assert!(
+                error.contains("logs.proxy") && !error.contains("secret"),
+                "{error}"
+            );
+        }
     }
 }

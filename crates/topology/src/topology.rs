@@ -45,6 +45,9 @@ pub struct Topology {
     /// are bound to it. Default: none, and no passkeys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_url: Option<String>,
+    /// The URLs of the identity providers from which the nodes accept TLS 1.2. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tls12_issuers: Vec<String>,
     /// Whether connections are encrypted: `off`, `on`, or `both` while a cluster moves from one to the other. Default: `on` for a cluster
     /// whose secrets are made with certificates, as those of a new one beyond loopback are.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -15,6 +15,9 @@ pub struct Traces {
     /// The share of all requests that is traced, from 0 to 1; slow and failed ones always are. Default: 0.001.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
+    /// Whether a collector that offers only TLS 1.2 is accepted. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_tls12: bool,
 }
 
 /// A share that is no number is refused.
@@ -60,6 +63,7 @@ mod tests {
         let traces = |collector: &str, share| Traces {
             collector: collector.to_owned(),
             share: Some(share),
+            allow_tls12: false,
         };
         for good in ["http://127.0.0.1:4317", "https://[::1]:4317/"] {
             traces(good, 1.0).check().unwrap();

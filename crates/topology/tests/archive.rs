@@ -27,3 +27,84 @@ fn every_node_is_told_where_the_archive_is_and_when_it_is_tried_out() {
         assert!(node.text.contains(&expected), "{}", node.text);
     }
 }
+
+/// The first node's configuration, for a topology with these top-level keys and tables.
+fn node_config(more: &str) -> Result<toml::Table, String> {
+    let mut table = toml::Table::try_from(three_hosts()).unwrap();
+    table.extend(more.parse::<toml::Table>().unwrap());
+    let topology: Topology = table.try_into().map_err(|error| error.to_string())?;
+    topology.check().map_err(|error| error.to_string())?;
+    assert_eq!(
+        toml::from_str(&toml::to_string(&topology).unwrap()),
+        Ok(topology.clone())
+    );
+    let machine = Machine {
+        memory_bytes: 32 << 30,
+        disk_bytes: 512 << 30,
+    };
+    let files = render(&topology, &topology.hosts[0], machine, &fixed_secrets());
+    let node = files.iter().find(|file| file.path.ends_with("node.toml"));
+    Ok(node.unwrap().text.parse().unwrap())
+}
+
+const ARCHIVE: &str = "[archive]\nurl = \"s3://bank\"\nendpoint = \"https://localhost:9000\"\n";
+
+#[test]
+fn drills_run_daily_unless_they_are_turned_off() {
+    let drill = |more: &str| {
+        node_config(&format!("{ARCHIVE}{more}")).unwrap()["archive"]
+            .get("drill")
+            .cloned()
+    };
+    assert_eq!(drill("").unwrap()["every"].as_str(), Some("1d"));
+    assert_eq!(drill("drill = false"), None);
+}
+
+#[test]
+fn connection_settings_reach_the_nodes_and_the_commands() {
+    let archive = format!(
+        "{ARCHIVE}role_arn = \"archiver\"\nweb_identity_token_file = \"/token\"\nsts_endpoint = \"https://localhost:9001\"\n\
+         proxy = \"http://localhost:3128\"\nallow_tls12 = true\nchecksums = false\ninterval = \"500ms\"\n\
+         scrub_bytes_per_second = 1000\ndrill = {{ every = \"1w\" }}\n"
+    );
+    let config = node_config(&format!(
+        "tls12_issuers = [\"https://localhost:8443\"]\n{archive}"
+    ))
+    .unwrap();
+    assert_eq!(
+        config["archive"],
+        archive.parse::<toml::Table>().unwrap()["archive"]
+    );
+    assert_eq!(
+        config["access"]["tls12_issuers"][0].as_str(),
+        Some("https://localhost:8443")
+    );
+    let archive: topology::Archive = config["archive"].clone().try_into().unwrap();
+    assert_eq!(
+        archive.command_line().join(" ".as_ref()),
+        "s3://bank --endpoint https://localhost:9000 --role-arn archiver --web-identity-token-file /token \
+         --sts-endpoint https://localhost:9001 --proxy http://localhost:3128 --allow-tls12 --no-checksums"
+    );
+}
+
+#[test]
+fn a_wrong_setting_is_refused_by_its_name() {
+    for (wrong, named) in [
+        ("drill = true", "drill must be false"),
+        ("drill = { evry = \"1d\" }", "evry"),
+        ("interval = \"0s\"", "archive.interval"),
+        ("interval = \"soon\"", "archive.interval"),
+        ("scrub_bytes_per_second = 0", "scrub_bytes_per_second"),
+        ("proxy = \"localhost:3128\"", "archive.proxy"),
+        ("role_arn = \"archiver\"", "archive.sts_endpoint"),
+        (
+            "role_arn = \"archiver\"\ncredentials_file = \"/key\"",
+            "archive.credentials_file",
+        ),
+    ] {
+        let error = node_config(&format!("{ARCHIVE}{wrong}")).unwrap_err();
+        assert!(error.contains(named), "{wrong}: {error}");
+    }
+    let error = node_config("tls12_issuers = [\"localhost\"]").unwrap_err();
+    assert!(error.contains("tls12_issuers"), "{error}");
+}

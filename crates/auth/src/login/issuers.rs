@@ -58,6 +58,8 @@ pub struct SignOnPlace {
 pub(crate) struct Issuers {
     ready: ArcSwapOption<Ready>,
     tended: AtomicU64,
+    /// The URLs of the issuers from which this node accepts TLS 1.2.
+    tls12: Vec<String>,
 }
 
 struct Ready {
@@ -70,6 +72,13 @@ struct Ready {
 }
 
 impl Issuers {
+    pub(super) fn new(tls12: Vec<String>) -> Self {
+        Self {
+            tls12,
+            ..Self::default()
+        }
+    }
+
     fn ready(&self, access: &Access, secrets: &Secrets) -> Arc<Ready> {
         let known = self.ready.load_full();
         if let Some(ready) = &known
@@ -84,7 +93,7 @@ impl Issuers {
             ready.revision.store(access.revision(), Ordering::Relaxed);
             return ready;
         }
-        let ready = Arc::new(Ready::new(written, access.revision(), secrets));
+        let ready = Arc::new(Ready::new(written, access.revision(), secrets, &self.tls12));
         self.ready.store(Some(ready.clone()));
         ready
     }
@@ -142,10 +151,10 @@ pub fn written(access: &Access) -> impl Iterator<Item = (&str, &Arc<str>)> {
 
 impl Ready {
     /// One that can't be used is left out, and the log says why.
-    fn new(written: Vec<(String, Arc<str>)>, revision: u64, secrets: &Secrets) -> Self {
+    fn new(written: Vec<(String, Arc<str>)>, revision: u64, secrets: &Secrets, tls12: &[String]) -> Self {
         let (mut issuers, mut places) = (Vec::<Arc<Issuer>>::new(), BTreeMap::new());
         for (name, text) in &written {
-            let opened = IssuerSetting::read(text).and_then(|setting| setting.open(name, secrets));
+            let opened = IssuerSetting::read(text).and_then(|setting| setting.open(name, secrets, tls12));
             match opened {
                 Ok((issuer, _))
                     if issuers
@@ -202,8 +211,15 @@ impl IssuerSetting {
     }
 
     /// Ready to be asked, and to be logged in at.
-    fn open(self, name: &str, secrets: &Secrets) -> Result<(Arc<Issuer>, Option<SignOnPlace>), String> {
-        let (issuer, sign_on) = self.try_open(name, secrets).map_err(|error| error.to_string())?;
+    fn open(
+        self,
+        name: &str,
+        secrets: &Secrets,
+        tls12: &[String],
+    ) -> Result<(Arc<Issuer>, Option<SignOnPlace>), String> {
+        let (issuer, sign_on) = self
+            .try_open(name, secrets, tls12)
+            .map_err(|error| error.to_string())?;
         let place = sign_on.map(|sign_on| SignOnPlace {
             name: name.to_owned(),
             setting: self,
@@ -217,8 +233,11 @@ impl IssuerSetting {
         &self,
         name: &str,
         secrets: &Secrets,
+        tls12: &[String],
     ) -> Result<(Arc<Issuer>, Option<SignOn>), IdentityError> {
-        let issuer = Arc::new(Issuer::new(self.issuer.clone())?);
+        let own_url = self.issuer.url.trim_end_matches('/');
+        let allow_tls12 = tls12.iter().any(|url| url.trim_end_matches('/') == own_url);
+        let issuer = Arc::new(Issuer::new(self.issuer.clone())?.allowing_tls12(allow_tls12));
         let Some(known) = &self.sign_on else {
             return Ok((issuer, None));
         };

@@ -22,6 +22,7 @@ const LOOK: Duration = Duration::from_secs(1);
 pub struct Credentials {
     live: Arc<Live>,
     plain: bool,
+    allows_tls12: bool,
 }
 
 struct Live {
@@ -32,11 +33,12 @@ struct Live {
 
 /// What is made of the files, for each use.
 struct Configurations {
+    /// For TLS 1.3 only, and for TLS 1.2 as well.
     #[cfg(any(feature = "http", feature = "objects", feature = "postgres"))]
-    client: Arc<ClientConfig>,
+    client: [Arc<ClientConfig>; 2],
     /// The same for HTTP/2, which has to be agreed upon.
     #[cfg(feature = "grpc")]
-    client_http2: Arc<ClientConfig>,
+    client_http2: [Arc<ClientConfig>; 2],
     /// None without a certificate of its own.
     server: Option<[Arc<ServerConfig>; 3]>,
     own: Option<Arc<CertifiedKey>>,
@@ -53,6 +55,7 @@ impl Credentials {
         let now = Configurations::of(&files)?;
         Ok(Self {
             plain: files.plain,
+            allows_tls12: false,
             live: Arc::new(Live {
                 files,
                 seen: Mutex::new(seen),
@@ -117,6 +120,13 @@ impl Credentials {
         }
     }
 
+    pub(super) fn allowing_tls12(self) -> Self {
+        Self {
+            allows_tls12: true,
+            ..self
+        }
+    }
+
     pub(super) fn takes_clear(&self) -> bool {
         self.plain
     }
@@ -124,13 +134,13 @@ impl Credentials {
     /// For a connection that begins now.
     #[cfg(any(feature = "http", feature = "objects", feature = "postgres"))]
     pub(crate) fn client(&self) -> Arc<ClientConfig> {
-        self.live.now.load().client.clone()
+        self.live.now.load().client[usize::from(self.allows_tls12)].clone()
     }
 
     /// The same over which HTTP/2 is spoken.
     #[cfg(feature = "grpc")]
     pub(crate) fn client_http2(&self) -> Arc<ClientConfig> {
-        self.live.now.load().client_http2.clone()
+        self.live.now.load().client_http2[usize::from(self.allows_tls12)].clone()
     }
 
     /// None without a certificate of its own.
@@ -154,7 +164,7 @@ impl fmt::Debug for Credentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = formatter.debug_struct("Credentials");
         shown.field("files", &self.live.files).field("plain", &self.plain);
-        shown.finish()
+        shown.field("allows_tls12", &self.allows_tls12).finish()
     }
 }
 
@@ -175,23 +185,22 @@ impl Configurations {
     fn of(files: &TlsPaths) -> Result<Self, FileFault> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let contents = files.read(&provider)?;
-        let client = client(&provider, &contents)?;
+        let clients = clients(&provider, &contents)?;
         Ok(Self {
             #[cfg(feature = "grpc")]
-            client_http2: {
-                let mut client = client.clone();
+            client_http2: clients.clone().map(|mut client| {
                 client.alpn_protocols = vec![b"h2".to_vec()];
                 Arc::new(client)
-            },
+            }),
             #[cfg(any(feature = "http", feature = "objects", feature = "postgres"))]
-            client: Arc::new(client),
+            client: clients.map(Arc::new),
             server: visitors::configurations(&provider, &contents)?,
             own: contents.own,
         })
     }
 }
 
-fn client(provider: &Arc<CryptoProvider>, contents: &Contents) -> Result<ClientConfig, FileFault> {
+fn clients(provider: &Arc<CryptoProvider>, contents: &Contents) -> Result<[ClientConfig; 2], FileFault> {
     let roots = match &contents.authorities {
         Some(authorities) => authorities.clone(),
         None => of_system()?,
@@ -201,16 +210,20 @@ fn client(provider: &Arc<CryptoProvider>, contents: &Contents) -> Result<ClientC
         .allow_unknown_revocation_status()
         .build()
         .map_err(|error| contents.unfit_lists(&error))?;
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&[&version::TLS13])
-        .expect("the provider knows TLS 1.3")
-        .with_webpki_verifier(verifier);
-    let mut config = match &contents.own {
-        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone()))),
-        None => builder.with_no_client_auth(),
+    let client = |versions| {
+        let builder = ClientConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(versions)
+            .expect("the provider knows both versions")
+            .with_webpki_verifier(verifier.clone());
+        let mut config = match &contents.own {
+            Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone()))),
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        config
     };
-    config.resumption = Resumption::disabled();
-    Ok(config)
+    let versions = [&version::TLS13, &version::TLS12];
+    Ok([client(&versions[..1]), client(&versions)])
 }
 
 /// For a library that wants something where TLS is not spoken.

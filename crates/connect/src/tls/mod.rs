@@ -1,7 +1,8 @@
 //! TLS: who a program says that it is, and whom it believes. Owns: the files with certificates, which are read again when they change,
 //! and what both sides make of them. Must not: issue a certificate, or decide what somebody may do.
 //!
-//! Only TLS 1.3 is spoken. Nothing is resumed: connections last, and a certificate that was revoked must not come in by a ticket.
+//! Only TLS 1.3 is spoken, unless a client opts in to TLS 1.2 for one outside endpoint ([`Tls::allowing_tls12`]). Nothing is
+//! resumed: connections last, and a certificate that was revoked must not come in by a ticket.
 
 mod credentials;
 mod fault;
@@ -46,6 +47,17 @@ impl Tls {
     #[must_use]
     pub fn takes_clear(&self) -> bool {
         matches!(self, Self::On(credentials) if credentials.takes_clear())
+    }
+
+    /// Also accepts a server that offers only TLS 1.2, if `allow` is true. This is meant for endpoints outside the cluster.
+    ///
+    /// It has no effect on [`Self::Off`], so call it after [`Self::for_url`].
+    #[must_use]
+    pub fn allowing_tls12(self, allow: bool) -> Self {
+        match self {
+            Self::On(credentials) if allow => Self::On(credentials.allowing_tls12()),
+            other => other,
+        }
     }
 
     /// For an address: what it says counts, and for one without `http://` or `https://` what this value says.

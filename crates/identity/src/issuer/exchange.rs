@@ -1,4 +1,4 @@
-//! Questions to an issuer over HTTP. Owns: that none leaves this machine but by TLS 1.3, none is waited for long, and no answer is long.
+//! HTTP requests to an issuer, bounded in time and size. Beyond this machine they use TLS 1.3, or TLS 1.2 where the operator allows it.
 
 use connect::{Address, Host, Secret};
 use rustls::crypto::aws_lc_rs;
@@ -71,8 +71,13 @@ impl Endpoint {
 
     /// The body of an answer that says that all is well; else what came, in words without secrets. `authorities` is the file with those
     /// that may vouch for the place; without one the system's do. Blocks the thread.
-    pub(super) fn ask(&self, question: Question<'_>, authorities: Option<&Path>) -> Result<Vec<u8>, String> {
-        let agent = Agent::new_with_config(self.settings(authorities)?);
+    pub(super) fn ask(
+        &self,
+        question: Question<'_>,
+        authorities: Option<&Path>,
+        allows_tls12: bool,
+    ) -> Result<Vec<u8>, String> {
+        let agent = Agent::new_with_config(self.settings(authorities, allows_tls12)?);
         let get = |url: &str| {
             agent
                 .get(url)
@@ -112,7 +117,7 @@ impl Endpoint {
 }
 
 impl Endpoint {
-    fn settings(&self, authorities: Option<&Path>) -> Result<Config, String> {
+    fn settings(&self, authorities: Option<&Path>, allows_tls12: bool) -> Result<Config, String> {
         let settings = Config::builder()
             .timeout_global(Some(WITHIN))
             .http_status_as_error(false)
@@ -121,7 +126,7 @@ impl Endpoint {
             .max_redirects_will_error(false)
             .max_idle_connections(0);
         Ok(match self.is_tls {
-            true => settings.tls_config(tls(authorities)?).build(),
+            true => settings.tls_config(tls(authorities, allows_tls12)?).build(),
             // What is on this machine is not sought by way of another.
             false => settings.proxy(None).build(),
         })
@@ -129,7 +134,7 @@ impl Endpoint {
 }
 
 /// Read anew each time, which is seldom: the file may have changed.
-fn tls(authorities: Option<&Path>) -> Result<TlsConfig, String> {
+fn tls(authorities: Option<&Path>, allows_tls12: bool) -> Result<TlsConfig, String> {
     let believed = match authorities {
         Some(path) => {
             let text =
@@ -153,7 +158,9 @@ fn tls(authorities: Option<&Path>) -> Result<TlsConfig, String> {
     }
     // The library takes every version that there are ciphers for.
     let mut provider = aws_lc_rs::default_provider();
-    provider.cipher_suites.retain(|suite| suite.tls13().is_some());
+    provider
+        .cipher_suites
+        .retain(|suite| allows_tls12 || suite.tls13().is_some());
     Ok(TlsConfig::builder()
         .root_certs(RootCerts::Specific(Arc::new(believed)))
         .unversioned_rustls_crypto_provider(Arc::new(provider))

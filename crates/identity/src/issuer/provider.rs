@@ -38,6 +38,7 @@ pub(super) struct Known {
 #[derive(Debug)]
 pub struct Issuer {
     settings: IssuerSettings,
+    allows_tls12: bool,
     known: ArcSwapOption<Known>,
     fetches: Mutex<Fetches>,
     /// One asks at a time, and those who would ask the same wait.
@@ -53,10 +54,20 @@ impl Issuer {
         settings.check()?;
         Ok(Self {
             settings,
+            allows_tls12: false,
             known: ArcSwapOption::empty(),
             fetches: Mutex::default(),
             asking: Gate::new(NonZeroUsize::MIN),
         })
+    }
+
+    /// Also accepts TLS 1.2 from this issuer and the endpoints that it names, if `allow` is true.
+    #[must_use]
+    pub fn allowing_tls12(self, allow: bool) -> Self {
+        Self {
+            allows_tls12: allow,
+            ..self
+        }
     }
 
     /// As configured.
@@ -136,7 +147,7 @@ impl Issuer {
 
     /// Asks at a place that the issuer named.
     pub(super) fn question(&self, at: &Endpoint, question: Question<'_>) -> Result<Vec<u8>, String> {
-        at.ask(question, self.settings.authorities.as_deref())
+        at.ask(question, self.settings.authorities.as_deref(), self.allows_tls12)
     }
 
     pub(super) fn fault(&self, reason: String) -> IdentityError {

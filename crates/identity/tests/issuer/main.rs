@@ -175,23 +175,28 @@ fn an_issuer_is_believed_by_tls_1_3_and_a_certificate_of_an_authority_that_was_n
     std::fs::write(&certificate, pair.cert.pem()).expect("it is written");
     let text = pair.cert.pem() + &pair.signing_key.serialize_pem();
     std::fs::write(&both, text).expect("it is written");
-    let ask = |provider: &Provider, authorities| {
+    let ask = |provider: &Provider, authorities, allow_tls12| {
         let settings = IssuerSettings {
             authorities,
             ..IssuerSettings::new(&provider.url)
         };
         let issuer = Issuer::new(settings).expect("its settings are good");
-        issuer.tend(now()).map_err(|error| error.to_string())
+        issuer
+            .allowing_tls12(allow_tls12)
+            .tend(now())
+            .map_err(|error| error.to_string())
     };
 
     let provider = Provider::start_tls(&both, "TLSv1.3");
-    assert_eq!(ask(&provider, Some(certificate.clone())), Ok(()));
-    let unnamed = ask(&provider, None).expect_err("nobody vouches for it");
+    assert_eq!(ask(&provider, Some(certificate.clone()), false), Ok(()));
+    let unnamed = ask(&provider, None, false).expect_err("nobody vouches for it");
     assert!(
         unnamed.contains("UnknownIssuer") || unnamed.contains("no authorities"),
         "{unnamed}"
     );
-    let old = ask(&Provider::start_tls(&both, "TLSv1.2"), Some(certificate)).expect_err("it is too old");
+    let provider = Provider::start_tls(&both, "TLSv1.2");
+    assert_eq!(ask(&provider, Some(certificate.clone()), true), Ok(()));
+    let old = ask(&provider, Some(certificate), false).expect_err("it is too old");
     assert!(old.contains("ProtocolVersion"), "{old}");
 }
 

@@ -281,11 +281,7 @@ mod tests {
     fn lines_of_one_text_and_moment_are_told_apart_and_are_the_same_when_they_come_again() {
         let args = DeliverArgs {
             host: "h1".to_owned(),
-            store: StorePlace {
-                to: String::new(),
-                credentials_file: None,
-                authorities: None,
-            },
+            store: StorePlace::default(),
             refused: PathBuf::new(),
         };
         let mut delivery = Delivery::new(&args);

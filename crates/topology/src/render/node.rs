@@ -5,7 +5,7 @@ use super::etcd::endpoints;
 use super::haproxy::API_CONNECTIONS_MAX;
 use super::tls::{TlsOf, mode};
 use crate::address::{at, listen_at, own_first};
-use crate::{DurabilityMode, Host, Role, Secrets, TlsMode, Topology};
+use crate::{Archive, DurabilityMode, Host, Role, Secrets, TlsMode, Topology};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use storage::{KeptKey, KeyRing};
@@ -64,8 +64,11 @@ level = \"info\"
 format = \"ecs\"
 {access}{archive}{traces}{tls}",
         advertise = at(host, topology.ports.node),
-        access = access(secrets),
-        archive = table("archive", topology.archive.as_ref()),
+        access = access(topology, secrets),
+        archive = table(
+            "archive",
+            topology.archive.as_ref().map(Archive::for_node).as_ref()
+        ),
         traces = table("traces", topology.traces.as_ref()),
         public = public_url(topology),
         data = directories.node().display(),
@@ -104,15 +107,23 @@ fn table(name: &str, said: Option<&impl Serialize>) -> String {
     format!("\n{}", table.expect("texts and paths can be written"))
 }
 
-/// What is kept of the first administrator's key.
-fn access(secrets: &Secrets) -> String {
+/// The verifier of the first administrator's key, and the identity providers that may use TLS 1.2.
+fn access(topology: &Topology, secrets: &Secrets) -> String {
     let kept = secrets.administrator.as_ref().and_then(|key| {
         let keys = KeyRing::parse(&secrets.ledger_keys).ok()?;
         KeptKey::of(key, &keys)
     });
-    kept.map_or(String::new(), |KeptKey { id, data_key, mac }| {
-        format!("\n[access]\nadministrator = \"{id} {data_key} {mac}\"\n")
-    })
+    let mut lines = kept.map_or(String::new(), |KeptKey { id, data_key, mac }| {
+        format!("administrator = \"{id} {data_key} {mac}\"\n")
+    });
+    if !topology.tls12_issuers.is_empty() {
+        let urls = toml::Value::from(topology.tls12_issuers.clone());
+        lines += &format!("tls12_issuers = {urls}\n");
+    }
+    match lines.is_empty() {
+        true => lines,
+        false => format!("\n[access]\n{lines}"),
+    }
 }
 
 /// Who passes clients' connections on, and room for all of them at one node.

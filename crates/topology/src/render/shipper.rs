@@ -121,5 +121,11 @@ fn deliver(topology: &Topology, host: &Host, store: &LogStore) -> String {
             let _ = write!(words, " --{name} {}", file.display());
         }
     }
+    if let Some(proxy) = &store.proxy {
+        let _ = write!(words, " --proxy {proxy}");
+    }
+    if store.allow_tls12 {
+        words += " --allow-tls12";
+    }
     words
 }

@@ -34,6 +34,8 @@ impl Topology {
         self.limits.check()?;
         self.pgbackrest.iter().try_for_each(PgBackRest::check)?;
         crate::monitor::check(self)?;
+        self.archive.iter().try_for_each(crate::Archive::check)?;
+        crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
         self.logs.iter().try_for_each(LogStore::check)?;
         self.traces.iter().try_for_each(Traces::check)?;
         crate::network::check(self)?;

@@ -213,6 +213,8 @@ pub fn log_store() -> topology::LogStore {
     topology::LogStore {
         to: "https://localhost:9200".to_owned(),
         credentials_file: Some("/etc/shanraq/logs.credentials".into()),
+        proxy: Some("http://localhost:3128".to_owned()),
+        allow_tls12: true,
         authorities: Some("/etc/ssl/store.pem".into()),
     }
 }

@@ -1,75 +1,83 @@
-//! Brings final blocks into the archive. Owns: where a journal goes on there, and that nothing is left out, doubled or written over.
+//! Uploads a journal's final blocks to the archive, without gaps and without overwriting anything.
 //!
-//! Each object begins where the one before ends, and its name can be taken once. So several may archive the same chain, as a former
-//! writer and a new one do for a moment: whoever comes second finds the name taken and goes on behind.
+//! Each object starts where the previous one ends, and its name can be taken only once. Two writers can therefore archive the same chain
+//! during a failover: the second finds the name taken and continues after the first one's object.
 
+use crate::catalog::Catalog;
 use crate::line::ledger_name;
-use crate::merged::{Due, Loose, OBJECTS};
-use crate::pack::Pack;
+use crate::merged::{OBJECTS, Unmerged};
+use crate::pack::{OBJECT_BYTES, Pack};
 use crate::store::Put;
-use crate::{ArchiveError, Line, Store};
-use journal::{BlockReader, Head, Header, ShardId};
-use ledger::Height;
+use crate::{ArchiveError, Line, Merge, Store};
+use journal::{BlockReader, Head, ShardId};
+use ledger::{Height, TimestampNs};
 use std::sync::Arc;
 
-/// After so long the archive is asked again where it ends.
+/// After a pause of this length, the end of the archive is looked up again.
 const AGE_MAX_NS: u64 = 3_600_000_000_000;
-/// An object takes no further block once it has so many bytes.
-const OBJECT_BYTES: usize = 8 << 20;
 
 /// Archives one journal.
 pub struct Archiver {
     store: Arc<Store>,
-    /// None until it was looked up.
-    place: Option<Place>,
-    /// What was written and not told yet.
+    /// `None` until it has been looked up.
+    position: Option<Position>,
+    /// Uploads that have not been reported yet.
     written: Archived,
-    /// How many small objects become one.
+    /// How many small objects make a merged one.
     merged_objects: u64,
+    merges: Vec<Merge>,
+    refuses_other_ledgers: bool,
+    /// The object name of the last completeness record.
+    record: Option<String>,
 }
 
 /// Where the next block goes.
-struct Place {
-    /// None: it begins one.
+struct Position {
+    /// `None` if the next block starts a timeline.
     line: Option<Line>,
-    /// The last block that is there.
+    /// The last archived block.
     before: Head,
-    /// What is not merged yet; none until it was looked up.
-    loose: Option<Loose>,
+    /// `None` until it has been looked up.
+    unmerged: Option<Unmerged>,
 }
 
-/// What was archived.
+/// The result of an upload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Archived {
-    /// Up to which block the archive has this journal.
+    /// The last block of the journal that is in the archive.
     pub height: Height,
     /// How many objects were written.
     pub objects: u64,
-    /// Their bytes.
+    /// Their total size.
     pub bytes: u64,
 }
 
-impl Place {
+impl Position {
     fn at(line: Option<Line>, before: Head) -> Self {
-        let loose = None;
-        Self { line, before, loose }
+        Self {
+            line,
+            before,
+            unmerged: None,
+        }
     }
 }
 
 impl Archiver {
-    /// Goes on where the archive ends.
+    /// Continues where the archive ends.
     #[must_use]
     pub fn new(store: Arc<Store>) -> Self {
-        let (place, written) = (None, Archived::default());
         Self {
             store,
-            place,
-            written,
+            position: None,
+            written: Archived::default(),
             merged_objects: OBJECTS,
+            merges: Vec::new(),
+            refuses_other_ledgers: false,
+            record: None,
         }
     }
 
-    /// Puts one object in place of so many small ones. Default: 10,000.
+    /// Sets how many small objects make a merged one. The default is 10,000.
     #[must_use]
     pub fn merging(self, merged_objects: u64) -> Self {
         Self {
@@ -78,8 +86,16 @@ impl Archiver {
         }
     }
 
-    /// Has the blocks above `last` begin a line of their own, even where another one ends just there: for a ledger that was restored and
-    /// goes its own way.
+    /// Sets whether the archiver refuses to add its ledger to an archive that holds another one.
+    #[must_use]
+    pub fn refusing_other_ledgers(self, refuses_other_ledgers: bool) -> Self {
+        Self {
+            refuses_other_ledgers,
+            ..self
+        }
+    }
+
+    /// Starts a new timeline after block `last`, even if an existing one ends exactly there. A restore uses this.
     ///
     /// # Errors
     /// [`ArchiveError::Journal`].
@@ -88,188 +104,215 @@ impl Archiver {
         blocks: &dyn BlockReader,
         last: Height,
     ) -> Result<Self, ArchiveError> {
-        let before = match last {
-            Height(0) => Head::default(),
-            last => Head::of(&blocks.read(last)?),
-        };
         Ok(Self {
-            place: Some(Place::at(None, before)),
+            position: Some(Position::at(None, head_at(blocks, last)?)),
             ..Self::new(store)
         })
     }
 
-    /// Archives every final block that is not there yet.
+    /// The timeline that the last upload continued. `None` if the archive is ahead of the journal, or both are empty.
+    #[must_use]
+    pub fn line(&self) -> Option<&Line> {
+        self.position.as_ref()?.line.as_ref()
+    }
+
+    /// Uploads the missing blocks and then runs the merges that are due.
     ///
     /// # Errors
-    /// [`ArchiveError`]; what was archived stays, and the next call goes on.
+    /// As [`Archiver::upload`] and [`Merge::run`].
     pub fn archive(&mut self, blocks: &dyn BlockReader) -> Result<Archived, ArchiveError> {
-        // Before the archive is looked at: what comes meanwhile is for the next time.
+        let mut archived = self.upload(blocks)?;
+        for merge in self.take_merges() {
+            if let Some(bytes) = merge.run(&self.store, blocks)? {
+                archived.objects += 1;
+                archived.bytes += bytes;
+            }
+        }
+        Ok(archived)
+    }
+
+    /// The merges that uploads have made due.
+    pub fn take_merges(&mut self) -> Vec<Merge> {
+        std::mem::take(&mut self.merges)
+    }
+
+    /// Uploads every final block after the end of the archive.
+    ///
+    /// # Errors
+    /// [`ArchiveError`]. What was uploaded stays, and the next call continues after it.
+    pub fn upload(&mut self, blocks: &dyn BlockReader) -> Result<Archived, ArchiveError> {
         let until = blocks.head();
-        let known = self.place.take();
-        let mut is_known = known.is_some();
-        let mut place = match known {
-            Some(place) => place,
-            None => self.find(blocks)?,
-        };
-        while place.before.height < until {
-            let Some((pack, first, last)) = next_pack(blocks, &place.before)? else {
+        let known = self.position.take();
+        let mut is_cached = known.is_some();
+        let mut position = known.map_or_else(|| self.find(blocks), Ok)?;
+        let mut taken = None;
+        while position.before.height < until {
+            let Some(pack) = next_pack(blocks, &position.before)? else {
                 break;
             };
-            // A machine that was put back in the middle of its work knows of nothing, and names may have become free again.
-            let is_long_ago = first.timestamp.0 > place.before.timestamp.0 + AGE_MAX_NS;
-            if std::mem::take(&mut is_known) && is_long_ago && place.line.is_some() {
-                place = self.find(blocks)?;
+            // A machine may have been resumed from an old snapshot, and expiry may have freed the next name since.
+            let is_stale = pack.first.timestamp.0 > position.before.timestamp.0 + AGE_MAX_NS;
+            if std::mem::take(&mut is_cached) && is_stale && position.line.is_some() {
+                position = self.find(blocks)?;
                 continue;
             }
-            let line = match &place.line {
-                Some(line) => line.clone(),
-                None => begin_line(blocks, &first)?,
-            };
+            let line = position
+                .line
+                .clone()
+                .map_or_else(|| begin_line(blocks, &pack), Ok)?;
+            let mut object = line.object(pack.first.height);
+            // The name is taken, yet the archive still ends before it: that object is damaged.
+            if taken.take().is_some_and(|taken| taken == object) {
+                object = line.repair_object(pack.first.height, pack.last.height);
+            }
             let bytes = pack.bytes.len() as u64;
-            if self.store.put_new(&line.object(first.height), pack.bytes)? == Put::Exists {
-                place = self.find(blocks)?;
+            if self.store.put_new(&object, pack.bytes)? == Put::Exists {
+                taken = Some(object);
+                position = self.find(blocks)?;
                 continue;
             }
             self.written.objects += 1;
             self.written.bytes += bytes;
-            // A line that begins has nothing that was to be merged before.
-            let begins = place.line.is_none().then(|| Loose::behind(place.before.height));
-            place = Place {
+            let is_new = position.line.is_none();
+            let unmerged = position
+                .unmerged
+                .or(is_new.then(|| Unmerged::after(position.before.height)));
+            position = Position {
+                unmerged: Some(self.count(&line, unmerged, bytes, pack.last.height)),
                 line: Some(line),
-                before: last.as_head(),
-                loose: place.loose.or(begins),
+                before: pack.last.as_head(),
             };
-            if let Err(error) = self.merge(&mut place, bytes, blocks) {
-                // Everything is there all the same.
-                tracing::warn!(%error, "small objects of the archive stay as they are");
-                place.loose = Some(Loose::behind(place.before.height));
-            }
         }
-        let height = place.before.height;
-        // Without a line the archive is ahead of this journal, or both are empty: that may be otherwise next time.
-        self.place = Some(place).filter(|place| place.line.is_some());
+        let height = position.before.height;
+        self.position = Some(position).filter(|position| position.line.is_some());
         let written = std::mem::take(&mut self.written);
         Ok(Archived { height, ..written })
     }
 
-    /// Counts the object that was written last, and puts one in place of many where it is time.
-    fn merge(&mut self, place: &mut Place, bytes: u64, blocks: &dyn BlockReader) -> Result<(), ArchiveError> {
-        let (Some(line), last) = (&place.line, place.before.height) else {
-            return Ok(());
+    /// Records that the uploaded blocks hold every request up to `until`. The caller must know that all such requests were final before
+    /// the last upload started. Returns false if the previous record has vanished, which suggests that the archive was wiped or replaced.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn record_completeness(&mut self, until: TimestampNs) -> Result<bool, ArchiveError> {
+        let Some(Position {
+            line: Some(line),
+            before,
+            ..
+        }) = &self.position
+        else {
+            return Ok(true);
         };
-        let (mut loose, written) = match place.loose {
-            Some(loose) => (loose, vec![(bytes, last)]),
-            None => self.store.behind_merged(line, last)?,
+        let is_intact = match &self.record {
+            Some(previous) => self.store.get_if_present(previous)?.is_some(),
+            None => true,
         };
-        for (bytes, last) in written {
-            if loose.add(bytes, last, self.merged_objects) == Due::Now {
-                let merged = pack(blocks, loose.first, last)?;
-                // Where somebody has done the same it is the same.
-                self.store
-                    .put_large(&line.merged_object(loose.first, last), &merged)?;
-                self.written.objects += 1;
-                self.written.bytes += merged.len() as u64;
-                loose = Loose::behind(last);
-            }
-        }
-        place.loose = Some(loose);
-        Ok(())
+        self.record = Some(self.store.record_completeness(line, before, until)?);
+        Ok(is_intact)
     }
 
-    /// Behind the end of this journal's line. Where that ends with another block, how far it is the same.
-    fn find(&self, blocks: &dyn BlockReader) -> Result<Place, ArchiveError> {
-        let nowhere = Place::at(None, Head::default());
+    /// Counts the object that was just written, and queues the merges that are due.
+    fn count(&mut self, line: &Line, known: Option<Unmerged>, bytes: u64, last: Height) -> Unmerged {
+        let found = known.map_or_else(
+            || self.store.unmerged(line, last),
+            |known| Ok((known, vec![(bytes, last)])),
+        );
+        let (mut unmerged, objects) = found.unwrap_or_else(|error| {
+            tracing::warn!(%error, "earlier small objects of the archive will not be merged");
+            (Unmerged::after(last), Vec::new())
+        });
+        for (bytes, last) in objects {
+            self.merges
+                .extend(unmerged.add(line, bytes, last, self.merged_objects));
+        }
+        unmerged
+    }
+
+    /// The end of this journal's timeline or, if that ends with a different block, the last block that both share.
+    fn find(&self, blocks: &dyn BlockReader) -> Result<Position, ArchiveError> {
+        let nowhere = Position::at(None, Head::default());
         if blocks.head() == Height(0) {
             return Ok(nowhere);
         }
+        let ledger = ledger_name(blocks)?;
         let hash = |height| Ok::<_, ArchiveError>(blocks.read(height)?.hash);
-        let found = self.store.line_of(&ledger_name(blocks)?, blocks.head(), hash)?;
-        let Some((line, end)) = found else {
+        let Some(line) = self.store.line_of(&ledger, blocks.head(), hash)? else {
+            if self.refuses_other_ledgers {
+                self.store.require_no_other_ledger(Some(&ledger))?;
+            }
             return Ok(nowhere);
         };
-        Ok(match holds(blocks, &end)? {
-            true => Place::at(Some(line), end),
-            false => Place::at(None, self.shared(&line, blocks)?),
+        let start = head_at(blocks, Height(line.first.0 - 1))?;
+        let end = self
+            .store
+            .extent(&line)?
+            .end
+            .filter(|end| end.height >= line.first);
+        Ok(match end {
+            None => Position::at(Some(line), start),
+            Some(end) if holds(blocks, &end)? => Position::at(Some(line), end),
+            Some(_) => Position::at(None, self.shared(&line, blocks)?.unwrap_or(start)),
         })
     }
 
-    /// The last block of a line that this journal has, too.
-    fn shared(&self, line: &Line, blocks: &dyn BlockReader) -> Result<Head, ArchiveError> {
-        let objects = self.store.pieces(line)?;
-        let mut shared = Head::default();
-        // Up to somewhere objects have our blocks, and from there on none has.
-        let (mut from, mut to) = (0, objects.len());
-        while from < to {
-            let middle = from + (to - from) / 2;
-            let piece = &objects[middle];
-            let headers = self.store.headers(&piece.object, piece.first)?;
+    /// The last readable block of a timeline that this journal also has.
+    fn shared(&self, line: &Line, blocks: &dyn BlockReader) -> Result<Option<Head>, ArchiveError> {
+        let catalog = Catalog::of_line(&self.store, line)?;
+        let (plan, mut shared) = (catalog.plan(), None);
+        let (mut low, mut high) = (plan.partition_point(|piece| piece.last < line.first), plan.len());
+        while low < high {
+            let middle = low + (high - low) / 2;
             let mut ours = None;
-            for header in &headers {
+            for (header, _) in &self.store.load(&plan[middle])?.0.blocks {
                 if !holds(blocks, &header.as_head())? {
                     break;
                 }
                 ours = Some(header.as_head());
             }
             match ours {
-                Some(last) => {
-                    shared = last;
-                    from = middle + 1;
-                }
-                None => to = middle,
+                Some(_) => (shared, low) = (ours, middle + 1),
+                None => high = middle,
             }
         }
         Ok(shared)
     }
 }
 
-fn begin_line(blocks: &dyn BlockReader, first: &Header) -> Result<Line, ArchiveError> {
-    let line = Line::beginning_with(&ledger_name(blocks)?, first);
-    if first.height > Height(1) {
-        let height = first.height;
-        tracing::warn!(code = "ARC-0007", %height, line = line.name, "the archive has other blocks from here on: a line of its own begins");
+fn begin_line(blocks: &dyn BlockReader, pack: &Pack) -> Result<Line, ArchiveError> {
+    let line = Line::beginning_with(&ledger_name(blocks)?, &pack.first);
+    let height = pack.first.height;
+    if height > Height(1) {
+        tracing::warn!(code = "ARC-0007", %height, line = line.name, "the archive has different blocks from this height on, so a new timeline starts");
     }
     Ok(line)
 }
 
-/// Whether the journal has that very block.
-fn holds(blocks: &dyn BlockReader, block: &Head) -> Result<bool, ArchiveError> {
+fn head_at(blocks: &dyn BlockReader, height: Height) -> Result<Head, ArchiveError> {
+    match height {
+        Height(0) => Ok(Head::default()),
+        height => Ok(Head::of(&blocks.read(height)?)),
+    }
+}
+
+/// Whether the journal has exactly this block.
+pub(crate) fn holds(blocks: &dyn BlockReader, block: &Head) -> Result<bool, ArchiveError> {
     Ok(block.height <= blocks.head() && blocks.read(block.height)?.hash == block.hash)
 }
 
-/// The next blocks that make an object, and the headers of the first and the last.
-fn next_pack(
-    blocks: &dyn BlockReader,
-    before: &Head,
-) -> Result<Option<(Pack, Header, Header)>, ArchiveError> {
-    let mut pack = Pack::default();
-    for sealed in blocks.scan_sealed(Height(before.height.0 + 1)) {
-        let sealed = sealed?;
-        if pack.ends().is_none() {
-            let follows = sealed.header.follows(ShardId(0), before);
-            follows.map_err(|damage| ArchiveError::Damaged {
+fn next_pack(blocks: &dyn BlockReader, before: &Head) -> Result<Option<Pack>, ArchiveError> {
+    let pack = Pack::of(
+        blocks.scan_sealed(Height(before.height.0 + 1)),
+        Height(u64::MAX),
+        OBJECT_BYTES,
+    )?;
+    if let Some(Pack { first, .. }) = &pack {
+        first
+            .follows(ShardId(0), before)
+            .map_err(|damage| ArchiveError::Damaged {
                 object: "the journal".to_owned(),
-                height: sealed.header.height,
+                height: first.height,
                 damage,
             })?;
-        }
-        pack.push(&sealed);
-        if pack.bytes.len() >= OBJECT_BYTES {
-            break;
-        }
     }
-    let ends = pack.ends().cloned();
-    Ok(ends.map(|(first, last)| (pack, first, last)))
-}
-
-/// The blocks from one to another.
-fn pack(blocks: &dyn BlockReader, first: Height, last: Height) -> Result<Vec<u8>, ArchiveError> {
-    let mut pack = Pack::default();
-    for sealed in blocks.scan_sealed(first) {
-        let sealed = sealed?;
-        if sealed.header.height > last {
-            break;
-        }
-        pack.push(&sealed);
-    }
-    Ok(pack.bytes)
+    Ok(pack)
 }

@@ -1,344 +1,322 @@
-//! A ledger's chain as an archive has it, to be read like any journal. Owns: which objects it is made of, and that they are all there, in
-//! order and unchanged.
+//! A timeline and its ancestors, read as one journal.
+//!
+//! Opening a chain tolerates damage. A read fails only if a block that it needs has no sound copy, and the error names the object.
 
-use crate::merged::Piece;
-use crate::pack::Blocks;
-use crate::store::Fetched;
-use crate::{ArchiveError, Line, Store};
-use bytes::Bytes;
-use journal::{Block, BlockReader, BlockScan, Damage, Head, Header, JournalError, Opener, ShardId};
+use crate::catalog::{Catalog, Part};
+use crate::scan::{Scan, Shared};
+use crate::{ArchiveError, Extent, Line, Store};
+use jiff::Timestamp;
+use journal::{Block, BlockReader, BlockScan, Damage, Header, JournalError, Opener};
 use ledger::{Height, TimestampNs};
 use std::io;
-use std::path::PathBuf;
-use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use storage::KeyRing;
 
-/// Reads one line from the ledger's first block on, through the lines that it came from.
+/// Reads one timeline from the ledger's first block on.
 pub struct Chain {
     store: Arc<Store>,
     keys: KeyRing,
-    parts: Vec<Part>,
-    head: Head,
-    /// The object that a single block was read from last.
-    last: Mutex<Option<(String, Bytes)>>,
+    catalog: Catalog,
+    extent: Extent,
+    shared: Shared,
 }
 
-/// What of a line belongs to the chain.
-struct Part {
-    line: Line,
-    /// Its objects, in order.
-    objects: Vec<Piece>,
-    until: Height,
+/// The last block that started at or before some time.
+#[derive(Debug)]
+pub struct BlockAtTime {
+    /// `None` if the ledger started later.
+    pub block: Option<Block>,
+    /// False if the time is after the last block of an archive without completeness records, so later blocks may have been lost.
+    pub is_proven: bool,
 }
 
 impl Chain {
-    /// Finds the objects of a line and of those before it.
+    /// Lists the objects of a timeline and of its ancestors.
     ///
     /// # Errors
-    /// [`ArchiveError::Empty`], `Missing`, `Damaged`, `Store`.
+    /// [`ArchiveError::Empty`], [`ArchiveError::Store`].
     pub fn open(store: Arc<Store>, keys: KeyRing, line: &Line) -> Result<Self, ArchiveError> {
-        let head = store.end(line)?.ok_or_else(|| ArchiveError::Empty {
-            place: format!("{}/{}", store.place(), line.folder()),
-        })?;
         let lines = store.lines(&line.ledger)?;
-        let mut parts = vec![Part::of(&store, line, head.height)?];
-        while parts[0].line.first > Height(1) {
-            let before = parent(&store, &lines, &parts[0])?;
-            parts.insert(0, before);
+        // A base backup does not name its timeline, so it is evidence of later blocks only if there is just one.
+        let points = match lines.len() {
+            1 => store.read_points(&line.ledger)?.0,
+            _ => Vec::new(),
+        };
+        let mut extent = store.extent(line)?;
+        extent.height = points
+            .iter()
+            .map(|point| point.height)
+            .fold(extent.height, Height::max);
+        if extent.height == Height(0) {
+            return Err(ArchiveError::Empty {
+                place: store.url(&line.folder()),
+            });
         }
         Ok(Self {
+            catalog: store.lineage(line, &lines)?,
             store,
             keys,
-            parts,
-            head,
-            last: Mutex::default(),
+            extent,
+            shared: Shared::default(),
         })
     }
 
-    /// How much there is to be read, at most.
+    /// An upper bound of the bytes that a full scan reads.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let objects = self.parts.iter().flat_map(|part| &part.objects);
-        objects.map(|piece| piece.bytes).sum()
+        self.catalog.plan().iter().map(|piece| piece.bytes).sum()
     }
 
-    /// The line that it ends in.
-    ///
-    /// # Panics
-    /// Never: there is one.
+    /// The timeline in which the chain ends.
     #[must_use]
     pub fn line(&self) -> &Line {
-        &self.parts.last().expect("a chain has a line").line
+        &self.catalog.parts()[0].line
     }
 
-    /// Its last block.
+    /// How far the chain reaches.
     #[must_use]
-    pub fn end(&self) -> Head {
-        self.head
+    pub fn extent(&self) -> Extent {
+        self.extent
     }
 
-    /// The last block of which the first entry was made by then, if there is one. Reads the beginnings of some objects, and one whole.
+    /// Describes each damaged object that reads have met so far, including those for which they found another copy.
+    #[must_use]
+    pub fn damage(&self) -> Vec<String> {
+        self.shared.damage()
+    }
+
+    /// One verified block.
     ///
     /// # Errors
-    /// [`ArchiveError::Store`], [`ArchiveError::Damaged`].
-    pub fn last_begun_by(&self, moment: TimestampNs) -> Result<Option<Height>, ArchiveError> {
-        let pieces: Vec<(&Piece, Height)> = self
-            .parts
-            .iter()
-            .flat_map(|part| part.objects.iter().map(|piece| (piece, part.until)))
-            .filter(|(piece, until)| piece.first <= *until)
-            .collect();
-        let (mut from, mut to) = (0, pieces.len());
-        while from < to {
-            let middle = from + (to - from) / 2;
-            match self.store.first_header(pieces[middle].0)?.timestamp <= moment {
-                true => from = middle + 1,
-                false => to = middle,
-            }
-        }
-        let Some((piece, until)) = from.checked_sub(1).map(|at| pieces[at]) else {
-            return Ok(None);
-        };
-        let headers = self.store.headers(&piece.object, piece.first)?;
-        let begun = headers
-            .iter()
-            .take_while(|it| it.timestamp <= moment && it.height <= until);
-        Ok(begun.last().map(|header| header.height))
+    /// [`ArchiveError::Missing`], `Damaged`, `Store`.
+    pub fn block(&self, height: Height) -> Result<Block, ArchiveError> {
+        let block = self.blocks(height, height).next();
+        block.unwrap_or_else(|| Err(self.catalog.missing(&self.store, height)))
     }
-}
 
-impl Part {
-    fn of(store: &Store, line: &Line, until: Height) -> Result<Self, ArchiveError> {
-        Ok(Self {
-            objects: store.pieces(line)?,
-            line: line.clone(),
-            until,
+    /// The verified blocks in a range. The iterator ends after its first error.
+    pub fn blocks(
+        &self,
+        from: Height,
+        until: Height,
+    ) -> impl Iterator<Item = Result<Block, ArchiveError>> + Send {
+        let (mut scan, mut opener) = (self.scan_range(from, until), Opener::new(self.keys.clone()));
+        std::iter::from_fn(move || scan.next_with(|header, sealed| opener.open(header, &mut sealed.to_vec())))
+    }
+
+    /// Like [`Chain::blocks`] up to the end, but it resumes at the next object after damage.
+    pub fn blocks_skipping_damage(&self, from: Height) -> impl Iterator<Item = Result<Block, ArchiveError>> {
+        let (mut blocks, mut next) = (self.blocks(from, self.head()), from);
+        std::iter::from_fn(move || {
+            let block = blocks.next()?;
+            next.0 += 1;
+            if block.as_ref().is_err_and(ArchiveError::is_damage) {
+                let plan = self.catalog.plan();
+                let later = plan.get(plan.partition_point(|piece| piece.first < next));
+                // The rest of the damaged object may be sound.
+                if self.block(next).is_err() {
+                    next = later.map_or(Height(u64::MAX), |piece| piece.first);
+                }
+                blocks = self.blocks(next, self.head());
+            }
+            Some(block)
         })
     }
 
-    /// Where the object stands that has the block of that height, if any has.
-    fn with(&self, height: Height) -> Option<usize> {
-        self.objects
-            .partition_point(|piece| piece.first <= height)
-            .checked_sub(1)
+    fn scan_range(&self, from: Height, until: Height) -> Scan<'_> {
+        Scan::new(
+            &self.store,
+            &self.catalog,
+            &self.shared,
+            from.max(Height(1)),
+            until.min(self.head()),
+        )
     }
-}
 
-/// The line that this one branched off, up to there.
-fn parent(store: &Store, lines: &[Line], child: &Part) -> Result<Part, ArchiveError> {
-    let first = child.line.first;
-    let last = Height(first.0 - 1);
-    let missing = || ArchiveError::Missing {
-        height: last,
-        line: child.line.folder(),
-    };
-    let begins = child.objects.first().filter(|piece| piece.first == first);
-    let previous = store.first_header(begins.ok_or_else(missing)?)?.previous;
-    for line in lines.iter().rev().filter(|line| line.first < first) {
-        let part = Part::of(store, line, last)?;
-        if let Some(at) = part.with(last) {
-            let piece = &part.objects[at];
-            let headers = store.headers(&piece.object, piece.first)?;
-            if headers.iter().any(|it| it.height == last && it.hash == previous) {
-                return Ok(part);
+    /// Finds the last block that started at or before `moment`, and checks that no later block of that time is missing.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Incomplete`] if the archive ends before `moment`; `Missing` or `Damaged` if it falls into a gap; `Store`.
+    pub fn block_at(&self, moment: TimestampNs) -> Result<BlockAtTime, ArchiveError> {
+        let mut last: Option<Block> = None;
+        let mut from = self.start_before(moment)?;
+        if from > Height(1) && !self.block(from).is_ok_and(|block| block.timestamp <= moment) {
+            from = Height(1);
+        }
+        for block in self.blocks(from, self.head()) {
+            match block {
+                Ok(block) if block.timestamp <= moment => last = Some(block),
+                Err(error) if !self.is_last_before(last.as_ref(), moment)? => return Err(error),
+                _ => {
+                    return Ok(BlockAtTime {
+                        block: last,
+                        is_proven: true,
+                    });
+                }
             }
         }
+        let last = last.ok_or_else(|| self.catalog.missing(&self.store, from))?;
+        let mut until = last.last_event_timestamp();
+        if let Some(record) = self
+            .extent
+            .complete
+            .filter(|record| record.ends_with(last.height, last.hash))
+        {
+            until = until.max(record.until);
+        }
+        if moment > until && self.store.has_completeness_records(self.line())? {
+            let until = Timestamp::from_nanosecond(until.0.into()).unwrap_or(Timestamp::MAX);
+            return Err(ArchiveError::Incomplete(until));
+        }
+        Ok(BlockAtTime {
+            block: Some(last),
+            is_proven: moment <= until,
+        })
     }
-    Err(missing())
+
+    /// The first block of a late object that started by `moment`, found by binary search over first headers.
+    fn start_before(&self, moment: TimestampNs) -> Result<Height, ArchiveError> {
+        let plan = self.catalog.plan();
+        let (mut low, mut high, mut start) = (0, plan.len(), Height(1));
+        while low < high {
+            let middle = low + (high - low) / 2;
+            match self.store.first_header(&plan[middle])? {
+                Some(header) if header.timestamp <= moment => (low, start) = (middle + 1, header.height),
+                _ => high = middle,
+            }
+        }
+        Ok(start)
+    }
+
+    /// Whether it is certain that the unreadable block after `last` holds nothing from `moment` or earlier.
+    fn is_last_before(&self, last: Option<&Block>, moment: TimestampNs) -> Result<bool, ArchiveError> {
+        let Some(last) = last else {
+            return Ok(false);
+        };
+        if moment <= last.last_event_timestamp() {
+            return Ok(true);
+        }
+        let next = Height(last.height.0 + 1);
+        let starting = self.catalog.plan().iter().find(|piece| piece.first == next);
+        let header = match starting {
+            Some(piece) => self.store.first_header(piece)?,
+            None => self
+                .scan_range(next, next)
+                .next_with(|header, _| Ok(header.clone()))
+                .and_then(Result::ok),
+        };
+        Ok(header.is_some_and(|header| header.previous == last.hash && header.timestamp > moment))
+    }
+
+    /// Checks that the keys decrypt the first and the last readable block, and a block of each key that was used in between.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Damaged`] with [`Damage::Key`] if a key is missing or wrong; `Missing`; `Store`.
+    pub fn check_keys(&self) -> Result<(), ArchiveError> {
+        let mut opener = Opener::new(self.keys.clone());
+        let mut key_of = |height: Height| {
+            let open = |header: &Header, sealed: &bytes::Bytes| {
+                opener.authenticate(header, sealed).map(|()| header.key)
+            };
+            let key = self.scan_range(height, height).next_with(open);
+            key.unwrap_or_else(|| Err(self.catalog.missing(&self.store, height)))
+        };
+        let last = self.extent.end.map_or(Height(1), |end| end.height);
+        let mut ranges = vec![((Height(1), key_of(Height(1))?), (last, key_of(last)?))];
+        // Keys are used one after the other, so bisection meets each of them.
+        while let Some((low, high)) = ranges.pop() {
+            if low.1 != high.1 && high.0.0 - low.0.0 > 1 {
+                let middle = Height(low.0.0.midpoint(high.0.0));
+                let middle = (middle, key_of(middle)?);
+                ranges.extend([(low, middle), (middle, high)]);
+            }
+        }
+        Ok(())
+    }
+
+    fn journal_error(&self, error: ArchiveError) -> JournalError {
+        JournalError::Io {
+            action: "read",
+            path: self.store.place().into(),
+            source: io::Error::other(error),
+        }
+    }
 }
 
 impl BlockReader for Chain {
     fn head(&self) -> Height {
-        self.head.height
+        self.extent.height
     }
 
     fn read(&self, height: Height) -> Result<Block, JournalError> {
         let head = self.head();
-        let missing = || JournalError::NoBlock { height, head };
         if height == Height(0) || height > head {
-            return Err(missing());
+            return Err(JournalError::NoBlock { height, head });
         }
-        let part = self.parts.iter().find(|part| part.until >= height);
-        let found = part.and_then(|part| Some((&part.objects[part.with(height)?], part.until)));
-        let (piece, until) = found.ok_or_else(missing)?;
-        let (sender, fetched) = sync_channel(1);
-        let _ = sender.send((piece.object.clone(), self.object(&piece.object)));
-        let objects = vec![(piece.object.clone(), piece.first, until)];
-        let block = self.scan_objects(objects, fetched, height, height).next();
-        block.unwrap_or_else(|| Err(missing()))
+        self.block(height).map_err(|error| self.journal_error(error))
     }
 
     fn scan(&self, from: Height) -> BlockScan<'_> {
-        let from = Height(from.0.max(1));
-        let mut objects = Vec::new();
-        for part in self.parts.iter().filter(|part| part.until >= from) {
-            let needed = part.objects[part.with(from).unwrap_or(0)..].iter();
-            let needed = needed.take_while(|piece| piece.first <= part.until);
-            objects.extend(needed.map(|piece| (piece.object.clone(), piece.first, part.until)));
-        }
-        let names: Vec<String> = objects.iter().map(|(name, ..)| name.clone()).collect();
-        let fetched = self.store.get_all(names.into_iter());
-        Box::new(self.scan_objects(objects, fetched, from, self.head()))
+        let blocks = self.blocks(from, self.head());
+        Box::new(blocks.map(|block| block.map_err(|error| self.journal_error(error))))
     }
 }
 
-impl Chain {
-    /// The bytes of an object. Whoever asks for one block often asks for the next.
-    fn object(&self, name: &str) -> Result<Bytes, object_store::Error> {
-        let last = || self.last.lock().expect("nobody panics with it");
-        if let Some((known, bytes)) = &*last()
-            && known == name
-        {
-            return Ok(bytes.clone());
+impl Store {
+    /// The catalog of a timeline and of the ancestors that can be identified. The blocks of a lost ancestor are missing from it, unless
+    /// the timeline has repair copies of them.
+    pub(crate) fn lineage(&self, line: &Line, lines: &[Line]) -> Result<Catalog, ArchiveError> {
+        let mut parts = vec![Part::whole(line)];
+        while let Some(parent) = self.parent(&parts, lines)? {
+            parts.push(parent);
         }
-        let bytes = self.store.fetch(name)?;
-        *last() = Some((name.to_owned(), bytes.clone()));
-        Ok(bytes)
+        Catalog::of(self, parts)
     }
 
-    fn scan_objects(
-        &self,
-        objects: Vec<(String, Height, Height)>,
-        fetched: Fetched,
-        from: Height,
-        until: Height,
-    ) -> Scan {
-        Scan {
-            fetched,
-            objects: objects.into_iter(),
-            place: self.store.place().trim_end_matches('/').to_owned(),
-            open: None,
-            opener: Opener::new(self.keys.clone()),
-            next: from,
-            until,
-            before: None,
+    /// The timeline that holds the block before the first one of the oldest part.
+    fn parent(&self, parts: &[Part], lines: &[Line]) -> Result<Option<Part>, ArchiveError> {
+        let Part { line: child, until } = parts.last().expect("a chain has a timeline");
+        if child.first == Height(1) {
+            return Ok(None);
         }
-    }
-}
-
-/// Blocks from one height to another.
-struct Scan {
-    fetched: Fetched,
-    /// The same objects: name, where it begins, and the last block in it that belongs to the chain.
-    objects: std::vec::IntoIter<(String, Height, Height)>,
-    place: String,
-    open: Option<Open>,
-    opener: Opener,
-    next: Height,
-    until: Height,
-    before: Option<Head>,
-}
-
-/// An object that is being read.
-struct Open {
-    name: String,
-    blocks: Blocks,
-    /// The height that its next block must have.
-    next: Height,
-    until: Height,
-}
-
-impl Scan {
-    fn next_block(&mut self) -> Result<Block, JournalError> {
-        loop {
-            let (name, header, ciphertext) = self.next_sealed()?;
-            if header.height < self.next {
-                continue;
-            }
-            let damaged = |damage| self.damaged(&name, header.height, damage);
-            if let Some(before) = &self.before {
-                header.follows(ShardId(0), before).map_err(damaged)?;
-            }
-            let mut ciphertext = Vec::from(ciphertext);
-            let opened = self.opener.open(&header, &mut ciphertext);
-            let block = opened.map_err(|damage| self.damaged(&name, header.height, damage))?;
-            self.before = Some(Head::of(&block));
-            self.next = Height(self.next.0 + 1);
-            return Ok(block);
-        }
-    }
-
-    fn next_sealed(&mut self) -> Result<(String, Header, Bytes), JournalError> {
-        loop {
-            if let Some(open) = &mut self.open
-                && open.next <= open.until
-                && let Some(block) = open.blocks.next()
+        let fork = Height(child.first.0 - 1);
+        let Some(first) = self.header(&Catalog::of_line(self, child)?, child.first, |_| true)? else {
+            return Ok(None);
+        };
+        let mut others: Vec<&Line> = lines
+            .iter()
+            .rev()
+            .filter(|line| parts.iter().all(|part| part.line != **line))
+            .collect();
+        // A later timeline can hold the block only as a repair copy.
+        others.sort_by_key(|line| line.first > fork);
+        for line in others {
+            let catalog = Catalog::of_line(self, line)?;
+            if self
+                .header(&catalog, fork, |header| header.hash == first.previous)?
+                .is_some()
             {
-                let (name, expected) = (open.name.clone(), open.next);
-                open.next.0 += 1;
-                let (header, ciphertext) = block.map_err(|damage| self.damaged(&name, expected, damage))?;
-                if header.height != expected {
-                    return Err(self.damaged(&name, expected, Damage::Height(header.height)));
-                }
-                return Ok((name, header, ciphertext));
+                return Ok(Some(Part {
+                    line: line.clone(),
+                    until: fork.min(*until),
+                }));
             }
-            self.open_next()?;
         }
+        Ok(None)
     }
 
-    fn open_next(&mut self) -> Result<(), JournalError> {
-        // Before the first object nothing is expected: it begins at or before the first block that is asked for.
-        let expected = self.open.as_ref().map(|open| open.next);
-        let found = self.objects.next();
-        let (name, first, until) = match (found, expected) {
-            (Some(object), None) if object.1 <= self.next => object,
-            (Some(object), Some(expected)) if object.1 <= expected => object,
-            _ => return Err(self.missing(expected.unwrap_or(self.next))),
-        };
-        let (_, bytes) = self.fetched.recv().map_err(|_| self.missing(first))?;
-        let bytes = bytes.map_err(|error| JournalError::Io {
-            action: "read",
-            path: self.path(&name),
-            source: io::Error::other(error),
-        })?;
-        self.open = Some(Open {
-            name,
-            blocks: Blocks::new(bytes),
-            next: first,
-            until,
-        });
-        Ok(())
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        PathBuf::from(format!("{}/{name}", self.place))
-    }
-
-    fn damaged(&self, name: &str, height: Height, damage: Damage) -> JournalError {
-        JournalError::Damaged {
-            file: self.path(name),
-            offset: 0,
-            height,
-            damage,
+    /// The first header of that height that `accepts` agrees to. It needs no key.
+    fn header(
+        &self,
+        catalog: &Catalog,
+        height: Height,
+        accepts: impl Fn(&Header) -> bool,
+    ) -> Result<Option<Header>, ArchiveError> {
+        let shared = Shared::default();
+        let mut scan = Scan::new(self, catalog, &shared, height, height);
+        match scan.next_with(|header, _| accepts(header).then(|| header.clone()).ok_or(Damage::Hash)) {
+            Some(Err(error)) if error.is_damage() => Ok(None),
+            header => header.transpose(),
         }
-    }
-
-    fn missing(&self, height: Height) -> JournalError {
-        let missing = ArchiveError::Missing {
-            height,
-            line: self.place.clone(),
-        };
-        JournalError::Io {
-            action: "read",
-            path: PathBuf::from(&self.place),
-            source: io::Error::new(io::ErrorKind::NotFound, missing),
-        }
-    }
-}
-
-impl Iterator for Scan {
-    type Item = Result<Block, JournalError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.next > self.until {
-            return None;
-        }
-        let block = self.next_block();
-        if block.is_err() {
-            // Nothing after a fault is worth trusting.
-            self.until = Height(0);
-        }
-        Some(block)
     }
 }

@@ -1,5 +1,6 @@
 //! What can go wrong with an archive. Codes are stable: `ARC-00xx`.
 
+use jiff::Timestamp;
 use journal::{Damage, JournalError};
 use ledger::Height;
 
@@ -72,7 +73,59 @@ pub enum ArchiveError {
         /// What is wrong with it.
         reason: String,
     },
+    /// A second write to the same name succeeded.
+    #[error(
+        "ARC-0011: {0} ignores conditional writes (If-None-Match), so two writers could overwrite each other; use another store"
+    )]
+    UnconditionalWrites(String),
+    /// The archive belongs to another ledger, which is usually the one that should have been restored.
+    #[error(
+        "ARC-0012: {place} already holds ledger {found}, and this node has a different or empty ledger. Mount its data directory or run \
+         `shanraq restore`. To archive a second ledger there, set archive.allow_other_ledgers = true"
+    )]
+    OtherLedger {
+        /// The archive's URL.
+        place: String,
+        /// The names of the ledgers in it.
+        found: String,
+    },
+    /// The target of a restore is later than the time up to which the archive is known to be complete.
+    #[error("ARC-0013: the archive is only known to be complete up to {0}; restore to that time or earlier")]
+    Incomplete(Timestamp),
+    /// Two copies of a block are not the same.
+    #[error(
+        "ARC-0014: {object} and {other} differ at block {height}; `shanraq backup verify` shows whether the ledger can be restored"
+    )]
+    Differs {
+        /// The merged object or repair copy.
+        object: String,
+        /// The small object.
+        other: String,
+        /// The first block that differs.
+        height: Height,
+    },
     /// The journal that is archived cannot be read.
     #[error(transparent)]
     Journal(#[from] JournalError),
+}
+
+impl ArchiveError {
+    /// Whether the store responded, but an object is missing or has the wrong content.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Damaged { .. } | Self::Missing { .. } | Self::Point { .. } | Self::Differs { .. }
+        )
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(
+            self,
+            Self::Store {
+                source: object_store::Error::NotFound { .. },
+                ..
+            }
+        )
+    }
 }

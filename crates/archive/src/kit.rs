@@ -1,23 +1,70 @@
-//! What a bare machine needs beside the blocks: the ledger's keys, and the files of the installation. Owns: how they are sealed and where
-//! they stand in the archive.
+//! Recovery bundles ("kits"): the ledger's data keys and the installation's files, encrypted under a recovery key.
 //!
-//! `<ledger>/kit/<ms since 1970>`: `SHQKIT` and its version (2 bytes), a salt (16), the tag (16), then JSON sealed with AES-256-GCM under a
-//! key that is derived from the recovery key for this salt.
+//! `<ledger>/kit/<ms since 1970>` holds `SHQKIT` and a version (2 bytes), a salt (16), the tag (16), and JSON sealed with AES-256-GCM
+//! under a key derived from the recovery key and the salt. `<ledger>/kit-index/<the same ms>` is unencrypted JSON with the bundle's hash
+//! and a fingerprint of each data key in it, so that a node can check the bundle without the recovery key.
 
-use crate::recovery_key::RecoveryKey;
+use crate::pack::number;
+use crate::recovery_key::{RecoveryKey, Shares};
 use crate::store::Put;
 use crate::{ArchiveError, Store};
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
-use storage::{DataKey, KeyId, NONCE_BYTES, TAG_BYTES};
+use storage::{DataKey, KeyId, KeyRing, NONCE_BYTES, TAG_BYTES};
 
 const MAGIC: &[u8; 8] = b"SHQKIT\0\x01";
 const SALT_BYTES: usize = 16;
 
 /// Files by their names: relative, with `/` between folders.
 pub type Kit = BTreeMap<String, Vec<u8>>;
+
+/// A bundle that was opened.
+pub struct Unpacked {
+    /// Its files.
+    pub kit: Kit,
+    /// The numbers of the lines that belong to another recovery key.
+    pub unused_lines: Vec<usize>,
+    /// False if the archive has a later bundle, which these lines do not open.
+    pub is_newest: bool,
+}
+
+/// The newest bundle of a ledger, compared with the data keys in use.
+#[derive(Debug)]
+pub struct BundleState {
+    /// When it was written. `None` if the ledger has no bundle.
+    pub made: Option<Timestamp>,
+    /// The keys that it is not known to hold. A bundle that is damaged or has no index holds none.
+    pub missing_keys: Vec<KeyId>,
+    /// The name of the object, if it is damaged or missing.
+    pub damaged: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Index {
+    sha256: String,
+    keys: Vec<String>,
+}
+
+fn fingerprint(key: &DataKey) -> String {
+    let mac = key
+        .derive(b"recovery bundle fingerprint")
+        .mac(&key.id().0.to_le_bytes());
+    HEXLOWER.encode(&mac[..16])
+}
+
+fn all_keys(keys: &KeyRing) -> impl Iterator<Item = &DataKey> {
+    keys.others().chain([keys.current()]).map(|key| &**key)
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
+}
 
 fn key(recovery: &RecoveryKey, salt: &[u8]) -> DataKey {
     DataKey::new(KeyId(1), recovery.bytes()).derive(&[b"recovery kit ", salt].concat())
@@ -28,14 +75,20 @@ fn folder(ledger: &str) -> String {
 }
 
 impl Store {
-    /// Puts a kit beside a ledger's blocks.
+    /// Stores a bundle and reads it back. `keys` are the data keys that it holds.
     ///
     /// # Errors
-    /// [`ArchiveError::Store`].
+    /// [`ArchiveError::Store`], or [`ArchiveError::Kit`] if it reads back wrong.
     ///
     /// # Panics
     /// When the system's random generator fails.
-    pub fn keep_kit(&self, ledger: &str, recovery: &RecoveryKey, kit: &Kit) -> Result<(), ArchiveError> {
+    pub fn keep_kit(
+        &self,
+        ledger: &str,
+        recovery: &RecoveryKey,
+        kit: &Kit,
+        keys: &KeyRing,
+    ) -> Result<(), ArchiveError> {
         let text: BTreeMap<&String, String> = kit
             .iter()
             .map(|(name, bytes)| (name, STANDARD.encode(bytes)))
@@ -55,25 +108,94 @@ impl Store {
         while self.put_new(&format!("{}/{moment:020}", folder(ledger)), object.clone())? == Put::Exists {
             moment += 1;
         }
-        Ok(())
+        if self.get(&format!("{}/{moment:020}", folder(ledger)))? != object {
+            return Err(ArchiveError::Kit(ledger.to_owned()));
+        }
+        let index = Index {
+            sha256: sha256(&object),
+            keys: all_keys(keys).map(fingerprint).collect(),
+        };
+        let index = serde_json::to_vec(&index).expect("texts are JSON");
+        self.put_new(&format!("{}-index/{moment:020}", folder(ledger)), index)
+            .map(drop)
     }
 
-    /// The newest kit of a ledger that this key opens.
+    /// The times in the names of a folder's objects, in ascending order.
+    fn moments(&self, folder: &str) -> Result<Vec<u64>, ArchiveError> {
+        Ok(self
+            .names(folder)?
+            .iter()
+            .filter_map(|(name, _)| number(name))
+            .collect())
+    }
+
+    /// Opens the newest bundle for which there are enough shares.
     ///
     /// # Errors
     /// [`ArchiveError::NoKit`], [`ArchiveError::Store`], [`ArchiveError::Kit`].
-    pub fn kit(&self, ledger: &str, recovery: &RecoveryKey) -> Result<Kit, ArchiveError> {
-        let names = self.names(&folder(ledger))?;
-        if names.is_empty() {
-            return Err(ArchiveError::NoKit(ledger.to_owned()));
-        }
-        for (name, _) in names.iter().rev() {
-            let object = self.get(&format!("{}/{name}", folder(ledger)))?;
-            if let Some(kit) = open(&object, ledger, recovery) {
-                return Ok(kit);
+    pub fn kit(&self, ledger: &str, shares: &Shares) -> Result<Unpacked, ArchiveError> {
+        let moments = self.moments(&folder(ledger))?;
+        let newest = *moments
+            .last()
+            .ok_or_else(|| ArchiveError::NoKit(ledger.to_owned()))?;
+        let keys = shares.keys();
+        for moment in moments.into_iter().rev() {
+            let object = self.get(&format!("{}/{moment:020}", folder(ledger)))?;
+            if let Some((kit, lines)) = keys
+                .iter()
+                .find_map(|(key, lines)| Some((open(&object, ledger, key)?, lines)))
+            {
+                let unused_lines = shares.numbers().difference(lines).copied().collect();
+                return Ok(Unpacked {
+                    kit,
+                    unused_lines,
+                    is_newest: moment == newest,
+                });
             }
         }
         Err(ArchiveError::Kit(ledger.to_owned()))
+    }
+
+    /// The time in the name of the newest bundle or index, in ms since 1970. It downloads nothing.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn newest_bundle(&self, ledger: &str) -> Result<Option<u64>, ArchiveError> {
+        let indexed = self.moments(&format!("{}-index", folder(ledger)))?.pop();
+        Ok(self.moments(&folder(ledger))?.pop().max(indexed))
+    }
+
+    /// Checks that the newest bundle is intact and holds all of `keys`.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn bundle_state(&self, ledger: &str, keys: &KeyRing) -> Result<BundleState, ArchiveError> {
+        let mut state = BundleState {
+            made: None,
+            missing_keys: all_keys(keys).map(DataKey::id).collect(),
+            damaged: None,
+        };
+        let Some(moment) = self.newest_bundle(ledger)? else {
+            return Ok(state);
+        };
+        state.made = i64::try_from(moment)
+            .ok()
+            .and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let index = self.get_if_present(&format!("{}-index/{moment:020}", folder(ledger)))?;
+        let Some(index) = index.and_then(|index| serde_json::from_slice::<Index>(&index).ok()) else {
+            return Ok(state);
+        };
+        let object = format!("{}/{moment:020}", folder(ledger));
+        if self
+            .get_if_present(&object)?
+            .is_none_or(|bundle| sha256(&bundle) != index.sha256)
+        {
+            state.damaged = Some(self.url(&object));
+            return Ok(state);
+        }
+        let missing = all_keys(keys).filter(|key| !index.keys.contains(&fingerprint(key)));
+        state.missing_keys = missing.map(DataKey::id).collect();
+        Ok(state)
     }
 }
 

@@ -1,14 +1,17 @@
-//! The ledger's chain in an object store, where it outlives every disk of ours.
+//! The ledger's journal in an object store.
 //!
-//! Owns: how final blocks are packed into objects, which object follows which, and reading them again. An object is written once, under a
-//! name that nobody else can take, and never changed. Must not: know the ledger's rules, or where the journal is.
+//! An object is written once and never changed. The crate does not know the ledger's rules or where the journal is stored.
 //!
-//! `<ledger>/<line>/<first height>`: a ledger is named by the hash of its first block. A *line* is a chain without a fork, named by its own
-//! first block; a ledger that was restored to an earlier moment goes on in a line of its own.
+//! A ledger is named after the hash of its first block. A timeline ([`Line`]) is a chain without a fork, named after its own first block;
+//! a restored ledger continues in a new timeline. `docs/format-archive.md` lists all object names.
 
 mod archiver;
+mod catalog;
 mod chain;
+mod completeness;
+mod directory;
 mod error;
+mod expiry;
 mod kit;
 mod line;
 mod merged;
@@ -19,17 +22,23 @@ mod place;
 mod point;
 mod recovery_key;
 mod retention;
+mod scan;
+mod scrub;
 mod store;
 mod transport;
 
 pub use archiver::{Archived, Archiver};
-pub use chain::Chain;
+pub use chain::{BlockAtTime, Chain};
+pub use completeness::Completeness;
 pub use error::ArchiveError;
-pub use kit::Kit;
-pub use line::{Line, ledger_name};
+pub use expiry::Expired;
+pub use kit::{BundleState, Kit, Unpacked};
+pub use line::{Extent, Line, ledger_name};
+pub use merged::Merge;
 pub use overlay::Overlay;
 pub use place::ArchivePlace;
-pub use point::{Expired, Point};
-pub use recovery_key::RecoveryKey;
+pub use point::{Point, PointChecker, is_point_name};
+pub use recovery_key::{RecoveryKey, Shares};
 pub use retention::Retention;
+pub use scrub::{ScrubEvent, Scrubber};
 pub use store::{Amount, Store, Usage};

@@ -1,10 +1,10 @@
-//! Ledgers and lines as an archive shows them. Owns: their names, and where a line ends.
+//! The ledgers and timelines in an archive: their names, and how far each timeline reaches.
 
-use crate::merged::Piece;
-use crate::pack::{Blocks, first_height, name};
-use crate::{ArchiveError, Store};
-use journal::{BlockHash, BlockReader, Damage, HEADER_BYTES, Head, Header};
-use ledger::Height;
+use crate::catalog::Catalog;
+use crate::pack::{first_height, name};
+use crate::{ArchiveError, Completeness, Store};
+use journal::{BlockHash, BlockReader, Head, Header};
+use ledger::{Height, TimestampNs};
 
 /// A chain without a fork.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ impl Line {
     }
 
     fn parse(ledger: &str, name: &str) -> Option<Self> {
-        let (first, _) = name.split_once('-')?;
+        let (first, _) = name.split_once('-').filter(|(_, hash)| is_short_hash(hash))?;
         Some(Self {
             first: first_height(first)?,
             ledger: ledger.to_owned(),
@@ -64,14 +64,44 @@ pub(crate) fn short(hash: BlockHash) -> String {
     hash.0[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+pub(crate) fn is_short_hash(text: &str) -> bool {
+    text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// How far a timeline reaches.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Extent {
+    /// The last block whose header can be read.
+    pub end: Option<Head>,
+    /// The last block of which the archive has any evidence, or 0. It is above `end` if the newest objects are damaged or missing.
+    pub height: Height,
+    /// The newest completeness record. Archives written by earlier releases have none.
+    pub complete: Option<Completeness>,
+}
+
+impl Extent {
+    /// The time up to which the timeline is known to hold every request, provided that no object is missing.
+    #[must_use]
+    pub fn recovery_point(&self) -> Option<TimestampNs> {
+        let end = self.end?;
+        let recorded = self.complete.filter(|record| record.height <= end.height);
+        Some(recorded.map_or(end.timestamp, |record| record.until.max(end.timestamp)))
+    }
+}
+
 impl Store {
     /// The ledgers in the archive.
     ///
     /// # Errors
     /// [`ArchiveError::Store`].
     pub fn ledgers(&self) -> Result<Vec<String>, ArchiveError> {
-        let is_hash = |name: &String| name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-        Ok(self.folders("")?.into_iter().filter(is_hash).collect())
+        let mut ledgers = Vec::new();
+        for name in self.folders("")?.into_iter().filter(|name| is_short_hash(name)) {
+            if !self.folders(&name)?.is_empty() {
+                ledgers.push(name);
+            }
+        }
+        Ok(ledgers)
     }
 
     /// The one ledger in the archive, or the one of that name.
@@ -99,81 +129,98 @@ impl Store {
     /// # Errors
     /// [`ArchiveError::Store`].
     pub fn lines(&self, ledger: &str) -> Result<Vec<Line>, ArchiveError> {
-        let names = self.folders(ledger)?;
+        // A timeline whose own folder was lost still shows in the other two.
+        let mut names = self.folders(ledger)?;
+        for folder in ["merged", "complete"] {
+            if names.iter().any(|name| name == folder) {
+                names.extend(self.folders(&format!("{ledger}/{folder}"))?);
+            }
+        }
         let mut lines: Vec<Line> = names
             .iter()
             .filter_map(|name| Line::parse(ledger, name))
             .collect();
         lines.sort_unstable();
+        lines.dedup();
         Ok(lines)
     }
 
-    /// Of a ledger's lines the latest that begins with a block of a chain, as the others are before it or are left by it, and the line's last
-    /// block. `hash` gives the chain's blocks up to `head`.
+    /// The timeline that a journal belongs to: the latest one that starts with one of its blocks. `hash` returns the journal's block
+    /// hashes up to `head`.
     ///
     /// # Errors
-    /// [`ArchiveError::Store`], [`ArchiveError::Damaged`], and what `hash` says.
+    /// [`ArchiveError::Store`], and the errors of `hash`.
     pub fn line_of<E: From<ArchiveError>>(
         &self,
         ledger: &str,
         head: Height,
         hash: impl Fn(Height) -> Result<BlockHash, E>,
-    ) -> Result<Option<(Line, Head)>, E> {
+    ) -> Result<Option<Line>, E> {
         for line in self.lines(ledger)?.into_iter().rev() {
-            if line.first > head || !line.begins_with(hash(line.first)?) {
-                continue;
-            }
-            if let Some(end) = self.end(&line)? {
-                return Ok(Some((line, end)));
+            if line.first <= head && line.begins_with(hash(line.first)?) {
+                return Ok(Some(line));
             }
         }
         Ok(None)
     }
 
-    /// The last block of a line; none where nothing stands in it.
+    /// Fails if the archive holds ledgers and `own` is not among them.
     ///
     /// # Errors
-    /// [`ArchiveError::Store`], [`ArchiveError::Damaged`].
-    pub fn end(&self, line: &Line) -> Result<Option<Head>, ArchiveError> {
-        let Some(last) = self.last_name(&line.folder())? else {
-            return Ok(None);
-        };
-        let headers = self.headers(&format!("{}/{last}", line.folder()), line.first)?;
-        Ok(headers.last().map(Header::as_head))
-    }
-
-    /// The header of an object's first block.
-    pub(crate) fn first_header(&self, piece: &Piece) -> Result<Header, ArchiveError> {
-        let start = self.get_part(&piece.object, 0..HEADER_BYTES as u64)?;
-        let header = Header::decode(&start).and_then(|header| match header.height == piece.first {
-            true => Ok(header),
-            false => Err(Damage::Height(header.height)),
-        });
-        header.map_err(|damage| ArchiveError::Damaged {
-            object: piece.object.clone(),
-            height: piece.first,
-            damage,
+    /// [`ArchiveError::OtherLedger`], [`ArchiveError::Store`].
+    pub fn require_no_other_ledger(&self, own: Option<&str>) -> Result<(), ArchiveError> {
+        let ledgers = self.ledgers()?;
+        if ledgers.is_empty() || ledgers.iter().any(|ledger| Some(ledger.as_str()) == own) {
+            return Ok(());
+        }
+        Err(ArchiveError::OtherLedger {
+            place: self.place().to_owned(),
+            found: ledgers.join(", "),
         })
     }
 
-    /// The headers of an object's blocks.
-    pub(crate) fn headers(&self, object: &str, expected: Height) -> Result<Vec<Header>, ArchiveError> {
-        let mut headers: Vec<Header> = Vec::new();
-        for block in Blocks::new(self.get(object)?) {
-            let (header, _) = block.map_err(|damage| ArchiveError::Damaged {
-                object: object.to_owned(),
-                height: headers.last().map_or(expected, |last| Height(last.height.0 + 1)),
-                damage,
-            })?;
-            headers.push(header);
+    /// Finds the end of a timeline. Damage is not an error here; it shows as a `height` above `end`.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn extent(&self, line: &Line) -> Result<Extent, ArchiveError> {
+        // The record is read first, because a running node may add blocks and a later record meanwhile.
+        let complete = self.completeness(line)?;
+        let copy = self
+            .copies(line)?
+            .into_iter()
+            .min_by_key(|copy| std::cmp::Reverse(copy.last));
+        let copied = copy.as_ref().map_or(Height(0), |copy| copy.last);
+        let mut height = copied.max(complete.map_or(Height(0), |record| record.height));
+        let mut end: Option<Head> = None;
+        if let Some((first, bytes)) = self.last_height(&line.folder())? {
+            let (content, damage) = self.load(&line.piece(first, Height(u64::MAX), bytes))?;
+            end = content.last().map(Header::as_head);
+            if first > copied {
+                let damaged = damage.and_then(|damage| match damage {
+                    ArchiveError::Damaged { height, .. } => Some(height),
+                    _ => None,
+                });
+                height = height.max(damaged.unwrap_or(first));
+            }
         }
-        match headers.is_empty() {
-            true => Err(ArchiveError::Damaged {
-                object: object.to_owned(),
-                height: expected,
-                damage: Damage::Short,
-            }),
-            false => Ok(headers),
+        if let Some(copy) = copy.filter(|copy| end.is_none_or(|end| end.height < copy.last)) {
+            let last = self.load(&copy)?.0.last().map(Header::as_head);
+            end = end.into_iter().chain(last).max_by_key(|end| end.height);
         }
+        if end.is_none() && height > Height(0) {
+            for piece in Catalog::of_line(self, line)?.plan().iter().rev() {
+                end = self.load(piece)?.0.last().map(Header::as_head);
+                if end.is_some() {
+                    break;
+                }
+            }
+        }
+        let height = height.max(end.map_or(Height(0), |end| end.height));
+        Ok(Extent {
+            end,
+            height,
+            complete,
+        })
     }
 }

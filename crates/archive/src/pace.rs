@@ -4,6 +4,9 @@ use std::num::NonZeroU64;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+/// Background uploads reserve bandwidth in slices, so a new block waits for one slice at most.
+const SLICES_PER_SECOND: u64 = 10;
+
 /// So many bytes a second on average, whoever sends them.
 pub(crate) struct Pace {
     bytes_per_second: Option<NonZeroU64>,
@@ -23,6 +26,24 @@ impl Pace {
     pub(crate) fn wait(&self, bytes: usize) {
         if let Some(wait) = self.take(bytes, Instant::now()) {
             std::thread::sleep(wait);
+        }
+    }
+
+    /// Waits until `bytes` could have been sent using only bandwidth that [`Pace::wait`] leaves unused.
+    pub(crate) fn wait_in_background(&self, mut bytes: usize) {
+        let Some(rate) = self.bytes_per_second else {
+            return;
+        };
+        let slice = usize::try_from(rate.get() / SLICES_PER_SECOND).map_or(bytes, |slice| slice.max(1));
+        while bytes > 0 {
+            let now = Instant::now();
+            let taken_until = *self.taken_until.lock().expect("nobody panics with it");
+            if taken_until > now {
+                std::thread::sleep(taken_until - now);
+                continue;
+            }
+            self.take(slice.min(bytes), now);
+            bytes = bytes.saturating_sub(slice);
         }
     }
 

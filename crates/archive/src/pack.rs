@@ -1,63 +1,104 @@
-//! What an object holds: sealed blocks, one behind the other (pure).
+//! The content of a block object: sealed blocks, concatenated. This module does no I/O.
 
 use bytes::Bytes;
-use journal::{Damage, HEADER_BYTES, Header, SealedBlock};
+use journal::{Damage, HEADER_BYTES, Header, JournalError, SealedBlock, SealedScan};
 use ledger::Height;
 
-/// The blocks in an object, up to the first that is damaged.
-pub(crate) struct Blocks {
-    rest: Bytes,
+/// An object takes no further block once it has this many bytes.
+pub(crate) const OBJECT_BYTES: usize = 8 << 20;
+/// Every block header starts with these bytes.
+const MAGIC: &[u8] = b"SHQBLOCK";
+
+/// The blocks that can be located in an object without a key. Their bodies are not verified.
+#[derive(Debug, Default)]
+pub(crate) struct Content {
+    /// Headers and ciphertexts, by ascending height.
+    pub(crate) blocks: Vec<(Header, Bytes)>,
 }
 
-impl Blocks {
-    pub(crate) fn new(object: Bytes) -> Self {
-        Self { rest: object }
+impl Content {
+    /// Parses an object that should start with block `first`, and returns the first damage with the height at which it occurs.
+    ///
+    /// Parsing resumes at the next header after damage, because the remaining blocks may be the only sound copies.
+    pub(crate) fn parse(mut rest: Bytes, first: Height) -> (Self, Option<(Height, Damage)>) {
+        let (mut content, mut damage) = (Self::default(), None);
+        let mut expected = first;
+        while !rest.is_empty() || content.blocks.is_empty() && damage.is_none() {
+            match split_block(&rest, expected, damage.is_some()) {
+                Ok((header, end)) => {
+                    expected = Height(header.height.0.saturating_add(1));
+                    content
+                        .blocks
+                        .push((header, rest.split_to(end).slice(HEADER_BYTES..)));
+                }
+                // The object is intact, but was stored under another name.
+                Err(found @ Damage::Height(_)) if content.blocks.is_empty() && damage.is_none() => {
+                    return (content, Some((first, found)));
+                }
+                Err(found) => {
+                    damage.get_or_insert((expected, found));
+                    let next = rest.windows(MAGIC.len()).skip(1).position(|bytes| bytes == MAGIC);
+                    rest = rest.slice(next.map_or(rest.len(), |at| at + 1)..);
+                }
+            }
+        }
+        (content, damage)
+    }
+
+    pub(crate) fn block(&self, height: Height) -> Option<&(Header, Bytes)> {
+        let at = self
+            .blocks
+            .binary_search_by_key(&height, |(header, _)| header.height);
+        at.ok().map(|at| &self.blocks[at])
+    }
+
+    pub(crate) fn last(&self) -> Option<&Header> {
+        self.blocks.last().map(|(header, _)| header)
     }
 }
 
-impl Iterator for Blocks {
-    /// Header and ciphertext.
-    type Item = Result<(Header, Bytes), Damage>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let mut rest = std::mem::take(&mut self.rest);
-        let header = match Header::decode(&rest) {
-            Ok(header) => header,
-            Err(damage) => return Some(Err(damage)),
-        };
-        let end = HEADER_BYTES + header.body_bytes as usize;
-        if rest.len() < end {
-            return Some(Err(Damage::Short));
-        }
-        self.rest = rest.split_off(end);
-        Some(Ok((header, rest.slice(HEADER_BYTES..))))
+/// The header at the start of `bytes`, and the length of its block.
+fn split_block(bytes: &[u8], expected: Height, may_skip: bool) -> Result<(Header, usize), Damage> {
+    let header = Header::decode(bytes)?;
+    if header.height < expected || header.height > expected && !may_skip {
+        return Err(Damage::Height(header.height));
+    }
+    let end = HEADER_BYTES + header.body_bytes as usize;
+    match end <= bytes.len() {
+        true => Ok((header, end)),
+        false => Err(Damage::Short),
     }
 }
 
-/// Blocks that are to become an object.
-#[derive(Default)]
+/// Consecutive blocks of a journal, ready for upload as one object.
 pub(crate) struct Pack {
     pub(crate) bytes: Vec<u8>,
-    /// Of the first block and of the last.
-    ends: Option<(Header, Header)>,
+    pub(crate) first: Header,
+    pub(crate) last: Header,
 }
 
 impl Pack {
-    pub(crate) fn push(&mut self, block: &SealedBlock) {
-        self.bytes.extend_from_slice(&block.bytes);
-        let first = self
-            .ends
-            .take()
-            .map_or_else(|| block.header.clone(), |(first, _)| first);
-        self.ends = Some((first, block.header.clone()));
-    }
-
-    /// The headers of the first block and of the last.
-    pub(crate) fn ends(&self) -> Option<&(Header, Header)> {
-        self.ends.as_ref()
+    /// Takes blocks up to `until`, and stops early once the pack has `bytes_max` bytes. Returns `None` if there is no block.
+    pub(crate) fn of(
+        blocks: SealedScan<'_>,
+        until: Height,
+        bytes_max: usize,
+    ) -> Result<Option<Self>, JournalError> {
+        let mut pack: Option<Self> = None;
+        for block in blocks {
+            let SealedBlock { header, bytes } = block?;
+            let pack = pack.get_or_insert_with(|| Self {
+                bytes: Vec::new(),
+                first: header.clone(),
+                last: header.clone(),
+            });
+            pack.bytes.extend_from_slice(&bytes);
+            pack.last = header;
+            if pack.last.height >= until || pack.bytes.len() >= bytes_max {
+                break;
+            }
+        }
+        Ok(pack)
     }
 }
 
@@ -68,6 +109,12 @@ pub(crate) fn name(first: Height) -> String {
 
 /// The height that such a name says.
 pub(crate) fn first_height(name: &str) -> Option<Height> {
+    let is_possible = |height: &u64| (1..u64::MAX / 2).contains(height);
+    number(name).filter(is_possible).map(Height)
+}
+
+/// Parses a number of exactly 20 digits, which is the form that numbers have in object names.
+pub(crate) fn number(name: &str) -> Option<u64> {
     let digits = name.len() == 20 && name.bytes().all(|byte| byte.is_ascii_digit());
-    digits.then(|| name.parse().ok().map(Height))?
+    digits.then(|| name.parse().ok())?
 }

@@ -1,30 +1,28 @@
-//! Points: what a node needs beside the chain to be ready without replaying all of it, as it was at one block. Owns: how they are kept, which
-//! are kept, and that none that stays misses a file.
+//! Base backups ("points"): the snapshot and index files of a node at one block, from which it can start without a full replay.
 //!
-//! `<ledger>/points/<ms since 1970>` is JSON and written last. The files that it names stand in `<ledger>/files/<ms>-<hash>`, sealed as they
-//! were in the data directory. One that did not change since the point before is taken from there, so each is there once.
+//! The manifest `<ledger>/points/<ms since 1970>` is JSON and is written last. It names files in `<ledger>/files/<ms>-<SHA-256>`, which
+//! stay encrypted as they were in the data directory. Backups share the files that did not change.
 
 use crate::line::short;
-use crate::retention::kept;
+use crate::pack::number;
 use crate::store::{Put, STEP};
-use crate::{ArchiveError, Retention, Store};
-use aws_lc_rs::digest::{Context, SHA256};
+use crate::{ArchiveError, Store};
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use data_encoding::HEXLOWER;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use journal::BlockHash;
 use ledger::Height;
 use serde::{Deserialize, Serialize};
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Component, Path};
 use std::sync::Arc;
 use storage::StorageFile;
 
-/// Somebody may have begun to read the small objects before their blocks were merged.
-const MERGED_FOR: SignedDuration = SignedDuration::from_hours(24);
+/// Files are verified in ranges of this size.
+const RANGE_BYTES: u64 = 8 << 20;
 /// A file that no point names may belong to one that is still being written.
-const UNFINISHED_MS: i64 = 7 * 24 * 3_600_000;
+pub(crate) const UNFINISHED_MS: i64 = 7 * 24 * 3_600_000;
 
 /// A block at which a ledger can be taken up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +35,9 @@ pub struct Point {
     /// What the block's hash begins with.
     pub hash: String,
     files: Vec<PointFile>,
+    /// The SHA-256 of the other fields. Manifests written by earlier releases have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    checksum: Option<String>,
     /// What people call it; such a point is kept.
     #[serde(skip)]
     pub names: Vec<String>,
@@ -49,17 +50,6 @@ pub(crate) struct PointFile {
     pub(crate) object: String,
     sha256: String,
     pub(crate) bytes: u64,
-}
-
-/// What was removed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Expired {
-    /// Points.
-    pub points: usize,
-    /// Objects of every kind, those of the points among them.
-    pub objects: usize,
-    /// Their bytes.
-    pub bytes: u64,
 }
 
 impl Point {
@@ -82,6 +72,45 @@ impl Point {
     fn key(&self) -> String {
         format!("{:020}", self.made.as_millisecond())
     }
+
+    /// The object name of the manifest.
+    #[must_use]
+    pub fn object(&self, ledger: &str) -> String {
+        format!("{}/{}", folder(ledger), self.key())
+    }
+
+    fn expected_checksum(&self) -> String {
+        let fields = (self.made, self.height.0, &self.hash, &self.files);
+        let text = serde_json::to_vec(&fields).expect("texts and numbers are JSON");
+        HEXLOWER.encode(digest(&SHA256, &text).as_ref())
+    }
+
+    /// Checks a manifest that was read from `object`.
+    fn validate(&self, ledger: &str, object: &str) -> Result<(), String> {
+        if self
+            .checksum
+            .as_ref()
+            .is_some_and(|checksum| *checksum != self.expected_checksum())
+        {
+            return Err("it does not match its checksum".to_owned());
+        }
+        if self.object(ledger) != object {
+            return Err(format!("it is the manifest of {}", self.made));
+        }
+        for file in &self.files {
+            let is_inside = Path::new(&file.name)
+                .components()
+                .all(|part| matches!(part, Component::Normal(_)));
+            let stored = file
+                .object
+                .strip_prefix(&format!("{ledger}/files/"))
+                .and_then(file_time);
+            if !is_inside || stored.is_none_or(|(_, sha256)| sha256 != file.sha256) {
+                return Err(format!("its entry for the file {:?} is invalid", file.name));
+            }
+        }
+        Ok(())
+    }
 }
 
 mod height {
@@ -101,61 +130,174 @@ fn folder(ledger: &str) -> String {
     format!("{ledger}/points")
 }
 
+/// Whether a base backup can have this name.
+#[must_use]
+pub fn is_point_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
 fn names(ledger: &str) -> String {
     format!("{ledger}/names")
 }
 
+/// The time and the SHA-256 in the name of a stored file.
+pub(crate) fn file_time(name: &str) -> Option<(i64, &str)> {
+    let (made, sha256) = name.split_once('-').filter(|(_, sha256)| sha256.len() == 64)?;
+    Some((
+        i64::try_from(number(made)?)
+            .ok()
+            .filter(|made| *made < i64::MAX / 2)?,
+        sha256,
+    ))
+}
+
+/// Verifies the files of base backups. A file that several backups share is downloaded once.
+pub struct PointChecker<'a> {
+    store: &'a Store,
+    /// The size of each stored file, by object name.
+    sizes: BTreeMap<String, u64>,
+    /// Whether each downloaded file matched its hash.
+    verified: BTreeMap<String, bool>,
+}
+
+impl<'a> PointChecker<'a> {
+    /// Lists the stored files of a ledger.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn new(store: &'a Store, ledger: &str) -> Result<Self, ArchiveError> {
+        let folder = format!("{ledger}/files");
+        let files = store.names(&folder)?.into_iter();
+        let sizes = files
+            .map(|(name, bytes)| (format!("{folder}/{name}"), bytes))
+            .collect();
+        Ok(Self {
+            store,
+            sizes,
+            verified: BTreeMap::new(),
+        })
+    }
+
+    /// Returns the first file that is missing or has the wrong size. It downloads nothing.
+    #[must_use]
+    pub fn check_sizes(&self, point: &Point) -> Option<ArchiveError> {
+        point
+            .files
+            .iter()
+            .find_map(|file| match self.sizes.get(&file.object) {
+                None => Some(damaged_file(point, file, "is missing")),
+                Some(bytes) => {
+                    (*bytes != file.bytes).then(|| damaged_file(point, file, "has the wrong size"))
+                }
+            })
+    }
+
+    /// Returns the first file that is missing or does not match its hash.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn check(&mut self, point: &Point) -> Result<Option<ArchiveError>, ArchiveError> {
+        if let Some(damage) = self.check_sizes(point) {
+            return Ok(Some(damage));
+        }
+        for file in &point.files {
+            if !self.matches(&file.object, file.bytes, &file.sha256)? {
+                return Ok(Some(damaged_file(point, file, "does not match its checksum")));
+            }
+        }
+        Ok(None)
+    }
+
+    fn matches(&mut self, object: &str, bytes: u64, sha256: &str) -> Result<bool, ArchiveError> {
+        if self.sizes.get(object) != Some(&bytes) {
+            return Ok(false);
+        }
+        if let Some(matches) = self.verified.get(object) {
+            return Ok(*matches);
+        }
+        let mut context = Context::new(&SHA256);
+        for range in 0..bytes.div_ceil(RANGE_BYTES) {
+            let from = range * RANGE_BYTES;
+            context.update(
+                &self
+                    .store
+                    .get_part_paced(object, from..bytes.min(from + RANGE_BYTES))?,
+            );
+        }
+        let matches = HEXLOWER.encode(context.finish().as_ref()) == sha256;
+        self.verified.insert(object.to_owned(), matches);
+        Ok(matches)
+    }
+}
+
+fn damaged_file(point: &Point, file: &PointFile, problem: &str) -> ArchiveError {
+    ArchiveError::Point {
+        object: file.object.clone(),
+        reason: format!("this file of the base backup at block {} {problem}", point.height),
+    }
+}
+
 impl Store {
-    /// The points of a ledger, the oldest first. One that can't be read is passed over, with a warning.
+    /// The base backups of a ledger, oldest first. A damaged manifest is skipped with a warning.
     ///
     /// # Errors
     /// [`ArchiveError::Store`].
     pub fn points(&self, ledger: &str) -> Result<Vec<Point>, ArchiveError> {
-        Ok(self.read_points(ledger)?.0)
+        let (points, damage) = self.read_points(ledger)?;
+        for error in damage {
+            tracing::warn!(%error, "a base backup in the archive is damaged");
+        }
+        Ok(points)
     }
 
-    /// And whether all could be read.
-    fn read_points(&self, ledger: &str) -> Result<(Vec<Point>, bool), ArchiveError> {
-        let mut named: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for (name, _) in self.names(&names(ledger))? {
-            let of = self.get(&format!("{}/{name}", names(ledger)))?;
-            named
-                .entry(String::from_utf8_lossy(&of).into_owned())
-                .or_default()
-                .push(name);
-        }
-        let (mut points, mut are_all) = (Vec::new(), true);
+    /// The base backups of a ledger, and an [`ArchiveError::Point`] for each damaged manifest and each name without a backup.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn read_points(&self, ledger: &str) -> Result<(Vec<Point>, Vec<ArchiveError>), ArchiveError> {
+        let named = self.point_names(ledger)?;
+        let (mut points, mut damage) = (Vec::new(), Vec::new());
         for (name, _) in self.names(&folder(ledger))? {
-            match self.point(&format!("{}/{name}", folder(ledger))) {
-                Ok(point) => points.push(Point {
-                    names: named.remove(&point.key()).unwrap_or_default(),
-                    ..point
-                }),
-                Err(error @ ArchiveError::Point { .. }) => {
-                    tracing::warn!(%error, "a point of the archive is passed over");
-                    are_all = false;
+            let object = format!("{}/{name}", folder(ledger));
+            let Some(text) = number(&name).map_or(Ok(None), |_| self.get_if_present(&object))? else {
+                continue;
+            };
+            let point = serde_json::from_slice::<Point>(&text).map_err(|error| error.to_string());
+            match point.and_then(|point| point.validate(ledger, &object).map(|()| point)) {
+                Ok(point) => {
+                    let own = named.iter().filter(|(_, key)| *key == name);
+                    points.push(Point {
+                        names: own.map(|(name, _)| name.clone()).collect(),
+                        ..point
+                    });
                 }
-                Err(error) => return Err(error),
+                Err(reason) => damage.push(ArchiveError::Point { object, reason }),
             }
         }
-        Ok((points, are_all))
+        for (name, _) in named
+            .iter()
+            .filter(|(_, key)| !points.iter().any(|point| point.key() == *key))
+        {
+            damage.push(ArchiveError::Point {
+                object: format!("{}/{name}", names(ledger)),
+                reason: "the base backup with this name is missing or damaged".to_owned(),
+            });
+        }
+        Ok((points, damage))
     }
 
-    fn point(&self, object: &str) -> Result<Point, ArchiveError> {
-        let refused = |reason: String| ArchiveError::Point {
-            object: object.to_owned(),
-            reason,
-        };
-        let point: Point =
-            serde_json::from_slice(&self.get(object)?).map_err(|error| refused(error.to_string()))?;
-        let is_outside = |file: &&PointFile| {
-            let mut parts = Path::new(&file.name).components();
-            !parts.all(|part| matches!(part, Component::Normal(_)))
-        };
-        match point.files.iter().find(is_outside) {
-            Some(file) => Err(refused(format!("it has a file with the name {:?}", file.name))),
-            None => Ok(point),
+    /// Each name, with the key of its base backup.
+    fn point_names(&self, ledger: &str) -> Result<Vec<(String, String)>, ArchiveError> {
+        let mut named = Vec::new();
+        for (name, bytes) in self.names(&names(ledger))? {
+            // Anything else is a foreign file.
+            if is_point_name(&name) && bytes <= 20 {
+                let key = self.get_if_present(&format!("{}/{name}", names(ledger)))?;
+                named.extend(key.map(|key| (name, String::from_utf8_lossy(&key).into_owned())));
+            }
         }
+        Ok(named)
     }
 
     /// Keeps the files of a data directory as they were at that block.
@@ -169,6 +311,7 @@ impl Store {
         files: &[(String, Arc<dyn StorageFile>)],
     ) -> Result<Point, ArchiveError> {
         let made = Timestamp::now();
+        let mut checker = PointChecker::new(self, ledger)?;
         let mut known = self.reusable(ledger, made)?;
         let mut point = Point {
             // To the ms, as its name says it.
@@ -176,6 +319,7 @@ impl Store {
             height,
             hash: short(hash),
             files: Vec::new(),
+            checksum: None,
             names: Vec::new(),
         };
         for (name, file) in files {
@@ -186,12 +330,14 @@ impl Store {
             // It may grow while it is read.
             let bytes = file.length().map_err(unreadable)?;
             let sha256 = hash_of(&**file, bytes).map_err(unreadable)?;
-            let object = match known.entry((sha256.clone(), bytes)) {
-                Entry::Occupied(there) => there.get().clone(),
-                Entry::Vacant(there) => {
+            let object = match known.get(&(sha256.clone(), bytes)) {
+                // A damaged file would otherwise spoil every later backup, too.
+                Some(object) if checker.matches(object, bytes, &sha256)? => object.clone(),
+                _ => {
                     let object = format!("{ledger}/files/{}-{sha256}", point.key());
                     self.put_file(&object, &**file, bytes)?;
-                    there.insert(object).clone()
+                    known.insert((sha256.clone(), bytes), object.clone());
+                    object
                 }
             };
             point.files.push(PointFile {
@@ -201,8 +347,9 @@ impl Store {
                 bytes,
             });
         }
+        point.checksum = Some(point.expected_checksum());
         let text = serde_json::to_vec_pretty(&point).expect("texts and numbers are JSON");
-        let object = format!("{}/{}", folder(ledger), point.key());
+        let object = point.object(ledger);
         match self.put_new(&object, text)? {
             Put::Done => Ok(point),
             Put::Exists => Err(ArchiveError::Point {
@@ -227,13 +374,10 @@ impl Store {
             .map(|file| ((file.sha256, file.bytes), file.object))
             .collect();
         for (name, bytes) in self.names(&format!("{ledger}/files"))? {
-            let Some((made, sha256)) = name.split_once('-') else {
+            let Some((made, sha256)) = file_time(&name) else {
                 continue;
             };
-            let is_new = made
-                .parse::<i64>()
-                .is_ok_and(|made| made + UNFINISHED_MS / 2 > now.as_millisecond());
-            if is_new {
+            if made + UNFINISHED_MS / 2 > now.as_millisecond() {
                 let object = format!("{ledger}/files/{name}");
                 known.entry((sha256.to_owned(), bytes)).or_insert(object);
             }
@@ -262,63 +406,6 @@ impl Store {
     /// [`ArchiveError::Store`].
     pub fn unname_point(&self, ledger: &str, name: &str) -> Result<(), ArchiveError> {
         self.remove(vec![format!("{}/{name}", names(ledger))])
-    }
-
-    /// Removes points that are no longer kept, and small objects whose blocks have stood in a merged one for a day. Never a block's last
-    /// copy. The files of a point go a run later, as somebody may be reading them.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Store`], also where the credentials do not allow it.
-    pub fn expire(&self, ledger: &str, retention: Retention) -> Result<Expired, ArchiveError> {
-        self.expire_at(ledger, retention, Timestamp::now())
-    }
-
-    /// The same as if it were that moment.
-    ///
-    /// # Errors
-    /// As [`Store::expire`].
-    pub fn expire_at(
-        &self,
-        ledger: &str,
-        retention: Retention,
-        now: Timestamp,
-    ) -> Result<Expired, ArchiveError> {
-        let (points, are_all) = self.read_points(ledger)?;
-        let moments: Vec<Timestamp> = points.iter().map(|point| point.made).collect();
-        let moments = kept(&moments, retention);
-        let stays = |point: &&Point| !point.names.is_empty() || moments.contains(&point.made);
-        let go: Vec<&Point> = points.iter().filter(|point| !stays(point)).collect();
-        let mut expired = Expired {
-            points: go.len(),
-            objects: go.len(),
-            bytes: 0,
-        };
-        let gone = go
-            .iter()
-            .map(|point| format!("{}/{}", folder(ledger), point.key()));
-        self.remove(gone.collect())?;
-        if are_all {
-            let files = points.iter().flat_map(|point| &point.files);
-            let needed: BTreeSet<&str> = files.map(|file| file.object.as_str()).collect();
-            let mut gone = Vec::new();
-            for (name, bytes) in self.names(&format!("{ledger}/files"))? {
-                let object = format!("{ledger}/files/{name}");
-                let made = name.split('-').next().and_then(|ms| ms.parse::<i64>().ok());
-                let is_old = made.is_some_and(|made| made + UNFINISHED_MS < now.as_millisecond());
-                if is_old && !needed.contains(object.as_str()) {
-                    expired.objects += 1;
-                    expired.bytes += bytes;
-                    gone.push(object);
-                }
-            }
-            self.remove(gone)?;
-        }
-        for line in self.lines(ledger)? {
-            let (objects, bytes) = self.remove_merged(&line, now - MERGED_FOR)?;
-            expired.objects += objects;
-            expired.bytes += bytes;
-        }
-        Ok(expired)
     }
 }
 

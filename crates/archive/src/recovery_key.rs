@@ -4,7 +4,7 @@
 use aws_lc_rs::digest::{SHA256, digest};
 use blahaj::{Share, Sharks};
 use data_encoding::BASE32_NOPAD;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 const KEY_BYTES: usize = 32;
 /// How many must come together, whose share it is, and the share.
@@ -12,6 +12,8 @@ const SHARE_BYTES: usize = 2 + KEY_BYTES;
 const CHECK_BYTES: usize = 4;
 /// Letters that are read at once.
 const GROUP: usize = 5;
+/// The search for lines that belong together stops after this many subsets, which covers any 13 lines.
+const SUBSETS_MAX: usize = 8_192;
 
 /// 256 random bits.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,36 +42,88 @@ impl RecoveryKey {
         let shares = Sharks(needed).dealer(&self.0).take(people.into());
         shares.map(|share| line(needed, &Vec::from(&share))).collect()
     }
+}
 
-    /// From lines as people type them: letters of any size, with or without spaces and dashes, in any order, some of them twice.
+/// The lines that people have brought. Some may belong to other recovery keys.
+pub struct Shares(Vec<(usize, Vec<u8>)>);
+
+impl Shares {
+    /// Parses lines as people type them: in any case and order, with or without spaces and dashes, and with repeats.
     ///
     /// # Errors
-    /// What is wrong, for people.
+    /// A message that names the mistyped line, or says how many lines are needed.
     pub fn read(text: &str) -> Result<Self, String> {
-        let mut shares: BTreeMap<u8, Share> = BTreeMap::new();
-        let mut needed = None;
-        let lines = text.lines().map(str::trim).enumerate();
+        let mut shares: Vec<(usize, Vec<u8>)> = Vec::new();
+        let lines = (1..).zip(text.lines().map(str::trim));
         for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
-            let wrong = |reason: &str| format!("line {}: {reason}", number + 1);
-            let share = parse(line).ok_or_else(|| wrong("is no recovery key, or was mistyped"))?;
-            if *needed.get_or_insert(share[0]) != share[0] {
-                return Err(wrong("belongs to another key than the lines before"));
+            let share =
+                parse(line).ok_or_else(|| format!("line {number}: is no recovery key, or was mistyped"))?;
+            if shares.iter().all(|(_, known)| *known != share) {
+                shares.push((number, share));
             }
-            let read = Share::try_from(&share[1..]).map_err(|_| wrong("is no recovery key"))?;
-            shares.insert(share[1], read);
         }
-        let needed = needed.ok_or("there is no recovery key in it")?;
-        let shares: Vec<Share> = shares.into_values().collect();
-        if shares.len() < needed.into() {
-            return Err(format!(
-                "{} different lines are there, and {needed} are needed",
-                shares.len()
-            ));
+        let needed = shares
+            .iter()
+            .map(|(_, share)| share[0])
+            .min()
+            .ok_or("there is no recovery key in it")?;
+        let shares = Self(shares);
+        if shares.keys().is_empty() {
+            let found = shares.0.iter().filter(|(_, share)| share[0] == needed).count();
+            return Err(match found == shares.0.len() && found < needed.into() {
+                true => format!("{found} different lines are there, and {needed} are needed"),
+                false => "the lines belong to different recovery keys, and none of these has enough lines"
+                    .to_owned(),
+            });
         }
-        let key = Sharks(needed).recover(&shares).map_err(str::to_owned)?;
-        key.try_into()
-            .map(Self)
-            .map_err(|_| "is no recovery key".to_owned())
+        Ok(shares)
+    }
+
+    /// The distinct keys that subsets of the lines give, each with the numbers of the lines that contribute to it.
+    pub(crate) fn keys(&self) -> Vec<(RecoveryKey, BTreeSet<usize>)> {
+        let mut keys: Vec<(RecoveryKey, BTreeSet<usize>)> = Vec::new();
+        // Each entry is a subset that is being extended, as indexes in ascending order.
+        let mut subsets: Vec<Vec<usize>> = (0..self.0.len()).rev().map(|first| vec![first]).collect();
+        for _ in 0..SUBSETS_MAX {
+            let Some(subset) = subsets.pop() else {
+                break;
+            };
+            let needed = self.0[subset[0]].1[0];
+            if subset.len() < needed.into() {
+                let fits =
+                    |share: &[u8]| share[0] == needed && subset.iter().all(|at| self.0[*at].1[1] != share[1]);
+                let later = (subset[subset.len() - 1] + 1..self.0.len())
+                    .rev()
+                    .filter(|at| fits(&self.0[*at].1));
+                subsets.extend(later.map(|at| [&subset[..], &[at]].concat()));
+                continue;
+            }
+            let shares: Vec<Share> = subset
+                .iter()
+                .filter_map(|at| Share::try_from(&self.0[*at].1[1..]).ok())
+                .collect();
+            let Some(key) = Sharks(needed)
+                .recover(&shares)
+                .ok()
+                .and_then(|key| key.try_into().ok())
+                .map(RecoveryKey)
+            else {
+                continue;
+            };
+            let numbers = subset.iter().map(|at| self.0[*at].0);
+            match keys.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, lines)) => lines.extend(numbers),
+                None => keys.push((key, numbers.collect())),
+            }
+        }
+        // Lines of different keys give a different wrong key for each subset, so the key with the most lines is the likeliest.
+        keys.sort_by_key(|(_, lines)| std::cmp::Reverse(lines.len()));
+        keys
+    }
+
+    /// The numbers of all distinct lines.
+    pub(crate) fn numbers(&self) -> BTreeSet<usize> {
+        self.0.iter().map(|(number, _)| *number).collect()
     }
 }
 
@@ -121,10 +175,23 @@ mod tests {
                 typed.join("\r\n"),
                 typed[0]
             );
-            assert!(RecoveryKey::read(text.trim_start_matches('\u{2028}')) == Ok(key.clone()));
+            let shares = Shares::read(text.trim_start_matches('\u{2028}')).unwrap();
+            assert!(shares.keys()[0].0 == key);
         }
         let alone = key.lines(1, 1);
-        assert!(RecoveryKey::read(&alone[0]) == Ok(key.clone()));
+        assert!(Shares::read(&alone[0]).unwrap().keys()[0].0 == key);
+    }
+
+    #[test]
+    fn lines_of_another_key_do_not_hide_the_right_one() {
+        let key = RecoveryKey::draw();
+        let (new, old) = (key.lines(5, 3), RecoveryKey::draw().lines(5, 3));
+        let text = [&old[0], &new[0], &new[1], &old[3], &new[4]]
+            .map(String::as_str)
+            .join("\n");
+        let keys = Shares::read(&text).unwrap().keys();
+        let (_, lines) = keys.iter().find(|(found, _)| *found == key).unwrap();
+        assert_eq!(*lines, BTreeSet::from([2, 3, 5]));
     }
 
     #[test]
@@ -132,7 +199,7 @@ mod tests {
         let (lines, others) = (RecoveryKey::draw().lines(3, 2), RecoveryKey::draw().lines(3, 3));
         let read = |lines: &[&String]| {
             let text: Vec<&str> = lines.iter().map(|line| line.as_str()).collect();
-            RecoveryKey::read(&text.join("\n")).err().unwrap()
+            Shares::read(&text.join("\n")).err().unwrap()
         };
         assert_eq!(read(&[]), "there is no recovery key in it");
         assert_eq!(
@@ -141,7 +208,7 @@ mod tests {
         );
         assert_eq!(
             read(&[&lines[0], &others[1]]),
-            "line 2: belongs to another key than the lines before"
+            "the lines belong to different recovery keys, and none of these has enough lines"
         );
         let mut mistyped = lines[1].clone();
         let last = if mistyped.pop() == Some('A') { 'C' } else { 'A' };

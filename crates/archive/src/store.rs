@@ -1,5 +1,6 @@
 //! Objects by name, for threads that may wait. Owns: the connection to the store and what is said of its faults.
 
+use crate::directory::Directory;
 use crate::pace::Pace;
 use crate::pack::{first_height, name};
 use crate::{ArchiveError, ArchivePlace};
@@ -12,8 +13,9 @@ use object_store::{
     Error, ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, WriteMultipart,
 };
 use std::io;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 use storage::StorageFile;
@@ -31,6 +33,8 @@ const PART_BYTES: usize = 8 << 20;
 const PARTS_AT_ONCE: usize = 2;
 /// How long a request may take with everything that is tried again.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// An empty object at the archive's root that is used to test conditional writes.
+const PROBE: &str = "conditional-write-probe";
 
 /// Whether an object was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +83,10 @@ pub struct Store {
     objects: Arc<dyn ObjectStore>,
     /// What stands before every name.
     root: Path,
+    /// Set if the archive is a local directory.
+    directory: Option<Directory>,
+    /// Whether the store has passed the probe for conditional writes.
+    is_probed: AtomicBool,
     runtime: Runtime,
     pace: Pace,
 }
@@ -102,6 +110,8 @@ impl Store {
         Ok(Self {
             place: place.url.clone(),
             objects,
+            directory: Directory::of(&place.url),
+            is_probed: AtomicBool::new(false),
             root: Path::parse(&root).map_err(|error| refused(error.to_string()))?,
             runtime: runtime.map_err(|error| refused(error.to_string()))?,
             pace: Pace::new(place.bytes_per_second),
@@ -130,51 +140,81 @@ impl Store {
         })
     }
 
-    fn fault(&self, action: &'static str, name: &str, source: Error) -> ArchiveError {
+    /// The URL of an object, for messages.
+    pub(crate) fn url(&self, name: &str) -> String {
+        format!("{}/{name}", self.place.trim_end_matches('/'))
+    }
+
+    pub(crate) fn fault(&self, action: &'static str, name: &str, source: Error) -> ArchiveError {
         ArchiveError::Store {
             action,
-            object: format!("{}/{name}", self.place.trim_end_matches('/')),
+            object: self.url(name),
             source,
         }
     }
 
-    /// Writes an object whose name nobody has taken.
+    fn io_fault(&self, action: &'static str, name: &str, error: io::Error) -> ArchiveError {
+        let (store, source) = ("archive", error.into());
+        self.fault(action, name, Error::Generic { store, source })
+    }
+
+    /// Writes an object unless its name is taken.
     pub(crate) fn put_new(&self, name: &str, bytes: Vec<u8>) -> Result<Put, ArchiveError> {
+        self.require_conditional_writes()?;
         self.pace.wait(bytes.len());
+        self.create(name, bytes)
+    }
+
+    /// The same, using only the bandwidth that [`Store::put_new`] leaves.
+    pub(crate) fn put_new_in_background(&self, name: &str, bytes: Vec<u8>) -> Result<Put, ArchiveError> {
+        self.require_conditional_writes()?;
+        self.pace.wait_in_background(bytes.len());
+        self.create(name, bytes)
+    }
+
+    /// Some S3-compatible stores accept `If-None-Match` and overwrite anyway.
+    fn require_conditional_writes(&self) -> Result<(), ArchiveError> {
+        if self.directory.is_some() || self.is_probed.load(Relaxed) {
+            return Ok(());
+        }
+        if self.create(PROBE, Vec::new())? == Put::Done && self.create(PROBE, Vec::new())? == Put::Done {
+            return Err(ArchiveError::UnconditionalWrites(self.place.clone()));
+        }
+        self.is_probed.store(true, Relaxed);
+        Ok(())
+    }
+
+    fn create(&self, name: &str, bytes: Vec<u8>) -> Result<Put, ArchiveError> {
+        self.in_directory(name, Directory::require)?;
         let (path, options) = (self.path(name), PutOptions::from(PutMode::Create));
         let put = self.objects.put_opts(&path, PutPayload::from(bytes), options);
         match self.wait(put) {
-            Ok(_) => Ok(Put::Done),
+            Ok(_) => self
+                .in_directory(name, |it| it.inherit_owner(name))
+                .map(|()| Put::Done),
             Err(Error::AlreadyExists { .. }) => Ok(Put::Exists),
             Err(error) => Err(self.fault("write", name, error)),
         }
     }
 
-    /// Writes an object in parts. Nobody else may use its name for anything else.
-    pub(crate) fn put_large(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        self.put_parts(name, bytes.len() as u64, |part, at| {
-            let from = usize::try_from(at).expect("it is in memory");
-            part.copy_from_slice(&bytes[from..from + part.len()]);
-            Ok(())
-        })
+    /// Runs a step of a write that only a local directory needs.
+    fn in_directory(
+        &self,
+        name: &str,
+        step: impl FnOnce(&Directory) -> io::Result<()>,
+    ) -> Result<(), ArchiveError> {
+        let done = self.directory.as_ref().map_or(Ok(()), step);
+        done.map_err(|error| self.io_fault("write", name, error))
     }
 
-    /// The same from a file, which may grow meanwhile.
+    /// Uploads the first `bytes` of a file in parts. The write is unconditional, so the name must be unique.
     pub(crate) fn put_file(
         &self,
         name: &str,
         file: &dyn StorageFile,
         bytes: u64,
     ) -> Result<(), ArchiveError> {
-        self.put_parts(name, bytes, |part, at| file.read_exact_at(part, at))
-    }
-
-    fn put_parts(
-        &self,
-        name: &str,
-        bytes: u64,
-        read: impl Fn(&mut [u8], u64) -> io::Result<()>,
-    ) -> Result<(), ArchiveError> {
+        self.in_directory(name, Directory::require)?;
         let path = self.path(name);
         let begun = self
             .objects
@@ -184,7 +224,7 @@ impl Store {
             .map_err(|error| self.fault("write", name, error))?;
         let mut upload = WriteMultipart::new_with_chunk_size(begun, PART_BYTES);
         let read = |buffer: &mut [u8], at| {
-            read(buffer, at).map_err(|error| Error::Generic {
+            file.read_exact_at(buffer, at).map_err(|error| Error::Generic {
                 store: "archive",
                 source: error.into(),
             })
@@ -213,7 +253,8 @@ impl Store {
                 Err(error)
             }
         };
-        done.map_err(|error| self.fault("write", name, error))
+        done.map_err(|error| self.fault("write", name, error))?;
+        self.in_directory(name, |it| it.inherit_owner(name))
     }
 
     /// Removes objects. One that is not there is gone already.
@@ -234,12 +275,16 @@ impl Store {
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Bytes, ArchiveError> {
-        self.fetch(name).map_err(|error| self.fault("read", name, error))
+        let fetched = self.wait(fetch(self.objects.clone(), self.path(name)));
+        fetched.map_err(|error| self.fault("read", name, error))
     }
 
-    /// The same with the store's own error.
-    pub(crate) fn fetch(&self, name: &str) -> Result<Bytes, Error> {
-        self.wait(fetch(self.objects.clone(), self.path(name)))
+    /// The same, but a missing object is not an error.
+    pub(crate) fn get_if_present(&self, name: &str) -> Result<Option<Bytes>, ArchiveError> {
+        match self.get(name) {
+            Err(error) if error.is_not_found() => Ok(None),
+            fetched => fetched.map(Some),
+        }
     }
 
     /// Some bytes of an object, or fewer where it ends before.
@@ -247,6 +292,13 @@ impl Store {
         let path = self.path(name);
         self.wait(self.objects.get_range(&path, part))
             .map_err(|error| self.fault("read", name, error))
+    }
+
+    /// The same, counted against the bandwidth limit.
+    pub(crate) fn get_part_paced(&self, name: &str, part: Range<u64>) -> Result<Bytes, ArchiveError> {
+        let bytes = self.get_part(name, part)?;
+        self.pace.wait(bytes.len());
+        Ok(bytes)
     }
 
     /// Objects in this order, the next ones fetched while one is used.
@@ -259,7 +311,7 @@ impl Store {
                 let objects = objects.clone();
                 // On a task of its own: nobody asks for it while the one before is used.
                 let fetch = tokio::spawn(fetch(objects, path));
-                async move { (name, fetch.await.expect("a fetch does not panic")) }
+                async move { fetch.await.expect("a fetch does not panic") }
             });
             let mut fetched = futures::stream::iter(fetches).buffered(FETCHED_AT_ONCE);
             while let Some(object) = fetched.next().await {
@@ -275,6 +327,11 @@ impl Store {
 
     /// What stands directly below a name, as folders do.
     pub(crate) fn folders(&self, within: &str) -> Result<Vec<String>, ArchiveError> {
+        if let Some(directory) = &self.directory {
+            return directory
+                .folders(within)
+                .map_err(|error| self.io_fault("list", within, error));
+        }
         let path = self.path(within);
         let listed = self.wait(self.objects.list_with_delimiter(Some(&path)));
         let listed = listed.map_err(|error| self.fault("list", within, error))?;
@@ -282,21 +339,56 @@ impl Store {
         Ok(names.collect())
     }
 
-    /// The objects in a folder, by their names.
+    /// The objects directly in a folder, ordered by name.
     pub(crate) fn list(&self, within: &str) -> Result<Vec<Listed>, ArchiveError> {
-        let listed = self.objects.list(Some(&self.path(within)));
-        let listed = self.runtime.block_on(listed.try_collect::<Vec<_>>());
-        let listed = listed.map_err(|error| self.fault("list", within, error))?;
-        let named = listed.iter().filter_map(|it| {
-            Some(Listed {
-                name: last_part(&it.location)?,
-                bytes: it.size,
-                written: Timestamp::from_second(it.last_modified.timestamp()).ok()?,
-            })
-        });
-        let mut found: Vec<_> = named.collect();
-        found.sort_unstable();
+        let mut found = Vec::new();
+        self.list_after(within, "", |listed| {
+            found.push(listed);
+            true
+        })?;
         Ok(found)
+    }
+
+    /// Passes the objects directly in a folder whose names are greater than `after` to `visit`, in order, until it returns false.
+    pub(crate) fn list_after(
+        &self,
+        within: &str,
+        after: &str,
+        mut visit: impl FnMut(Listed) -> bool,
+    ) -> Result<(), ArchiveError> {
+        if let Some(directory) = &self.directory {
+            let files = directory.files(within, after);
+            let files = files.map_err(|error| self.io_fault("list", within, error))?;
+            files.into_iter().all(visit);
+            return Ok(());
+        }
+        let folder = self.path(within);
+        let depth = folder.parts().count() + 1;
+        let mut listed = match after {
+            "" => self.objects.list(Some(&folder)),
+            _ => self
+                .objects
+                .list_with_offset(Some(&folder), &self.path(&format!("{within}/{after}"))),
+        };
+        let visited = self.runtime.block_on(async {
+            while let Some(it) = listed.try_next().await? {
+                // Some stores also list the offset itself.
+                let name = last_part(&it.location).filter(|name| name.as_str() > after);
+                let Some(name) = name.filter(|_| it.location.parts().count() == depth) else {
+                    continue;
+                };
+                let written = Timestamp::from_second(it.last_modified.timestamp()).unwrap_or(Timestamp::MAX);
+                if !visit(Listed {
+                    name,
+                    bytes: it.size,
+                    written,
+                }) {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        visited.map_err(|error| self.fault("list", within, error))
     }
 
     /// Their names, in order, each with its bytes.
@@ -326,59 +418,59 @@ impl Store {
         Ok(usage)
     }
 
-    /// Whether it begins to list where one likes. A directory is read whole, in no order.
+    /// Whether a listing can start anywhere at no extra cost. A directory is always read whole.
     pub(crate) fn lists_in_order(&self) -> bool {
-        !self.place.starts_with("file:")
+        self.directory.is_none()
     }
 
-    /// The names in a folder from one to before another, in order, each with its bytes.
-    pub(crate) fn names_between(
+    /// The objects in a timeline's folder whose names are heights in `range`, with their sizes. Other files are ignored.
+    pub(crate) fn heights(
         &self,
         within: &str,
-        from: &str,
-        until: &str,
-    ) -> Result<Vec<(String, u64)>, ArchiveError> {
-        // Names are listed behind one, which is itself left out: this one is just before `from`.
-        let before = first_height(from).map_or(0, |height| height.0.saturating_sub(1));
-        let before = self.path(&format!("{within}/{}", name(Height(before))));
-        let mut listed = self.objects.list_with_offset(Some(&self.path(within)), &before);
-        let found = self.runtime.block_on(async {
-            let mut found = Vec::new();
-            while let Some(it) = listed.try_next().await? {
-                match last_part(&it.location) {
-                    Some(name) if name.as_str() >= until => break,
-                    Some(name) if name.as_str() >= from => found.push((name, it.size)),
-                    _ => {}
+        range: RangeInclusive<Height>,
+    ) -> Result<Vec<(Height, u64)>, ArchiveError> {
+        let mut found = Vec::new();
+        self.list_after(
+            within,
+            &name(Height(range.start().0.saturating_sub(1))),
+            |listed| {
+                match first_height(&listed.name) {
+                    Some(height) if height > *range.end() => return false,
+                    Some(height) => found.push((height, listed.bytes)),
+                    None => {}
                 }
-            }
-            Ok(found)
-        });
-        found.map_err(|error| self.fault("list", within, error))
+                true
+            },
+        )?;
+        Ok(found)
     }
 
-    /// The greatest name in a folder. A store over the network is not asked for all of them: there may be millions.
-    pub(crate) fn last_name(&self, within: &str) -> Result<Option<String>, ArchiveError> {
+    /// The least of them.
+    pub(crate) fn first_height(&self, within: &str) -> Result<Option<Height>, ArchiveError> {
+        Ok(self.height_after(within, 0)?.map(|(height, _)| height))
+    }
+
+    /// The greatest of them. A remote store is searched, because the folder may hold millions of objects.
+    pub(crate) fn last_height(&self, within: &str) -> Result<Option<(Height, u64)>, ArchiveError> {
         if !self.lists_in_order() {
-            return Ok(self.names(within)?.pop().map(|(name, _)| name));
+            return Ok(self.heights(within, Height(1)..=Height(u64::MAX))?.pop());
         }
-        let Some(mut last) = self.any_after(within, "")? else {
+        let Some(mut last) = self.height_after(within, 0)? else {
             return Ok(None);
         };
-        let height = |name: &str| first_height(name).map_or(0, |height| height.0);
-        // Steps that grow, until nothing stands above one.
-        let mut step = 0;
+        // Doubling steps find an upper bound, and a binary search narrows it.
+        let mut step = 0_u64;
         let mut above = loop {
-            let next = height(&last).saturating_add(step);
-            match self.any_after(within, &name(Height(next)))? {
+            let next = last.0.0.saturating_add(step);
+            match self.height_after(within, next)? {
                 Some(greater) => last = greater,
                 None => break next,
             }
-            step = (2 * step).max(1);
+            step = step.saturating_mul(2).max(1);
         };
-        while height(&last) < above && first_height(&last).is_some() {
-            let low = height(&last);
-            let middle = low + (above - low) / 2;
-            match self.any_after(within, &name(Height(middle)))? {
+        while last.0.0 < above {
+            let middle = last.0.0 + (above - last.0.0) / 2;
+            match self.height_after(within, middle)? {
                 Some(greater) => last = greater,
                 None => above = middle,
             }
@@ -386,30 +478,18 @@ impl Store {
         Ok(Some(last))
     }
 
-    /// An object of a folder whose name is greater than this one, if there is any.
-    pub(crate) fn any_after(&self, within: &str, name: &str) -> Result<Option<String>, ArchiveError> {
-        let folder = self.path(within);
-        let after = self.path(&format!("{within}/{name}"));
-        let mut listed = match name {
-            "" => self.objects.list(Some(&folder)),
-            _ => self.objects.list_with_offset(Some(&folder), &after),
-        };
-        // Some stores list the name itself, too.
-        let next = self.wait(async {
-            while let Some(it) = listed.try_next().await? {
-                match last_part(&it.location) {
-                    Some(found) if found.as_str() > name => return Ok(Some(found)),
-                    _ => {}
-                }
-            }
-            Ok(None)
-        });
-        next.map_err(|error| self.fault("list", within, error))
+    fn height_after(&self, within: &str, after: u64) -> Result<Option<(Height, u64)>, ArchiveError> {
+        let mut found = None;
+        self.list_after(within, &name(Height(after)), |listed| {
+            found = first_height(&listed.name).map(|height| (height, listed.bytes));
+            found.is_none()
+        })?;
+        Ok(found)
     }
 }
 
-/// Names with what was fetched under them.
-pub(crate) type Fetched = Receiver<(String, Result<Bytes, Error>)>;
+/// Prefetched objects, in the order in which they were requested.
+pub(crate) type Fetched = Receiver<Result<Bytes, Error>>;
 
 async fn fetch(objects: Arc<dyn ObjectStore>, path: Path) -> Result<Bytes, Error> {
     objects.get(&path).await?.bytes().await

@@ -2,9 +2,9 @@
 
 mod support;
 
-use archive::{ArchivePlace, Archiver, Chain, Store};
+use archive::{ArchiveError, ArchivePlace, Archiver, Chain, Store};
 use journal::{BlockReader, Journal, LocalJournal};
-use ledger::Height;
+use ledger::{Height, TimestampNs};
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -267,4 +267,60 @@ fn archived() -> Ledger {
         archiver.archive(&*ledger.journal.reader()).unwrap();
     }
     ledger
+}
+
+#[test]
+fn a_time_after_the_last_block_needs_a_completeness_record() {
+    let ledger = archived();
+    let end = ledger.journal.head().timestamp;
+    let later = |nanoseconds| TimestampNs(end.0 + nanoseconds);
+    assert!(ledger.archived().block_at(end).unwrap().is_proven);
+    assert!(
+        !ledger.archived().block_at(later(1)).unwrap().is_proven,
+        "earlier releases wrote no record"
+    );
+
+    let mut archiver = Archiver::new(ledger.store());
+    archiver.upload(&*ledger.journal.reader()).unwrap();
+    assert!(archiver.record_completeness(later(100)).unwrap());
+    let found = ledger.archived().block_at(later(100)).unwrap();
+    assert!(found.is_proven && found.block.unwrap().height == Height(6));
+    let refusal = ledger.archived().block_at(later(101)).unwrap_err();
+    assert!(
+        matches!(refusal, ArchiveError::Incomplete(until) if until.as_nanosecond() == later(100).0.into())
+    );
+
+    fs::remove_file(&ledger.objects()[2]).unwrap();
+    let refusal = ledger.archived().block_at(later(100)).unwrap_err();
+    assert!(
+        matches!(
+            refusal,
+            ArchiveError::Missing {
+                height: Height(5),
+                ..
+            }
+        ),
+        "{refusal}"
+    );
+    ledger
+        .objects()
+        .iter()
+        .for_each(|object| fs::remove_file(object).unwrap());
+    assert!(
+        !archiver.record_completeness(later(200)).unwrap(),
+        "the archiver notices the loss"
+    );
+}
+
+#[test]
+fn a_second_ledger_is_refused_if_the_archiver_is_told_so() {
+    let (first, second) = (archived(), Ledger::new(1));
+    let archiver = || Archiver::new(first.store()).refusing_other_ledgers(true);
+    archiver().upload(&*first.journal.reader()).unwrap();
+    let refusal = archiver().upload(&*second.journal.reader()).unwrap_err();
+    assert!(matches!(refusal, ArchiveError::OtherLedger { .. }), "{refusal}");
+    Archiver::new(first.store())
+        .upload(&*second.journal.reader())
+        .unwrap();
+    archiver().upload(&*second.journal.reader()).unwrap();
 }

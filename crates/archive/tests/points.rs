@@ -152,3 +152,30 @@ fn read(store: &Arc<Store>, place: &Path, point: &Point, name: &str) -> Vec<u8> 
         .read(&directory.path().join("history").join(name))
         .unwrap()
 }
+
+#[test]
+fn a_damaged_base_backup_replaces_no_other_and_shares_no_file() {
+    let place = tempfile::tempdir().unwrap();
+    let store = Arc::new(store(place.path()));
+    let keep = |text: &[u8]| {
+        store
+            .keep_point("bank", AT, &files(place.path(), &[("a", text)]))
+            .unwrap()
+    };
+    let (sound, damaged) = (keep(b"one"), keep(b"two"));
+    let stored = fs::read_dir(place.path().join("archive/bank/files")).unwrap();
+    let newest = stored.map(|entry| entry.unwrap().path()).max().unwrap();
+    fs::write(&newest, b"tWo").unwrap();
+
+    let expired = store.expire("bank", Retention::default()).unwrap();
+    assert_eq!(store.points("bank").unwrap(), [sound.clone(), damaged]);
+    assert!(
+        expired.damage[0].contains(newest.file_name().unwrap().to_str().unwrap()),
+        "{expired:?}"
+    );
+
+    let fresh = keep(b"two");
+    assert_eq!(read(&store, place.path(), &fresh, "a"), b"two");
+    assert_eq!(store.remove_damaged_points("bank").unwrap().len(), 1);
+    assert_eq!(store.points("bank").unwrap(), [sound, fresh]);
+}

@@ -16,6 +16,7 @@ mod error;
 mod gateway;
 pub mod login;
 mod probed;
+mod revocations;
 mod users;
 
 pub use action::{Action, Permission};
@@ -26,4 +27,5 @@ pub use caller::{Caller, Identity, Request};
 pub use error::AuthError;
 pub use gateway::{Gateway, Observer};
 pub use probed::{PROBED_LEDGER, probed_accounts, probed_transfer};
+pub use revocations::{Revocations, revocations};
 pub use users::*;

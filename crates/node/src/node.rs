@@ -12,6 +12,7 @@ mod supply_tests;
 
 pub use feed::Feed;
 
+use crate::Clock as _;
 use crate::answer::PendingReply;
 use crate::clock::SystemClock;
 use crate::health::Places;
@@ -227,6 +228,20 @@ impl Node {
         asked.map_err(|_| ReadError::Unavailable)?;
         let state: WholeLedger = receiver.blocking_recv().map_err(|_| ReadError::Unavailable)?;
         Ok(trial::check(&state))
+    }
+
+    /// Returns a time up to which everything that this node has stamped is final. Blocks until the blocks in progress are.
+    ///
+    /// # Errors
+    /// [`ReadError::Unavailable`] when the node stops.
+    pub fn settled_time(&self) -> Result<ledger::TimestampNs, ReadError> {
+        let now = self.clock().now();
+        // This read is answered only with the open block, and the sequencer reads its clock after it takes up reads.
+        let (sender, receiver) = oneshot::channel();
+        let asked = self.inner.shared.inbox.read(Read::Scheduled(Vec::new(), sender));
+        asked.map_err(|_| ReadError::Unavailable)?;
+        receiver.blocking_recv().map_err(|_| ReadError::Unavailable)?;
+        Ok(now)
     }
 
     /// Takes no more requests, answers those taken in, writes the index out and ends the threads. Nothing is lost.

@@ -1,5 +1,6 @@
 //! Configuration: one typed struct. Owns: its fields, their defaults and bounds. Unknown keys are refused.
 
+use crate::archiving::ArchiveConfig;
 use crate::certificate_ends::CertificateEnds;
 pub use crate::log_config::{LogConfig, LogFormat};
 use crate::part_times::PartTimes;
@@ -7,7 +8,6 @@ use crate::protection::{Callers, Protection};
 use access::{Access, Change, KeyVerifier, first_administrator};
 use anyhow::{Context, Result, bail};
 use api::{LiveBounds, RelyingParty, RequestBounds};
-use archive::{ArchivePlace, Retention};
 use connect::Tls;
 use connect::tls::{KeyPairPaths, TlsTable};
 use election::{ElectionOptions, Member, MemberName};
@@ -20,7 +20,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::{NonZeroU16, NonZeroU32};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use topology::{DrillPlan, Traces};
+use topology::Traces;
 
 /// Everything a node can be told in a file; each field has a default.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -50,20 +50,6 @@ pub struct Config {
     /// The file that it was read from.
     #[serde(skip)]
     pub file: Option<PathBuf>,
-}
-
-/// The archive of a node.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ArchiveConfig {
-    /// Where it is.
-    #[serde(flatten)]
-    pub place: ArchivePlace,
-    /// Which of its points stay.
-    #[serde(default)]
-    pub keep: Retention,
-    /// When it is tried out: without it, never.
-    pub drill: Option<DrillPlan>,
 }
 
 /// Who is let in before anybody is known.

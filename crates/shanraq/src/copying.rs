@@ -61,22 +61,32 @@ pub fn room_for(chain: &Chain) -> u64 {
     chain.bytes().max(4_096 * chain.head().0)
 }
 
-/// Copies the blocks that are not there yet, up to the cut, and gives the last.
-pub fn copy(chain: &Chain, cut: &Cut, journal: &mut dyn Import) -> Result<Head> {
+/// Copies the blocks that are not there yet, up to the cut, and returns the last. `observe` sees each entry that is copied.
+pub fn copy(
+    chain: &Chain,
+    cut: &Cut,
+    journal: &mut dyn Import,
+    mut observe: impl FnMut(&Entry),
+) -> Result<Head> {
     const SIDE: &str = "the new journal";
     let there = journal.head().height;
     let bar = progress("restoring", cut.height);
-    let last_whole = cut.height.0 - u64::from(!cut.is_whole);
-    let blocks = chain.scan(Height(there.0 + 1));
-    let blocks = blocks.take(last_whole.saturating_sub(there.0) as usize);
-    fill(
-        journal,
-        SIDE,
-        blocks.map(|block| block.context("the archive")),
-        &bar,
-    )?;
-    if !cut.is_whole && journal.head().height.0 == last_whole {
-        let block = chain.read(cut.height).context("the archive")?;
+    let mut partial = None;
+    // One scan reads the cut block too, which proves that it follows the others.
+    let blocks = chain.blocks(there, cut.height).filter_map(|block| match block {
+        Ok(block) if block.height == there => None,
+        Ok(block) => {
+            cut.before(&block).iter().for_each(&mut observe);
+            if block.height < cut.height || cut.is_whole {
+                return Some(Ok(block));
+            }
+            partial = Some(block);
+            None
+        }
+        Err(error) => Some(Err(error).context("the archive")),
+    });
+    fill(journal, SIDE, blocks, &bar)?;
+    if let Some(block) = partial {
         let written = journal.append(block.term(), &mut Draft::of(&block, cut.before(&block)));
         written.with_context(|| format!("{SIDE}: block {}", block.height))?;
     }

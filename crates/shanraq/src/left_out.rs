@@ -1,7 +1,7 @@
-//! What a restored ledger lacks, as a list from which it can be sent again. Owns: the list's form, a request a line in JSON.
+//! The list of what a restore discarded: one JSON object per line, in journal order.
 //!
-//! Ids are kept, so sending a line again books nothing twice. What the ledger does by itself is not in the list: a restored one releases
-//! holds and carries out its schedule again.
+//! Ids are kept, so sending a line again books nothing twice. The list also records what the ledger did by itself, so that a replay can
+//! reproduce or compare it.
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
@@ -32,6 +32,21 @@ pub struct LeftOut {
     /// Scheduled transfers that were taken off the schedule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cancelled: Vec<String>,
+    /// Scheduled transfers that became due.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub executed: Vec<Execution>,
+    /// Holds that expired.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub expired: Vec<String>,
+}
+
+/// What became of a scheduled transfer at its time.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Execution {
+    pub id: String,
+    /// `created`, or the reason why it failed.
+    pub result: String,
 }
 
 /// Fields as the REST interface names them; what is 0 is left out.
@@ -134,7 +149,7 @@ fn bits(names: &[String], known: impl Iterator<Item = (&'static str, u16)> + Clo
 }
 
 impl LeftOut {
-    /// What of an entry was asked for and done; none where there is nothing to send again.
+    /// The effects of an entry on the books, or `None` if it had none.
     pub fn of(entry: &Entry, sealer: &MetadataSealer) -> Result<Option<Self>> {
         let mut left = Self {
             booked: Timestamp::from_nanosecond(entry.timestamp.0.into())?,
@@ -168,18 +183,23 @@ impl LeftOut {
                 let done = ids.iter().zip(results).filter(is_done);
                 left.cancelled = done.map(|(id, _)| id.0.to_string()).collect();
             }
+            (Some(CommandBody::ApplyScheduled(events)), Results::Transfers(results)) => {
+                let executed = events
+                    .events
+                    .iter()
+                    .zip(results)
+                    .map(|(transfer, result)| Execution {
+                        id: transfer.id.0.to_string(),
+                        result: result.name().to_owned(),
+                    });
+                left.executed = executed.collect();
+            }
+            (_, Results::Expired(ids)) => left.expired = ids.iter().map(|id| id.0.to_string()).collect(),
             _ => {}
         }
-        let Self {
-            ledgers,
-            accounts,
-            transfers,
-            cancelled,
-            ..
-        } = &left;
-        let is_empty =
-            ledgers.is_empty() && accounts.is_empty() && transfers.is_empty() && cancelled.is_empty();
-        Ok((!is_empty).then_some(left))
+        let created = left.ledgers.len() + left.accounts.len() + left.transfers.len();
+        let ended = left.cancelled.len() + left.executed.len() + left.expired.len();
+        Ok((created + ended > 0).then_some(left))
     }
 }
 

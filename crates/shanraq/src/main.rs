@@ -7,7 +7,6 @@ mod address;
 mod administration;
 mod amount;
 mod archive_line;
-mod archive_points;
 mod archive_store;
 mod archiving;
 mod baselines;
@@ -42,6 +41,8 @@ mod protection;
 mod remote;
 #[cfg(test)]
 mod rendered;
+mod replay_list;
+mod restored_access;
 #[cfg(test)]
 mod runbooks;
 mod surroundings;

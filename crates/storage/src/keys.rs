@@ -237,7 +237,8 @@ impl KeyRing {
             return Err(format_error("others than its owner may read it (chmod 600)"));
         }
         let bytes = storage.read(path).map_err(file_error)?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| format_error("it is not text"))?;
+        let text = std::str::from_utf8(&bytes)
+            .map_err(|_| format_error("it is not UTF-8 text; save it as UTF-8"))?;
         Self::parse(text).map_err(format_error)
     }
 
@@ -248,7 +249,7 @@ impl KeyRing {
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let mut keys = BTreeMap::new();
         let mut current = None;
-        for line in checked(text)?.lines() {
+        for line in checked(&normalized(text))?.lines() {
             let (id, key) = line.split_once(' ').ok_or("a line is not `id hex`")?;
             let id: u32 = id.parse().map_err(|_| "a key id is not a number")?;
             let key = unhex(key).ok_or("a key is not 64 hexadecimal digits")?;
@@ -266,6 +267,18 @@ impl KeyRing {
             keys,
         })
     }
+}
+
+/// Undoes what editors and password managers do to a text: a byte order mark, other line endings, blank lines and surrounding spaces.
+fn normalized(text: &str) -> String {
+    let lines = text
+        .trim_start_matches('\u{feff}')
+        .split(['\r', '\n'])
+        .map(str::trim);
+    lines
+        .filter(|line| !line.is_empty())
+        .flat_map(|line| [line, "\n"])
+        .collect()
 }
 
 /// The text with the line that it is checked by.
@@ -330,6 +343,21 @@ mod tests {
         assert_ne!(&bytes, b"text");
         read.current().open([1; 12], b"where", &mut bytes, &tag).unwrap();
         assert_eq!(&bytes, b"text");
+    }
+
+    #[test]
+    fn a_key_file_opens_however_an_editor_saved_it() {
+        let text = with_check(&format!("{FILE_HEADER}\n1 {}\n", hex(&[7; 32])));
+        let saved = [
+            text.trim_end().to_owned(),
+            text.replace('\n', "\r\n"),
+            text.replace('\n', " \n\n  "),
+            format!("\u{feff}{text}"),
+        ];
+        for text in saved {
+            let keys = KeyRing::parse(&text).unwrap();
+            assert_eq!(keys.current().bytes, [7; 32], "{text:?}");
+        }
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! `shanraq backup points|name|expire|status`: the moments at which an archived ledger can be taken up quickly, and what the archive takes.
 
 use super::backup::moment;
+use crate::archive_line::timelines;
 use crate::archive_store::StoreArgs;
 use crate::output;
 use anyhow::{Result, bail};
-use archive::{Retention, Store, Usage};
+use archive::{PointChecker, Retention, Store, Usage};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -20,12 +21,17 @@ pub enum PointAction {
     Points(Where),
     /// Give the newest point a name, or that of a height. A point with a name is kept until the name is taken away.
     Name(Name),
-    /// Remove the points that are not kept, and small objects whose blocks stand in a merged one, too. No block is lost.
+    /// Remove base backups past their retention, and small objects that have a merged copy.
+    ///
+    /// An object is removed only after its replacement was read back and checked. No key is needed.
     Expire {
         #[command(flatten)]
         place: Where,
         #[command(flatten)]
         retention: RetentionArgs,
+        /// Also check every base backup, and remove the damaged ones with their names. Blocks are not affected.
+        #[arg(long)]
+        remove_damaged: bool,
     },
     /// Show how much an archive holds, and what it was given in the last 30 days: what a store charges for.
     Status(Where),
@@ -69,8 +75,7 @@ pub struct RetentionArgs {
 }
 
 fn name(text: &str) -> Result<String, String> {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    match (1..=64).contains(&text.len()) && text.bytes().all(fits) {
+    match archive::is_point_name(text) {
         true => Ok(text.to_owned()),
         false => Err("may have 64 letters, digits, - and _".to_owned()),
     }
@@ -93,8 +98,18 @@ pub fn run(action: &PointAction, store: &StoreArgs, json: bool) -> Result<()> {
             name_point(&store, &ledger, name)?;
             points(&store, &ledger)?
         }
-        PointAction::Expire { place, retention } => {
+        PointAction::Expire {
+            place,
+            retention,
+            remove_damaged,
+        } => {
             let (store, ledger) = open(place)?;
+            if *remove_damaged {
+                store
+                    .remove_damaged_points(&ledger)?
+                    .iter()
+                    .for_each(|reason| eprintln!("removed: {reason}"));
+            }
             let expired = store.expire(
                 &ledger,
                 Retention {
@@ -103,6 +118,9 @@ pub fn run(action: &PointAction, store: &StoreArgs, json: bool) -> Result<()> {
                     monthly: retention.monthly,
                 },
             )?;
+            for damage in &expired.damage {
+                eprintln!("warning: objects were kept because of damage: {damage}");
+            }
             vec![json!({
                 "removed_points": expired.points,
                 "removed_objects": expired.objects,
@@ -118,7 +136,14 @@ pub fn run(action: &PointAction, store: &StoreArgs, json: bool) -> Result<()> {
 }
 
 fn points(store: &Store, ledger: &str) -> Result<Vec<Value>> {
-    let points = store.points(ledger)?.into_iter();
+    let (points, damage) = store.read_points(ledger)?;
+    let checker = PointChecker::new(store, ledger)?;
+    for damage in damage
+        .into_iter()
+        .chain(points.iter().filter_map(|point| checker.check_sizes(point)))
+    {
+        eprintln!("warning: {damage}");
+    }
     let point = |point: archive::Point| {
         json!({
             "made": point.made.to_string(),
@@ -127,7 +152,7 @@ fn points(store: &Store, ledger: &str) -> Result<Vec<Value>> {
             "names": point.names,
         })
     };
-    Ok(points.map(point).collect())
+    Ok(points.into_iter().map(point).collect())
 }
 
 fn name_point(store: &Store, ledger: &str, name: &Name) -> Result<()> {
@@ -143,22 +168,34 @@ fn name_point(store: &Store, ledger: &str, name: &Name) -> Result<()> {
         points.retain(|point| point.height.0 == height);
     }
     match (points.pop(), name.height) {
-        (Some(point), _) => Ok(store.name_point(ledger, &point, &name.name)?),
+        (Some(point), _) => {
+            PointChecker::new(store, ledger)?
+                .check(&point)?
+                .map_or(Ok(()), Err)?;
+            Ok(store.name_point(ledger, &point, &name.name)?)
+        }
         (None, Some(height)) => bail!("--height: there is no point at block {height}"),
         (None, None) => bail!("there is no point yet: the first comes when the node has taken a snapshot"),
     }
 }
 
 fn status(store: &Store, ledger: &str) -> Result<Value> {
-    let mut last = None;
-    for line in store.lines(ledger)? {
-        last = last.max(store.end(&line)?.map(|end| end.timestamp));
-    }
+    let lines = timelines(store, ledger)?;
+    let last = lines
+        .iter()
+        .filter_map(|(_, extent)| extent.end)
+        .map(|end| end.timestamp)
+        .max();
+    let complete_until = lines
+        .iter()
+        .filter_map(|(_, extent)| extent.recovery_point())
+        .max();
     let points = store.points(ledger)?;
     let Usage { all, new } = store.usage(ledger, MONTH_DAYS)?;
     Ok(json!({
         "ledger": ledger,
         "last_block": last.map(moment),
+        "complete_until": complete_until.map(moment),
         "points": points.len(),
         "last_point": points.last().map(|point| point.made.to_string()),
         "objects": all.objects,

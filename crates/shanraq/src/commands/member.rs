@@ -1,7 +1,6 @@
 //! `shanraq serve` as a member of a cluster. Owns: how the member, its edge and its end fit together.
 
-use crate::archive_points;
-use crate::archiving::Archiving;
+use crate::archiving::{Archiving, require_own_archive};
 use crate::commands::serve;
 use crate::config::{ClusterConfig, Config};
 use crate::drill::Drills;
@@ -11,6 +10,8 @@ use crate::surroundings::Surroundings;
 use anyhow::{Context, Result};
 use api::Listeners;
 use connect::{Secret, Token};
+use journal::BlockReader as _;
+use ledger::Height;
 use member::{Ended, Member, MemberOptions};
 use node::{Layout, STEPPED_DOWN_EXIT_CODE};
 use sentinel::{Appends, Sentinel, Unfit};
@@ -29,6 +30,9 @@ pub fn run(config: &Config, cluster: &ClusterConfig, log: LogLevel, json: bool) 
     postgres.connect.application_name = format!("shanraq {}", cluster.name);
     let keys = serve::keys(&Layout::new(&node).keys, |any| {
         Ok(member::open_reader(&postgres, &any))
+    })?;
+    require_own_archive(config, || {
+        Ok(member::open_reader(&postgres, &keys).head() == Height(0))
     })?;
     let mut election = cluster.election()?;
     election.token = Token::Member(Secret::new(storage::member_proofs(&keys).swap_remove(0)));
@@ -55,15 +59,13 @@ pub fn run(config: &Config, cluster: &ClusterConfig, log: LogLevel, json: bool) 
         })
     });
     let sentinel = sentinel.transpose()?.map(Arc::new);
-    let archiving = Archiving::start(config.archive.as_ref().map(|it| &it.place), member.node())?;
-    let points = archive_points::start(config, member.node())?;
+    let archiving = Archiving::start(config, member.node(), Some(member.clone()))?;
     let drills = Drills::start(config, member.node())?;
     let mut api = config.api_config();
     api.counted.push(Arc::new(Surroundings {
         member: member.clone(),
         sentinel: sentinel.clone(),
     }));
-    api.counted.extend(points);
     api.counted.extend(archiving.as_ref().map(Archiving::counted));
     api.counted.extend(drills.as_ref().map(Drills::counted));
     let _follower = live::follow(config, cluster, log, member.node(), &api)?;
@@ -87,7 +89,7 @@ pub fn run(config: &Config, cluster: &ClusterConfig, log: LogLevel, json: bool) 
         let stopped = move || {
             node.stop();
             if let Some(archiving) = archiving {
-                archiving.finish();
+                archiving.finish(false);
             }
         };
         tokio::task::spawn_blocking(stopped).await?;

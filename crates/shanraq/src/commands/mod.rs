@@ -3,7 +3,9 @@
 pub mod access;
 pub mod account;
 pub mod backup;
+mod backup_bundle;
 mod backup_points;
+mod backup_verify;
 pub mod capacity;
 pub mod cluster;
 pub mod cluster_activate;

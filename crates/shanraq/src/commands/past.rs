@@ -6,7 +6,7 @@ use crate::config::Config;
 use crate::copying::Cut;
 use anyhow::{Context, Result, bail};
 use api::ApiConfig;
-use archive::{Chain, Overlay, Store};
+use archive::{Chain, Overlay, PointChecker, Store};
 use journal::{Block, BlockReader, BlockScan, JournalError};
 use ledger::Height;
 use node::{Node, NodeOptions, Source};
@@ -14,6 +14,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{FileSystem, KeyRing, Storage};
+
+/// A base backup up to this size is verified before it is used. The pages of a larger one are checked as they are read.
+const VERIFIED_BYTES_MAX: u64 = 256 << 20;
 
 /// An archive's chain up to a cut.
 struct Past {
@@ -51,15 +54,30 @@ impl BlockReader for Past {
 fn beginning(store: &Arc<Store>, chain: &Chain, cut: &Cut, directory: &Path) -> Result<Arc<dyn Storage>> {
     // A block that was cut is not the one that the point knows.
     let last = Height(cut.height.0 - u64::from(!cut.is_whole));
-    let points = store.points(&chain.line().ledger).unwrap_or_else(|error| {
-        eprintln!("shanraq: no point is used, and everything is replayed: {error}");
-        Vec::new()
-    });
-    for point in points.iter().rev() {
-        if point.height <= last && point.is_of(chain.read(point.height)?.hash) {
-            eprintln!("shanraq: beginning at the point of block {}", point.height);
-            return Ok(Arc::new(Overlay::new(store.clone(), point, directory)));
+    let ledger = &chain.line().ledger;
+    let mut checker = PointChecker::new(store, ledger)?;
+    for point in store
+        .points(ledger)?
+        .iter()
+        .rev()
+        .filter(|point| point.height <= last)
+    {
+        if !chain
+            .block(point.height)
+            .is_ok_and(|block| point.is_of(block.hash))
+        {
+            continue;
         }
+        let damage = match point.bytes() <= VERIFIED_BYTES_MAX {
+            true => checker.check(point)?,
+            false => checker.check_sizes(point),
+        };
+        if let Some(damage) = damage {
+            eprintln!("warning: a damaged base backup is skipped: {damage}");
+            continue;
+        }
+        eprintln!("shanraq: beginning at the point of block {}", point.height);
+        return Ok(Arc::new(Overlay::new(store.clone(), point, directory)));
     }
     Ok(Arc::new(FileSystem))
 }

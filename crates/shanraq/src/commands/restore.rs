@@ -1,9 +1,10 @@
-//! `shanraq restore`: a ledger made anew from its archive, as it was at a chosen moment. Owns: where the old chain ends, and that the new
-//! ledger goes its own way from there.
+//! `shanraq restore`: builds a ledger from its archive, optionally as of an earlier point. It reaches the target or fails.
 
 use crate::address;
 use crate::archive_line::LineArgs;
 use crate::archive_store::StoreArgs;
+use crate::archiving::TEST_RESTORE_MARKER;
+use crate::causes::told;
 use crate::commands::backup::moment;
 use crate::commands::past;
 use crate::commands::serve::removing_at_stop;
@@ -12,26 +13,27 @@ use crate::copying::{Cut, copy, progress, room_for};
 use crate::filling::{DurabilityArgs, JournalPlace, Target, fresh, read_keys, unfinished};
 use crate::id;
 use crate::left_out::LeftOut;
-use anyhow::{Context, Result, bail};
-use archive::{Archiver, Chain, Store};
+use crate::restored_access;
+use anyhow::{Context, Result, anyhow, bail};
+use archive::{ArchiveError, Archiver, BlockAtTime, Chain, Store};
 use clap::Args;
 use journal::{BlockReader, Entry, Head, Results};
 use ledger::{CommandBody, CreateTransferResult, Height, TimestampNs, TransferId};
-use node::MetadataSealer;
+use node::{MetadataSealer, SystemClock};
 use serde_json::json;
 use std::io::{BufWriter, IntoInnerError, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 use storage::{FileSystem, KeyRing, Storage};
 use tempfile::NamedTempFile;
 
-/// Make a ledger anew from its archive, as it was at any moment.
+/// Restore a ledger from its archive, optionally to a point in time.
 ///
-/// Every block is checked on the way. The target must be empty; in PostgreSQL its schema is made by `shanraq journal migrate`. The new
-/// ledger goes its own way from there: in the archive it has a line of its own, and the old one stays. An interrupted command goes on when
-/// it is repeated.
+/// Every block is verified, and the command fails if anything before the target is missing. The destination must be empty; in PostgreSQL,
+/// `shanraq journal migrate` creates its schema. The restored ledger gets a new timeline in the archive, and the old one stays. Credentials
+/// that were revoked after the target stay revoked. An interrupted command resumes when it is repeated.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// The archive: `file:///path` or `s3://bucket/path`.
@@ -58,6 +60,9 @@ pub struct RestoreArgs {
     /// nothing else is made.
     #[arg(long, value_name = "FILE")]
     left_out: Option<PathBuf>,
+    /// A test restore: write nothing to the archive. A node refuses to archive a directory that was restored this way.
+    #[arg(long, requires = "to")]
+    test: bool,
     /// Make no ledger: answer questions as of that moment, until SIGTERM or SIGINT. Nothing can be booked.
     #[arg(long, conflicts_with_all = ["to", "left_out"])]
     serve: bool,
@@ -105,21 +110,52 @@ impl UntilArgs {
         if height == Height(0) || height > head {
             bail!("--height: the archive has blocks 1 to {head}");
         }
-        Ok(Cut::behind(&chain.read(height)?))
+        Ok(Cut::behind(&chain.block(height)?))
+    }
+}
+
+/// Replaces an error about damage with that about the first unreadable block, which tells the operator how far a restore can get.
+fn first_failure(chain: &Chain, error: anyhow::Error) -> anyhow::Error {
+    if !error.downcast_ref().is_some_and(ArchiveError::is_damage) {
+        return error;
+    }
+    let first = chain.blocks(Height(1), chain.head()).find_map(Result::err);
+    first.map_or(error, |first| anyhow::Error::from(first).context("--from"))
+}
+
+/// Adds the height that can still be restored to an error about damage.
+fn with_advice(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref() {
+        Some(ArchiveError::Missing { height, .. } | ArchiveError::Damaged { height, .. })
+            if *height > Height(1) =>
+        {
+            anyhow!(
+                "{}. To restore what comes before it, use --height {}",
+                told(&error),
+                height.0 - 1
+            )
+        }
+        _ => error,
     }
 }
 
 /// Behind the last request that was booked whole by then.
 fn last_at(chain: &Chain, moment: TimestampNs) -> Result<Cut> {
-    let Some(height) = chain.last_begun_by(moment)? else {
-        bail!("--at: the ledger began later than that");
-    };
-    let block = chain.read(height)?;
+    let BlockAtTime { block, is_proven } = chain.block_at(moment).context("--at")?;
+    let block = block.context("--at: the ledger began later than that")?;
+    if !is_proven {
+        eprintln!(
+            "warning: --at is after the last archived request, of {}. This archive does not record up to which time it is complete, \
+             so later requests may be missing",
+            self::moment(block.last_event_timestamp())
+        );
+    }
+    let height = block.height;
     let is_before = |entry: &Entry| entry.last_event_timestamp() <= moment;
     match block.entries.partition_point(is_before) {
         // Its first request had begun, and was not through.
         0 if height == Height(1) => bail!("--at: the ledger began later than that"),
-        0 => Ok(Cut::behind(&chain.read(Height(height.0 - 1))?)),
+        0 => Ok(Cut::behind(&chain.block(Height(height.0 - 1))?)),
         entries => Ok(Cut::within(&block, entries)),
     }
 }
@@ -127,7 +163,7 @@ fn last_at(chain: &Chain, moment: TimestampNs) -> Result<Cut> {
 /// Behind the request that created a transfer.
 fn with_transfer(chain: &Chain, id: TransferId) -> Result<Cut> {
     let bar = progress("searching", chain.head());
-    for block in chain.scan(Height(1)) {
+    for block in chain.blocks(Height(1), chain.head()) {
         let block = block?;
         bar.set_position(block.height.0);
         if let Some(index) = block.entries.iter().position(|entry| creates(entry, id)) {
@@ -153,67 +189,92 @@ fn creates(entry: &Entry, id: TransferId) -> bool {
 
 /// Runs the command.
 pub fn run(args: &RestoreArgs) -> Result<()> {
+    restore(args).map_err(with_advice)
+}
+
+fn restore(args: &RestoreArgs) -> Result<()> {
     let started = Instant::now();
     let to = args.to.as_deref().map(|to| {
         let place = args.durability.place(to, args.to_password_file.as_deref());
-        place.map(|place| (to, place)).context("--to")
+        place.context("--to")
     });
     let to = to.transpose()?;
     let keys = read_keys(&args.key_file)?;
     let store = args.store.open(&args.from).context("--from")?;
     let line = args.line.find(&store)?;
     let chain = Chain::open(store.clone(), keys.clone(), &line).context("--from")?;
-    // With other keys nothing opens.
-    let cut = args.until.cut(&chain).context("--from")?;
+    let cut = args
+        .until
+        .cut(&chain)
+        .map_err(|error| first_failure(&chain, error))?;
     if args.serve {
         return past::serve(store, chain, &cut, keys, args.listen, args.json);
     }
-    if let Some((_, JournalPlace::Directory(directory))) = &to {
+    if let Some(JournalPlace::Directory(directory)) = &to {
         require_room(directory, &chain, &cut)?;
     }
     if let Some(file) = args.left_out.as_deref().filter(|file| file.exists()) {
         bail!("--left-out: {} is there already", file.display());
     }
-    let last = match &to {
-        Some((name, place)) => make(args, name, place, &chain, &cut, &keys, store)?,
-        None => Head::of(&chain.read(cut.height)?),
+    let (last, revocations) = match &to {
+        Some(place) => make(args, place, &chain, &cut, &keys, store)?,
+        None => (Head::of(&chain.block(cut.height)?), 0),
     };
     let listed = args.left_out.as_deref().map(|file| {
         let listed = list_left_out(&chain, &cut, &keys, file);
-        listed.context("--left-out: the ledger is restored; without --to the list alone is made")
+        let state = if to.is_some() {
+            "the ledger is restored, but the list was not written"
+        } else {
+            "no list was written"
+        };
+        listed.map_err(|error| anyhow!("--left-out: {state}: {}", told(&error)))
     });
     let listed = listed.transpose()?;
-    report(args, &chain, &last, listed, started)
+    report(args, &chain, &last, listed, revocations, started)
 }
 
-/// Makes the ledger, and gives the last block that it shares with the old one, or has of it.
+/// Builds the ledger. Returns the last block that came from the archive, and how many later changes of access were kept.
 fn make(
     args: &RestoreArgs,
-    name: &str,
     place: &JournalPlace,
     chain: &Chain,
     cut: &Cut,
     keys: &KeyRing,
     store: Arc<Store>,
-) -> Result<Head> {
+) -> Result<(Head, usize)> {
     let mut target = Target::open(place, &args.key_file, keys, None).context("--to")?;
-    require_beginning(chain, cut, &target.journal.head(), name)?;
-    let last = copy(chain, cut, &mut *target.journal)?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-    target
-        .journal
-        .begin_term(fresh()?, TimestampNs(u64::try_from(now.as_nanos())?))
+    let journal = &mut *target.journal;
+    require_beginning(chain, cut, &journal.head(), place)?;
+    let mut access = restored_access::resume(journal).context("--to")?;
+    let last = copy(chain, cut, journal, |entry| {
+        restored_access::replay(&mut access, entry)
+    })?;
+    let latest = restored_access::latest(&access, chain, cut)?;
+    let term = journal
+        .begin_term(fresh()?, SystemClock::wall())
         .context("--to")?;
+    let revocations = restored_access::append_revocations(&access, &latest, journal, term)?;
     let (blocks, _lock) = target.finish(keys)?;
-    // A block that was cut is another one.
+    if args.test {
+        if let JournalPlace::Directory(directory) = place {
+            FileSystem
+                .replace(&directory.join(TEST_RESTORE_MARKER), b"")
+                .context("--test")?;
+        }
+        return Ok((last, revocations));
+    }
+    // A block that was cut has another hash, so it starts the new timeline.
     let shared = Height(last.height.0 - u64::from(!cut.is_whole));
-    let branched = Archiver::branching(store, &*blocks, shared).and_then(|mut line| line.archive(&*blocks));
+    let branched = Archiver::branching(store, &*blocks, shared).and_then(|mut archiver| {
+        archiver.upload(&*blocks)?;
+        archiver.record_completeness(SystemClock::wall())
+    });
     if let Err(error) = branched {
         eprintln!(
-            "shanraq: the archive takes no line for the new ledger, so let its node archive elsewhere: {error}"
+            "warning: the archive did not accept a timeline for the restored ledger, so let its node archive elsewhere: {error}"
         );
     }
-    Ok(last)
+    Ok((last, revocations))
 }
 
 /// Writes what is behind the cut into a file, which is there when it is whole. Gives how many transfers it has.
@@ -227,7 +288,7 @@ fn list_left_out(chain: &Chain, cut: &Cut, keys: &KeyRing, file: &Path) -> Resul
     let mut list = BufWriter::new(unfinished);
     let sealer = MetadataSealer::new(keys.clone());
     let (bar, mut transfers) = (progress("listing", chain.head()), 0);
-    for block in chain.scan(cut.height) {
+    for block in chain.blocks(cut.height, chain.head()) {
         let block = block.context("--from")?;
         for entry in cut.behind_it(&block) {
             if let Some(left_out) = LeftOut::of(entry, &sealer)? {
@@ -253,7 +314,7 @@ fn require_room(directory: &Path, chain: &Chain, cut: &Cut) -> Result<()> {
     if cut.height < chain.head() || unfinished(directory).exists() {
         return Ok(());
     }
-    let above = directory.ancestors().skip(1).find(|path| path.exists());
+    let above = directory.ancestors().find(|path| path.exists());
     let available = FileSystem.available_bytes(above.unwrap_or(Path::new(".")))?;
     let needed = room_for(chain);
     if available < needed {
@@ -263,14 +324,18 @@ fn require_room(directory: &Path, chain: &Chain, cut: &Cut) -> Result<()> {
 }
 
 /// What an interrupted command left must be the beginning of the same.
-fn require_beginning(chain: &Chain, cut: &Cut, there: &Head, to: &str) -> Result<()> {
+fn require_beginning(chain: &Chain, cut: &Cut, there: &Head, place: &JournalPlace) -> Result<()> {
     let is_before = there.height < cut.height || there.height == cut.height && cut.is_whole;
-    if there.height == Height(0) || is_before && chain.read(there.height)?.hash == there.hash {
+    if there.height == Height(0) || is_before && chain.block(there.height)?.hash == there.hash {
         return Ok(());
     }
-    bail!(
-        "--to: an interrupted command left something else there: remove {to}.migrating, or empty the database"
-    )
+    let remedy = match place {
+        JournalPlace::Directory(directory) => format!("remove {}", unfinished(directory).display()),
+        JournalPlace::Postgres(_) => {
+            "run `drop schema shanraq cascade` and `shanraq journal migrate`".to_owned()
+        }
+    };
+    bail!("--to: an interrupted command left other blocks there; {remedy}, and repeat")
 }
 
 fn report(
@@ -278,6 +343,7 @@ fn report(
     chain: &Chain,
     last: &Head,
     listed: Option<u64>,
+    revocations: usize,
     started: Instant,
 ) -> Result<()> {
     let mut report = json!({
@@ -290,11 +356,11 @@ fn report(
     if let Some(transfers) = listed {
         report["left_out_transfers"] = json!(transfers);
     }
-    if args.to.is_some() && last.height < chain.head() {
-        eprintln!(
-            "warning: users, keys, sessions and policies are restored too. Revoke again whatever was revoked after this point, \
-             before clients connect"
-        );
+    if args.to.is_some() {
+        report["access_changes_kept"] = json!(revocations);
+    }
+    for damage in chain.damage() {
+        eprintln!("warning: {damage}");
     }
     crate::output::print(&[report], args.json)
 }

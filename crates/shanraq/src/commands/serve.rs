@@ -1,7 +1,6 @@
 //! `shanraq serve`: a node on a data directory. Owns: its start and its stop.
 
-use crate::archive_points;
-use crate::archiving::Archiving;
+use crate::archiving::{Archiving, require_own_archive};
 use crate::config::Config;
 use crate::drill::Drills;
 use crate::{address, data_directory};
@@ -87,16 +86,15 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     if let Some(cluster) = &config.cluster {
         return crate::commands::member::run(&config, cluster, log, args.json);
     }
+    require_own_archive(&config, || is_empty(&config))?;
     if config.journal.postgres.is_none() {
         tell_if_empty(&config.node.directory)?;
     }
     let node = open(&config)?;
     guard_beginning(&config, &node)?;
-    let archiving = Archiving::start(config.archive.as_ref().map(|it| &it.place), &node)?;
-    let points = archive_points::start(&config, &node)?;
+    let archiving = Archiving::start(&config, &node, None)?;
     let drills = Drills::start(&config, &node)?;
     let mut api = config.api_config();
-    api.counted.extend(points);
     api.counted.extend(archiving.as_ref().map(Archiving::counted));
     api.counted.extend(drills.as_ref().map(Drills::counted));
     runtime()?.block_on(async {
@@ -108,7 +106,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         tokio::task::block_in_place(|| {
             node.stop();
             if let Some(archiving) = archiving {
-                archiving.finish();
+                archiving.finish(config.journal.postgres.is_none());
             }
         });
         tracing::info!("stopped; everything taken in was answered");
@@ -142,6 +140,20 @@ pub fn guard_beginning(config: &Config, node: &Node) -> Result<()> {
         let _ = is_done.recv_timeout(FIRST_KEY_PATIENCE);
     }
     Ok(())
+}
+
+/// Whether the journal of a standalone node has no block yet.
+fn is_empty(config: &Config) -> Result<bool> {
+    let Some(postgres) = &config.journal.postgres else {
+        return Ok(!data_directory::holds_ledger(&config.node.directory)?);
+    };
+    let options = postgres.options()?;
+    Ok(PostgresReader::open(options.connect, options.shard, placeholder_keys())?.head() == Height(0))
+}
+
+/// Keys for a reader that only asks how far a journal goes, and so decrypts nothing.
+fn placeholder_keys() -> KeyRing {
+    KeyRing::new(DataKey::new(KeyId(1), [0; 32]))
 }
 
 /// A directory that was mistyped looks like a ledger that has lost everything.
@@ -225,9 +237,7 @@ pub fn keys(path: &Path, open: impl FnOnce(KeyRing) -> Result<PostgresReader>) -
     if path.exists() {
         return Ok(KeyRing::read_file(&FileSystem, path)?);
     }
-    // It opens no block to see how far the journal goes, so any key will do.
-    let any = KeyRing::new(DataKey::new(KeyId(1), [0; 32]));
-    match open(any)?.head() {
+    match open(placeholder_keys())?.head() {
         Height(0) => Ok(KeyRing::from_file(&FileSystem, path)?),
         _ => Ok(KeyRing::read_file(&FileSystem, path)?),
     }

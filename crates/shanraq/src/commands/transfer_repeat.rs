@@ -1,29 +1,42 @@
-//! `shanraq transfer repeat`: what a restored ledger left out, sent again. Owns: the order, and that nothing refused stays unsaid.
+//! `shanraq transfer repeat`: replays what a restore discarded, and names every outcome that differs from the original.
+//!
+//! The replay runs later than the original, so it cannot rely on the clock. It sends a scheduled transfer at the place in the list where it
+//! was executed, and voids a hold where it expired.
 
-use crate::id;
-use crate::left_out::LeftOut;
 use crate::output;
 use crate::remote::Remote;
+use crate::replay_list::{ReplayList, Request, id_of};
 use anyhow::{Context, Result};
-use ledger::{CancelTransferResult, CreateTransferResult, DescribeLedgerResult};
+use ledger::{
+    ActorId, CancelTransferResult, CreateTransferResult, DescribeLedgerResult, Transfer, TransferFlags,
+    TransferId, TransferReply,
+};
 use serde_json::json;
-use std::collections::HashSet;
-use std::fs::File;
-use std::io::{BufRead as _, BufReader};
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
+use std::time::{Duration, Instant};
 use wire::convert;
 use wire::v1 as proto;
+use wire::v1::transfer_state::State;
 
-/// What became of the requests so far.
+/// How long the node may take to execute a scheduled transfer that is already due.
+const EXECUTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// A transfer that the list cancels further down is scheduled for 2200-01-01, so that it cannot run before that.
+const NEVER_NS: u64 = 7_258_118_400_000_000_000;
+
+/// The state of a replay.
 #[derive(Debug, Default)]
 struct Repeated {
     done: u64,
     there_before: u64,
     refused: u64,
+    differences: u64,
+    /// Scheduled transfers that wait for the line of their execution.
+    deferred: HashMap<u128, proto::Transfer>,
 }
 
 impl Repeated {
-    /// What is refused is told at once: there may be more of it than memory.
+    /// Refusals are printed at once, because there may be too many to hold in memory.
     fn count(&mut self, what: &str, id: &str, result: &str) {
         match result {
             "created" | "described" | "cancelled" => self.done += 1,
@@ -36,42 +49,141 @@ impl Repeated {
     }
 }
 
-/// Sends each request of a list again; whether the ledger has all of it now.
-pub fn run(remote: &mut Remote, list: &Path, json: bool) -> Result<bool> {
-    let file = File::open(list).with_context(|| format!("cannot read {}", list.display()))?;
+/// Checks the whole list and then sends it. Returns whether every outcome equals the original one.
+pub fn run(remote: &mut Remote, path: &Path, json: bool) -> Result<bool> {
+    let list = ReplayList::read(path)?;
     let mut repeated = Repeated::default();
-    for (number, line) in (1_u64..).zip(BufReader::new(file).lines()) {
-        let place = || format!("{}, line {number}", list.display());
-        let request: LeftOut = serde_json::from_str(&line.with_context(place)?).with_context(place)?;
-        repeated.send(remote, &request).with_context(place)?;
+    list.for_each(|request| repeated.send(remote, request, &list))?;
+    for id in &list.uncertain {
+        eprintln!(
+            "warning: transfer {id} has a balancing amount, which may differ because earlier holds or scheduled transfers ended before it"
+        );
     }
-    let Repeated {
-        done,
-        there_before,
-        refused,
-    } = repeated;
-    let report = json!({ "done": done, "there_before": there_before, "refused": refused });
+    let report = json!({
+        "done": repeated.done,
+        "there_before": repeated.there_before,
+        "refused": repeated.refused,
+        "differences": repeated.differences,
+    });
     output::print(&[report], json)?;
-    Ok(refused == 0)
+    Ok(repeated.refused == 0 && repeated.differences == 0)
 }
 
 impl Repeated {
-    fn send(&mut self, remote: &mut Remote, request: &LeftOut) -> Result<()> {
-        for ledger in &request.ledgers {
-            self.describe(remote, ledger.to_wire())?;
+    fn send(&mut self, remote: &mut Remote, request: Request, list: &ReplayList) -> Result<()> {
+        for ledger in request.ledgers {
+            self.describe(remote, ledger)?;
         }
         if !request.accounts.is_empty() {
-            let accounts = request.accounts.iter().map(|it| it.to_wire());
-            self.create_accounts(remote, accounts.collect::<Result<_>>()?)?;
+            self.create_accounts(remote, request.accounts)?;
         }
-        if !request.transfers.is_empty() {
-            let transfers = request.transfers.iter().map(|it| it.to_wire());
-            self.create_transfers(remote, transfers.collect::<Result<_>>()?)?;
-        }
+        let transfers = self.defer_scheduled(request.transfers, list);
+        self.create_transfers(remote, transfers)?;
         if !request.cancelled.is_empty() {
-            let ids = request.cancelled.iter().map(|it| id::parse(it));
-            let ids: Result<Vec<u128>, _> = ids.collect();
-            self.cancel(remote, &ids.map_err(anyhow::Error::msg).context("cancelled")?)?;
+            self.cancel(remote, &request.cancelled)?;
+        }
+        self.execute(remote, &request.executed)?;
+        self.release(remote, &request.expired)
+    }
+
+    /// Returns the transfers that are sent now.
+    fn defer_scheduled(
+        &mut self,
+        transfers: Vec<proto::Transfer>,
+        list: &ReplayList,
+    ) -> Vec<proto::Transfer> {
+        let (mut now, mut ends_chain) = (Vec::new(), false);
+        for mut transfer in transfers {
+            let id = id_of(&transfer);
+            let is_linked = transfer.flags & u32::from(TransferFlags::LINKED.bits()) != 0;
+            if transfer.not_before != 0 && list.cancelled.contains(&id) {
+                transfer.not_before = NEVER_NS;
+            }
+            if transfer.not_before != 0 && list.executed.contains(&id) && !ends_chain {
+                self.deferred.insert(id, transfer);
+            } else {
+                now.push(transfer);
+            }
+            ends_chain = is_linked;
+        }
+        now
+    }
+
+    /// Lets scheduled transfers run, and compares their results with the original ones.
+    fn execute(&mut self, remote: &mut Remote, executed: &[(u128, String)]) -> Result<()> {
+        if executed.is_empty() {
+            return Ok(());
+        }
+        let ids: Vec<u128> = executed.iter().map(|(id, _)| *id).collect();
+        let deferred: Vec<_> = ids.iter().filter_map(|id| self.deferred.remove(id)).collect();
+        let before = states(remote, &ids)?;
+        let used: HashSet<u128> = ids
+            .iter()
+            .zip(&before)
+            .filter(|(_, it)| it.state() != State::Unspecified)
+            .map(|(id, _)| *id)
+            .collect();
+        let (known, new): (Vec<_>, Vec<_>) = deferred.into_iter().partition(|it| used.contains(&id_of(it)));
+        self.there_before += known.len() as u64;
+        self.create_transfers(remote, new)?;
+        let deadline = Instant::now() + EXECUTION_TIMEOUT;
+        let mut after = states(remote, &ids)?;
+        while after.iter().any(|it| it.state() == State::Scheduled) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(10));
+            after = states(remote, &ids)?;
+        }
+        for ((id, original), state) in executed.iter().zip(&after) {
+            let reason = u16::try_from(state.reason)
+                .ok()
+                .and_then(CreateTransferResult::from_code);
+            let result = match state.state() {
+                // Its line was deleted from the list, or its refusal has been reported.
+                State::Unspecified => continue,
+                State::Scheduled => "still scheduled",
+                State::Applied => CREATED,
+                State::Failed => reason.map_or("failed", CreateTransferResult::name),
+            };
+            if (result == CREATED) != (original == CREATED) || state.state() == State::Scheduled {
+                self.differences += 1;
+                eprintln!(
+                    "shanraq: scheduled transfer {id}: the result was {}, and is now {result}",
+                    original.escape_debug()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Voids holds that had expired by this point, because the replay has restarted their timeouts.
+    fn release(&mut self, remote: &mut Remote, holds: &[u128]) -> Result<()> {
+        if holds.is_empty() {
+            return Ok(());
+        }
+        let states = states(remote, holds)?;
+        let placed = holds
+            .iter()
+            .zip(&states)
+            .filter(|(_, it)| it.state() == State::Applied);
+        let holds: Vec<u128> = placed.map(|(id, _)| *id).collect();
+        let void = |hold: &u128| {
+            let name = format!("void of expired hold {hold}");
+            convert::event_to_wire(&Transfer {
+                id: TransferId(wire::derive_id(ActorId(0), name.as_bytes(), 0)),
+                pending_id: TransferId(*hold),
+                flags: TransferFlags::VOID_PENDING_TRANSFER,
+                ..Transfer::default()
+            })
+        };
+        for (hold, reply) in holds
+            .iter()
+            .zip(submit(remote, holds.iter().map(void).collect())?)
+        {
+            let result = match reply.reason.unwrap_or(reply.result) {
+                CreateTransferResult::PendingTransferExpired
+                | CreateTransferResult::PendingTransferAlreadyVoided => EXISTS,
+                result => result.name(),
+            };
+            self.count("releasing the expired hold", &hold.to_string(), result);
         }
         Ok(())
     }
@@ -116,25 +228,20 @@ impl Repeated {
     fn create_transfers(&mut self, remote: &mut Remote, transfers: Vec<proto::Transfer>) -> Result<()> {
         let ids = transfers.iter().map(convert::event_from_wire);
         let ids: Vec<u128> = ids.map(|it| Ok(it?.id.0)).collect::<Result<_>>()?;
-        let request = proto::CreateTransfersRequest { transfers };
-        let reply = remote.call(request, async |client, request| {
-            client.create_transfers(request).await
-        })?;
-        let results = reply.results.iter().map(|result| {
-            let reply = convert::result_from_wire(result)?;
-            Ok(match reply.reason {
-                // By this list, which says so further down.
+        let results = submit(remote, transfers)?
+            .into_iter()
+            .map(|reply| match reply.reason {
+                // An earlier run has cancelled it, as the list says further down.
                 Some(CreateTransferResult::ScheduledTransferCancelled) => EXISTS,
                 _ => reply.result.name(),
-            })
-        });
+            });
         let there = |unsure: &[u128]| {
             let found = remote.transfers(unsure)?;
             let found = found.iter().filter_map(|it| it.transfer.as_ref());
             let ids = found.map(|it| Ok(convert::transfer_from_wire(it)?.id.0));
             ids.collect()
         };
-        self.count_chains("transfer", &ids, results.collect::<Result<_>>()?, there)
+        self.count_chains("transfer", &ids, results.collect(), there)
     }
 
     /// Of linked events that were done before only one says so, and the others that it failed: `there` gives those that exist.
@@ -180,6 +287,32 @@ impl Repeated {
     }
 }
 
+fn submit(remote: &mut Remote, transfers: Vec<proto::Transfer>) -> Result<Vec<TransferReply>> {
+    if transfers.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = proto::CreateTransfersRequest { transfers };
+    let reply = remote.call(request, async |client, request| {
+        client.create_transfers(request).await
+    })?;
+    reply
+        .results
+        .iter()
+        .map(|result| Ok(convert::result_from_wire(result)?))
+        .collect()
+}
+
+fn states(remote: &mut Remote, ids: &[u128]) -> Result<Vec<proto::TransferState>> {
+    let request = proto::LookupRequest {
+        ids: ids.iter().map(|id| (*id).into()).collect(),
+    };
+    let reply = remote.call(request, async |client, request| {
+        client.transfer_states(request).await
+    })?;
+    Ok(reply.states)
+}
+
+const CREATED: &str = CreateTransferResult::Created.name();
 const EXISTS: &str = CreateTransferResult::Exists.name();
 const FAILED_WITH_OTHERS: &str = CreateTransferResult::LinkedEventFailed.name();
 const UNKNOWN: &str = "the node gave a result that this version does not know";

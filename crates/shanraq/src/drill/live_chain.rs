@@ -90,7 +90,6 @@ impl LiveChain {
         let hash = |height| Ok::<_, anyhow::Error>(self.block(height)?.hash);
         let ledger = store.ledger(Some(&hex(&hash(Height(1))?.0[..8])))?;
         let found = store.line_of(&ledger, height, hash)?;
-        let (line, _) = found.with_context(|| format!("{} has no line of the live ledger", store.place()))?;
-        Ok(line)
+        found.with_context(|| format!("{} has no timeline of the live ledger", store.place()))
     }
 }

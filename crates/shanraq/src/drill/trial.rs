@@ -12,10 +12,10 @@ use crate::copying::{Cut, copy, room_for};
 use anyhow::{Context, Error, Result, bail};
 use archive::{ArchiveError, Chain, Store};
 use jiff::Timestamp;
-use journal::{BlockReader as _, Head, JournalError, LocalJournal, LocalOptions};
+use journal::{BlockReader as _, Head, LocalJournal, LocalOptions};
 use ledger::{Height, TimestampNs};
 use node::{Layout, NodeOptions};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -123,15 +123,10 @@ pub fn run(config: &Config) -> Result<DrillRecord> {
 
 /// Whether the archive answered, and what it has is not whole.
 fn is_damage(error: &Error) -> bool {
-    error.chain().any(|cause| {
-        let within = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        let archive = within.and_then(|it| it.downcast_ref::<ArchiveError>());
-        matches!(cause.downcast_ref(), Some(JournalError::Damaged { .. }))
-            || matches!(
-                archive.or(cause.downcast_ref()),
-                Some(ArchiveError::Damaged { .. } | ArchiveError::Missing { .. })
-            )
-    })
+    error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref())
+        .any(ArchiveError::is_damage)
 }
 
 /// Says what is wrong with the ledger that came back, if anything is.
@@ -145,7 +140,8 @@ fn restore(config: &Config, scratch: &Scratch, record: &mut DrillRecord) -> Resu
     let store = Arc::new(Store::open(&archive.place)?);
     let line = live.line(&store)?;
     let chain = Chain::open(store, keys.clone(), &line)?;
-    let end = chain.end();
+    let last = chain.block(chain.head())?;
+    let end = Head::of(&last);
     measure_missing(&live, height, end.height, record)?;
     require_room(config, &scratch.directory, &chain)?;
 
@@ -153,8 +149,7 @@ fn restore(config: &Config, scratch: &Scratch, record: &mut DrillRecord) -> Resu
     let unsynced: Arc<dyn Storage> = Arc::new(Unsynced);
     unsynced.create_directory(&journal)?;
     let (mut journal, _) = LocalJournal::open(unsynced.clone(), &journal, keys, LocalOptions::default())?;
-    let last = chain.read(end.height)?;
-    copy(&chain, &Cut::behind(&last), &mut journal)?;
+    copy(&chain, &Cut::behind(&last), &mut journal, |_| ())?;
     drop(journal);
 
     let report = verify(&unsynced, &scratch.ledger(), Some(key_file))?;

@@ -3,6 +3,7 @@
 use crate::support::{Node, Said, shanraq};
 use serde_json::{Value, json};
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -100,8 +101,13 @@ impl Bank {
         loop {
             let listed = self.backup(&["list", "--json", "--from", &self.url()]);
             let archived = (listed.code == 0).then(|| listed.json()[0].clone());
-            if archived
-                .is_some_and(|it| height(&it) >= final_height.as_str().map_or(0, |it| it.parse().unwrap()))
+            let has_record = crate::damage::files(&self.path("archive"))
+                .iter()
+                .any(|file| crate::damage::is_in(file, "complete"));
+            if has_record
+                && archived.is_some_and(|it| {
+                    height(&it) >= final_height.as_str().map_or(0, |it| it.parse().unwrap())
+                })
             {
                 return;
             }
@@ -254,36 +260,140 @@ fn what_cannot_be_restored_is_said_before_anything_is_written() {
         .refuses(1, &["--after-transfer", "77"]);
     bank.restore("new", &["--height", "999999"])
         .refuses(1, &["--height"]);
-    for name in ["new", "new.migrating"] {
-        assert!(!bank.path(name).exists(), "{name}");
+    bank.restore("new", &["--at", "2100-01-01T00:00:00Z"])
+        .refuses(1, &["--at", "ARC-0013"]);
+    assert!(!bank.path("new").exists());
+}
+
+#[test]
+fn a_bundle_is_refused_unless_its_keys_open_the_whole_archive() {
+    let bank = Bank::lost();
+    bank.restore("data", &[]).json();
+    drop(Node::at(&bank.path("other")));
+    let first = fs::read_to_string(bank.path("keys")).expect("a key file");
+    let first = first.lines().nth(1).expect("a key");
+    let key = |id: u32| format!("{id} {}", id.to_string().repeat(64));
+    // Key files without a header and a checksum are an older format that is still read.
+    for keys in [
+        format!("{first}\n{}\n", key(2)),
+        format!("{first}\n{}\n{}\n", key(2), key(3)),
+    ] {
+        fs::write(bank.path("data/keys"), keys).expect("a rotated key file");
+        drop(bank.serve("data"));
+    }
+    let data = bank.path("data").display().to_string();
+    bank.backup(&["create", "--json", "--dir", &data, "--to", &bank.url()])
+        .json();
+    fs::copy(bank.path("keys"), bank.path("without-second")).expect("a private file");
+    fs::write(bank.path("without-second"), format!("{first}\n{}\n", key(3))).expect("a key file");
+
+    let keep = |keys: &str| {
+        bank.backup(&[
+            "keep",
+            "--json",
+            "--to",
+            &bank.url(),
+            "--key-file",
+            bank.path(keys).to_str().expect("text"),
+        ])
+    };
+    keep("other/keys").refuses(1, &["--key-file", "KEY-0004"]);
+    keep("keys").refuses(1, &["--key-file", "KEY-0003"]);
+    keep("without-second").refuses(1, &["--key-file", "data key 2"]);
+    keep("data/keys").json();
+}
+
+#[test]
+fn a_bundle_follows_symbolic_links_and_refuses_broken_ones() {
+    let bank = Bank::lost();
+    for directory in ["site", "vault"] {
+        fs::create_dir(bank.path(directory)).expect("a directory");
+    }
+    fs::write(bank.path("vault/owner"), "a password").expect("a file");
+    symlink(bank.path("vault"), bank.path("site/secrets")).expect("a link");
+    let keep = || {
+        let mut keep = shanraq();
+        keep.args(["backup", "keep", "--json", "--to", &bank.url(), "--key-file"]);
+        Said::of(keep.arg(bank.path("keys")).arg("--with").arg(bank.path("site")))
+    };
+    assert_eq!(keep().json()["files"], 2);
+    for target in ["nowhere", "site"] {
+        symlink(bank.path(target), bank.path("vault/link")).expect("a link");
+        keep().refuses(1, &["--with", "secrets/link"]);
+        fs::remove_file(bank.path("vault/link")).expect("it exists");
     }
 }
 
 #[test]
-fn a_backup_with_a_changed_byte_does_not_verify() {
+fn a_test_restore_never_reaches_the_archive_and_neither_does_an_empty_ledger() {
     let bank = Bank::lost();
-    let keys = bank.path("keys").display().to_string();
-    let verify = || bank.backup(&["verify", "--json", "--from", &bank.url(), "--key-file", &keys]);
-    assert_eq!(verify().json()[0]["ok"], true);
-    let mut found = vec![bank.path("archive")];
-    let object = loop {
-        let path = found.pop().expect("there is an object");
-        match path.is_dir() {
-            true => found.extend(
-                fs::read_dir(&path)
-                    .expect("a folder")
-                    .map(|it| it.expect("an entry").path()),
-            ),
-            false => break path,
-        }
+    let before = crate::damage::snapshot(&bank.path("archive"));
+    bank.restore("test", &["--test", "--after-transfer", "3"]).json();
+    let serve = |directory: &str| {
+        let mut serve = shanraq();
+        serve
+            .args(["serve", "--listen", "127.0.0.1:0", "--config"])
+            .arg(bank.path("node.toml"));
+        Said::of(serve.arg("--dir").arg(bank.path(directory)))
     };
-    let mut bytes = fs::read(&object).expect("it can be read");
-    *bytes.last_mut().expect("it has bytes") ^= 1;
-    fs::write(&object, bytes).expect("it can be written");
-    let said = verify();
-    assert_eq!(said.code, 2, "{said:?}");
-    assert!(
-        said.out.contains(object.file_name().unwrap().to_str().unwrap()),
-        "{said:?}"
-    );
+    serve("test").refuses(1, &["test restore"]);
+    serve("unmounted").refuses(1, &["ARC-0012"]);
+    assert!(!bank.path("unmounted").exists());
+    let node = Node::at(&bank.path("test"));
+    assert_eq!(node.get("/v1/accounts/2")["credits_posted"], "111");
+    assert!(crate::damage::snapshot(&bank.path("archive")) == before);
+    drop(bank.serve_with("second", "allow_other_ledgers = true\n"));
+}
+
+#[test]
+fn a_key_that_was_revoked_after_the_target_stays_revoked() {
+    let bank = Bank::new();
+    let node = bank.serve("data");
+    fs::copy(bank.path("data/keys"), bank.path("keys")).expect("a copy");
+    let mut init = shanraq();
+    init.args(["access", "init", "--json", "--key-file"])
+        .arg(bank.path("keys"));
+    Said::of(
+        init.env("SHANRAQ_ADDRESS", &node.address)
+            .env("SHANRAQ_KEY_FILE", bank.path("key")),
+    )
+    .json();
+    let as_administrator = |line: &str| {
+        let mut command = shanraq();
+        command
+            .args(line.split(' '))
+            .arg("--json")
+            .env("SHANRAQ_ADDRESS", &node.address);
+        Said::of(command.env("SHANRAQ_KEY_FILE", bank.path("key"))).json()
+    };
+    as_administrator("user add shop --program --role auditor");
+    let [kept, leaked] = [0, 1].map(|_| as_administrator("key create shop"));
+    let target = node.get("/status")["height"].clone();
+    as_administrator(&format!("key end {}", leaked["id"].as_str().expect("an id")));
+    drop(node);
+    let data = bank.path("data").display().to_string();
+    bank.backup(&["create", "--json", "--dir", &data, "--to", &bank.url()])
+        .json();
+
+    let restored = bank
+        .restore("new", &["--height", target.as_str().expect("a height")])
+        .json();
+    assert_eq!(restored[0]["access_changes_kept"], 1);
+    Said::of(
+        shanraq()
+            .args(["verify", "--json", "--dir"])
+            .arg(bank.path("new")),
+    )
+    .json();
+    let node = bank.serve("new");
+    let status = |key: &Value| {
+        node.request(
+            key["key"].as_str().expect("a key"),
+            "GET",
+            "/v1/ledgers",
+            &Value::Null,
+        )
+        .0
+    };
+    assert_eq!((status(&kept), status(&leaked)), (200, 401));
 }

@@ -1,7 +1,7 @@
 //! After a restore to an earlier moment: what was left out can be seen, and booked again.
 
 use crate::backups::Bank;
-use crate::support::{Node, Said, shanraq};
+use crate::support::{Node, Said, eventually, shanraq};
 use serde_json::{Value, json};
 use std::fs;
 
@@ -114,11 +114,83 @@ fn what_a_restore_left_out_is_booked_again_and_once() {
     assert_eq!(seen(&node), before);
 
     fs::write(&list, format!("{first}{{\"transfers\":[{{\"id\":\"1e9\"}}]}}\n")).expect("a file");
-    repeat().refuses(1, &["line", "1e9"]);
+    repeat().refuses(1, &["nothing was sent", "line", "1e9"]);
     let other = Node::new();
     fs::write(&list, &first).expect("a file");
     let said = other.run(&format!("transfer repeat {list_name}"));
     said.refuses(2, &["transfer 4: debit_account_not_found"]);
+}
+
+/// Schedules a transfer from account 3.
+fn pay_when_due(node: &Node, id: &str, amount: &str, due: jiff::Timestamp) {
+    post(
+        node,
+        &json!({ "id": id, "debit_account_id": "3", "credit_account_id": "2", "amount": amount, "not_before": due.to_string() }),
+    );
+}
+
+fn state(node: &Node, id: &str) -> Value {
+    node.run(&format!("transfer state {id} --json")).json()[0]["state"].clone()
+}
+
+#[test]
+fn a_replay_reproduces_expiries_and_scheduled_transfers_or_names_the_difference() {
+    let balances = |node: &Node| {
+        let mut accounts = json!(["2", "3"].map(|id| node.get(&format!("/v1/accounts/{id}"))));
+        without_times(&mut accounts);
+        accounts
+    };
+    let mut before = Value::Null;
+    let bank = Bank::lost_after(|node| {
+        node.does("account create --id 3 --ledger 1 --code 1 --flags debits_must_not_exceed_credits");
+        let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(3);
+        pay_when_due(node, "20", "800", soon);
+        // The cancelled transfer is overdue by the time of the replay.
+        pay_when_due(node, "21", "1", soon);
+        node.does("transfer cancel 21");
+        post(
+            node,
+            &json!({ "id": "22", "debit_account_id": "1", "credit_account_id": "3", "amount": "1000" }),
+        );
+        post(
+            node,
+            &json!({ "id": "23", "debit_account_id": "3", "credit_account_id": "2", "amount": "200", "flags": ["pending"], "timeout": 2 }),
+        );
+        eventually(|| state(node, "20") == "applied" && node.get("/v1/accounts/3")["debits_pending"] == "0");
+        // This one needs the money that the hold had reserved.
+        post(
+            node,
+            &json!({ "id": "24", "debit_account_id": "3", "credit_account_id": "2", "amount": "200" }),
+        );
+        before = balances(node);
+    });
+    assert_eq!(before[1]["debits_posted"], "1000");
+    let replay = |name: &str, target: &[&str]| {
+        let list = bank.path(&format!("{name}.list")).display().to_string();
+        bank.restore(name, &[target, &["--test", "--left-out", &list]].concat())
+            .json();
+        let edited = format!(
+            "\u{feff}{}",
+            fs::read_to_string(&list)
+                .expect("a list")
+                .replace('\n', "\r\n\r\n")
+        );
+        fs::write(&list, edited).expect("a file");
+        let node = Node::at(&bank.path(name));
+        (node, format!("transfer repeat {list} --json"))
+    };
+    let (node, repeat) = replay("all", &["--after-transfer", "5"]);
+    for _ in 0..2 {
+        node.does(&repeat);
+        assert_eq!(balances(&node), before);
+    }
+    // Here the restored node executes the order at its start, before the salary is replayed.
+    let (node, repeat) = replay("late", &["--after-transfer", "20"]);
+    eventually(|| state(&node, "20") == "failed");
+    node.run(&repeat).refuses(
+        2,
+        &["scheduled transfer 20: the result was created, and is now exceeds_credits"],
+    );
 }
 
 #[test]

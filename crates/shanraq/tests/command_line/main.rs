@@ -9,6 +9,9 @@ mod backups;
 mod browser;
 #[path = "../../../connect/tests/support/certificates.rs"]
 mod certificates;
+#[path = "../../../archive/tests/support/damage.rs"]
+mod damage;
+mod damaged_archives;
 mod directories;
 mod drills;
 mod encrypted;
@@ -22,5 +25,6 @@ mod points;
 #[allow(dead_code, reason = "not every test needs all of it")]
 #[path = "../../../identity/tests/issuer/provider.rs"]
 mod provider;
+mod scrubbing;
 mod sign_on;
 mod support;

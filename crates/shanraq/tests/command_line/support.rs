@@ -198,3 +198,13 @@ impl Drop for Node {
         let _ = self.child.wait();
     }
 }
+
+/// Polls until the condition holds, and fails the test after two minutes.
+#[track_caller]
+pub fn eventually(mut holds: impl FnMut() -> bool) {
+    let began = std::time::Instant::now();
+    while !holds() {
+        assert!(began.elapsed().as_secs() < 120, "the condition never held");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+}

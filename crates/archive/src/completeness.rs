@@ -1,0 +1,97 @@
+//! Completeness records state that a timeline has no block after a given one up to a given time.
+//!
+//! Without them, an idle ledger cannot be told from an archive that lacks its newest blocks. A record's data is its name,
+//! `<ledger>/complete/<timeline>/<2^64 - 1 - time>-<height>-<hash>`, which sorts the newest first. Its content repeats the full name, so a
+//! renamed or foreign record is recognized without a key.
+
+use crate::line::short;
+use crate::pack::{first_height, name, number};
+use crate::{ArchiveError, Line, Store};
+use journal::{BlockHash, Head};
+use ledger::{Height, TimestampNs};
+
+/// A search gives up after this many damaged records.
+const DAMAGED_MAX: usize = 8;
+
+/// Every request with a timestamp up to `until` is in the blocks up to `height`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Completeness {
+    /// In ledger time.
+    pub until: TimestampNs,
+    /// The last block at that time.
+    pub height: Height,
+    /// The first 8 bytes of its hash.
+    hash: u64,
+}
+
+impl Completeness {
+    fn parse(name: &str) -> Option<Self> {
+        let mut fields = name.splitn(3, '-');
+        Some(Self {
+            until: TimestampNs(u64::MAX - number(fields.next()?)?),
+            height: first_height(fields.next()?)?,
+            hash: u64::from_str_radix(fields.next().filter(|hash| hash.len() == 16)?, 16).ok()?,
+        })
+    }
+
+    pub(crate) fn ends_with(&self, height: Height, hash: BlockHash) -> bool {
+        self.height == height && self.hash.to_be_bytes() == hash.0[..8]
+    }
+}
+
+fn folder(line: &Line) -> String {
+    format!("{}/complete/{}", line.ledger, line.name)
+}
+
+impl Store {
+    /// Writes a record and returns its object name.
+    pub(crate) fn record_completeness(
+        &self,
+        line: &Line,
+        last: &Head,
+        until: TimestampNs,
+    ) -> Result<String, ArchiveError> {
+        let object = format!(
+            "{}/{:020}-{}-{}",
+            folder(line),
+            u64::MAX - until.0,
+            name(last.height),
+            short(last.hash)
+        );
+        self.put_new(&object, object.clone().into_bytes())?;
+        Ok(object)
+    }
+
+    /// The newest sound record.
+    pub(crate) fn completeness(&self, line: &Line) -> Result<Option<Completeness>, ArchiveError> {
+        for (object, record) in self.records(line, DAMAGED_MAX)? {
+            if self
+                .get_if_present(&object)?
+                .is_some_and(|content| content == object.as_bytes())
+            {
+                return Ok(Some(record));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn has_completeness_records(&self, line: &Line) -> Result<bool, ArchiveError> {
+        Ok(!self.records(line, 1)?.is_empty())
+    }
+
+    /// Up to `limit` records with their object names, newest first. Their content is not checked.
+    pub(crate) fn records(
+        &self,
+        line: &Line,
+        limit: usize,
+    ) -> Result<Vec<(String, Completeness)>, ArchiveError> {
+        let (folder, mut records) = (folder(line), Vec::new());
+        self.list_after(&folder, "", |listed| {
+            records.extend(
+                Completeness::parse(&listed.name).map(|record| (format!("{folder}/{}", listed.name), record)),
+            );
+            records.len() < limit
+        })?;
+        Ok(records)
+    }
+}

@@ -1,0 +1,101 @@
+//! What an archive in a local directory needs beyond the generic object store: listings that tolerate foreign files, and ownership.
+
+use crate::store::Listed;
+use jiff::Timestamp;
+use std::fs::{self, DirEntry};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::PathBuf;
+
+pub(crate) struct Directory(PathBuf);
+
+impl Directory {
+    pub(crate) fn of(url: &str) -> Option<Self> {
+        url.strip_prefix("file://").map(|path| Self(path.into()))
+    }
+
+    /// Fails if the directory has disappeared. It is never created, because its disk may be unmounted.
+    pub(crate) fn require(&self) -> io::Result<()> {
+        match self.0.is_dir() {
+            true => Ok(()),
+            false => Err(io::Error::other(format!(
+                "there is no directory {}",
+                self.0.display()
+            ))),
+        }
+    }
+
+    /// The entries of a folder whose names are valid UTF-8, ordered by name. A missing folder is empty.
+    fn entries(&self, within: &str) -> io::Result<Vec<(String, DirEntry)>> {
+        let entries = match fs::read_dir(self.0.join(within)) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+                return self.require().map(|()| Vec::new());
+            }
+            entries => entries?,
+        };
+        let mut named = Vec::new();
+        for entry in entries {
+            let entry = entry?;
+            named.extend(entry.file_name().into_string().ok().map(|name| (name, entry)));
+        }
+        named.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Ok(named)
+    }
+
+    pub(crate) fn folders(&self, within: &str) -> io::Result<Vec<String>> {
+        let entries = self.entries(within)?.into_iter();
+        Ok(entries
+            .filter(|(_, entry)| entry.path().is_dir())
+            .map(|(name, _)| name)
+            .collect())
+    }
+
+    /// The files of a folder whose names are greater than `after`.
+    pub(crate) fn files(&self, within: &str, after: &str) -> io::Result<Vec<Listed>> {
+        let mut files = Vec::new();
+        for (name, entry) in self.entries(within)? {
+            // A write in progress has the suffix `#1`.
+            if name.as_str() <= after || name.contains('#') {
+                continue;
+            }
+            match fs::metadata(entry.path()) {
+                Ok(metadata) if metadata.is_file() => files.push(Listed {
+                    name,
+                    bytes: metadata.len(),
+                    written: Timestamp::from_second(metadata.mtime()).unwrap_or(Timestamp::MAX),
+                }),
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(error),
+                // A folder, a dangling link, or a file that was just removed.
+                _ => {}
+            }
+        }
+        Ok(files)
+    }
+
+    /// Gives what root created on the way to an object to the owner of the folder above it. Otherwise a node that runs as a service user
+    /// could not continue a timeline that root started with `restore`.
+    pub(crate) fn inherit_owner(&self, name: &str) -> io::Result<()> {
+        if fs::symlink_metadata(self.0.join(name))?.uid() != 0 {
+            return Ok(());
+        }
+        let above = fs::metadata(&self.0)?;
+        let (mut path, mut owner) = (self.0.clone(), (above.uid(), above.gid()));
+        for part in name.split('/') {
+            path.push(part);
+            let metadata = fs::symlink_metadata(&path)?;
+            if metadata.is_symlink() {
+                break;
+            }
+            if metadata.uid() != 0 {
+                owner = (metadata.uid(), metadata.gid());
+            } else if owner.0 != 0 {
+                match lchown(&path, Some(owner.0), Some(owner.1)) {
+                    // Some network mounts show every file as root's and allow no change.
+                    Err(error) if error.kind() == ErrorKind::PermissionDenied => break,
+                    changed => changed?,
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,184 @@
+//! Compares an archive with the journal, and writes fresh copies of blocks that are missing or damaged.
+//!
+//! A repair never overwrites or removes anything. It adds a copy to the journal's own timeline, which readers prefer from then on.
+
+use crate::archiver::holds;
+use crate::catalog::Piece;
+use crate::pack::{OBJECT_BYTES, Pack};
+use crate::{ArchiveError, Line, Store};
+use journal::{BlockReader, Damage, Opener, ShardId};
+use ledger::Height;
+use std::ops::ControlFlow;
+use storage::KeyRing;
+
+/// A pass gives up after this many consecutive objects that the store fails to return.
+const UNREADABLE_MAX: usize = 3;
+
+/// The progress of a pass.
+#[derive(Debug)]
+pub enum ScrubEvent<'a> {
+    /// An object of this size was read. The observer limits the rate by waiting here.
+    Read(u64),
+    /// An object is damaged.
+    Damaged(&'a ArchiveError),
+    /// A run of blocks without a sound copy starts at this height.
+    Gap(Height),
+    /// A copy of blocks in the gap was written and read back.
+    Repaired {
+        /// How many blocks it holds.
+        blocks: u64,
+        /// Its size.
+        bytes: u64,
+    },
+    /// The gap is closed.
+    Closed,
+}
+
+/// Checks and repairs one timeline, including the blocks that it shares with its ancestors.
+pub struct Scrubber<'a> {
+    /// The archive.
+    pub store: &'a Store,
+    /// The journal's timeline.
+    pub line: &'a Line,
+    /// The journal.
+    pub blocks: &'a dyn BlockReader,
+    /// The keys that a restore will use.
+    pub keys: &'a KeyRing,
+    /// Receives each event, and can stop the pass.
+    pub observer: &'a mut dyn FnMut(ScrubEvent<'_>) -> ControlFlow<()>,
+}
+
+/// Why a pass ends early.
+enum Interrupted {
+    Stopped,
+    Failed(ArchiveError),
+}
+
+impl<E: Into<ArchiveError>> From<E> for Interrupted {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl Scrubber<'_> {
+    /// Reads every object that a restore up to block `until` would use. Returns false if the observer stopped the pass.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`] if an object cannot be read or written, `Damaged` if a fresh copy reads back wrong, and `Journal`.
+    pub fn run(&mut self, until: Height) -> Result<bool, ArchiveError> {
+        match self.pass(until) {
+            Ok(()) => Ok(true),
+            Err(Interrupted::Stopped) => Ok(false),
+            Err(Interrupted::Failed(error)) => Err(error),
+        }
+    }
+
+    fn pass(&mut self, until: Height) -> Result<(), Interrupted> {
+        let catalog = self
+            .store
+            .lineage(self.line, &self.store.lines(&self.line.ledger)?)?;
+        let plan = &catalog.plan()[..catalog.plan().partition_point(|piece| piece.first <= until)];
+        // Gaps that the names alone show come first, because reading everything can take hours.
+        let mut next = Height(1);
+        for piece in plan {
+            self.repair(next, Height(piece.first.0 - 1))?;
+            next = next.max(Height(piece.last.0.saturating_add(1)));
+        }
+        self.repair(next, until)?;
+        let catalog = self
+            .store
+            .lineage(self.line, &self.store.lines(&self.line.ledger)?)?;
+        self.read_all(catalog.plan(), until)
+    }
+
+    fn read_all(&mut self, plan: &[Piece], until: Height) -> Result<(), Interrupted> {
+        let (mut next, mut unreadable, mut in_a_row) = (Height(1), None, 0);
+        for piece in plan.iter().take_while(|piece| piece.first <= until) {
+            if piece.last < next {
+                continue;
+            }
+            let last = match self.verify(piece) {
+                Ok(last) => {
+                    in_a_row = 0;
+                    last
+                }
+                Err(error) if error.is_damage() => {
+                    self.report(ScrubEvent::Damaged(&error))?;
+                    self.report(ScrubEvent::Read(piece.bytes))?;
+                    continue;
+                }
+                // It is not repaired: credentials that cannot read would make every pass upload the whole journal.
+                Err(error @ ArchiveError::Store { .. }) if in_a_row + 1 < UNREADABLE_MAX => {
+                    in_a_row += 1;
+                    unreadable = Some(error);
+                    piece.last
+                }
+                Err(error) => return Err(error.into()),
+            };
+            self.repair(next, Height(piece.first.0 - 1))?;
+            next = next.max(Height(last.0.saturating_add(1)));
+            self.report(ScrubEvent::Read(piece.bytes))?;
+        }
+        self.repair(next, until)?;
+        unreadable.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Checks that an object holds the journal's blocks, and returns the last one that the journal could confirm.
+    fn verify(&self, piece: &Piece) -> Result<Height, ArchiveError> {
+        let (content, damage) = self.store.load(piece)?;
+        damage.map_or(Ok(()), Err)?;
+        let (mut opener, mut before) = (Opener::new(self.keys.clone()), None);
+        let head = self.blocks.head();
+        for (header, ciphertext) in content
+            .blocks
+            .iter()
+            .take_while(|(header, _)| header.height <= head)
+        {
+            let follows = before.map_or(Ok(()), |before| header.follows(ShardId(0), &before));
+            let checked = follows.and_then(|()| opener.authenticate(header, ciphertext));
+            checked.map_err(|damage| self.store.damaged(piece, header.height, damage))?;
+            before = Some(header.as_head());
+        }
+        // The hash chain extends this one comparison to the earlier blocks of the object.
+        match before {
+            Some(last) if holds(self.blocks, &last)? => Ok(last.height),
+            _ => Err(self.store.damaged(piece, piece.first, Damage::Hash)),
+        }
+    }
+
+    /// Copies the blocks from `first` to `last`, if that range has any.
+    fn repair(&mut self, mut first: Height, last: Height) -> Result<(), Interrupted> {
+        if first > last {
+            return Ok(());
+        }
+        while first <= last {
+            self.report(ScrubEvent::Gap(first))?;
+            let pack = Pack::of(self.blocks.scan_sealed(first), last, OBJECT_BYTES)?;
+            let pack = pack.ok_or_else(|| ArchiveError::Missing {
+                height: first,
+                line: "the journal".to_owned(),
+            })?;
+            let (end, bytes) = (pack.last.height, pack.bytes.len() as u64);
+            let copy = Piece {
+                object: self.line.repair_object(first, end),
+                copied: Some(jiff::Timestamp::now()),
+                ..self.line.piece(first, end, bytes)
+            };
+            self.store.put_new_in_background(&copy.object, pack.bytes)?;
+            self.verify(&copy)?;
+            self.report(ScrubEvent::Repaired {
+                blocks: end.0 + 1 - first.0,
+                bytes,
+            })?;
+            first = Height(end.0 + 1);
+        }
+        self.report(ScrubEvent::Closed)
+    }
+
+    fn report(&mut self, event: ScrubEvent<'_>) -> Result<(), Interrupted> {
+        match (self.observer)(event) {
+            ControlFlow::Continue(()) => Ok(()),
+            ControlFlow::Break(()) => Err(Interrupted::Stopped),
+        }
+    }
+}

@@ -1,0 +1,420 @@
+//! Works out which later changes of access a restored ledger must keep. This module does no I/O.
+//!
+//! A restore undoes grants, because an intruder's changes may be the reason for it. It does not undo revocations. The one exception is
+//! that later administrators are added if the revocations would otherwise leave none.
+
+use crate::login::SETTING as ISSUER;
+use access::{Access, Actor, Change, ChangeResult, Command};
+use ledger::TimestampNs;
+use std::collections::BTreeSet;
+
+/// What a restored ledger takes over from the discarded part of its history.
+#[derive(Debug, Default)]
+pub struct Revocations {
+    /// The command to append to the restored journal. It is known to succeed.
+    pub command: Option<Command>,
+    /// Differences that a person has to review.
+    pub warnings: Vec<String>,
+}
+
+/// Compares the state of access at the restore target with the `latest` one.
+///
+/// # Errors
+/// The result with which the restored state refuses the changes.
+pub fn revocations(
+    restored: &Access,
+    latest: &Access,
+    now: TimestampNs,
+) -> Result<Revocations, ChangeResult> {
+    let mut warnings = differences(restored, latest);
+    // The journal has no system actor for such changes, so they carry the name of an administrator.
+    let Some(author) = restored
+        .actors()
+        .find(|user| restored.is_closed() && is_active_administrator(user))
+    else {
+        return Ok(Revocations {
+            command: None,
+            warnings,
+        });
+    };
+    let mut result = ChangeResult::Done;
+    for adds_administrators in [false, true] {
+        let mut changes = settings(restored, latest);
+        // The author goes last, because they may lose the right to make further changes.
+        let others = latest.actors().filter(|user| user.name != author.name);
+        for user in others.chain(latest.named(&author.name)) {
+            let is_granted = adds_administrators && is_active_administrator(user);
+            changes.extend(
+                UserChanges {
+                    restored,
+                    latest,
+                    user,
+                    is_granted,
+                }
+                .all(now),
+            );
+        }
+        if changes.is_empty() {
+            return Ok(Revocations {
+                command: None,
+                warnings,
+            });
+        }
+        let command = Command {
+            actor: author.number,
+            changes,
+        };
+        result = restored.clone().apply(now, &command);
+        if result == ChangeResult::Done {
+            if adds_administrators {
+                warnings.push("no administrator of that time could still log in, so the latest administrators and their keys were added".to_owned());
+            }
+            return Ok(Revocations {
+                command: Some(command),
+                warnings,
+            });
+        }
+    }
+    Err(result)
+}
+
+fn is_active_administrator(user: &Actor) -> bool {
+    user.is_administrator() && !user.is_disabled
+}
+
+/// Changes that may grant as well as revoke, and are therefore left to a person.
+fn differences(restored: &Access, latest: &Access) -> Vec<String> {
+    let mut found = Vec::new();
+    if latest.is_closed() && !restored.is_closed() {
+        found.push("authentication was enabled later, so the restored ledger admits everybody until `shanraq access init`".to_owned());
+    }
+    if latest.policies() != restored.policies() {
+        found
+            .push("the policies were changed later, and the restored ledger has the earlier ones".to_owned());
+    }
+    for (name, earlier) in restored.settings_under(ISSUER) {
+        if latest
+            .setting(&format!("{ISSUER}{name}"))
+            .is_some_and(|later| later != earlier)
+        {
+            found.push(format!(
+                "the issuer {name:?} was changed later, and the restored ledger has its earlier settings"
+            ));
+        }
+    }
+    for user in restored.actors() {
+        if latest
+            .named(&user.name)
+            .is_some_and(|later| later.attributes != user.attributes)
+        {
+            found.push(format!(
+                "the attributes of {} were changed later, and the restored ledger has the earlier ones",
+                user.name
+            ));
+        }
+    }
+    found
+}
+
+/// Removes the issuers that were removed. All other settings are markers that prevent replay or takeover, so the latest ones are kept.
+fn settings(restored: &Access, latest: &Access) -> Vec<Change> {
+    let issuers = restored
+        .settings_under("")
+        .filter(|(name, _)| name.starts_with(ISSUER));
+    let removed = issuers.filter(|(name, _)| latest.setting(name).is_none());
+    let removed = removed.map(|(name, _)| Change::Set {
+        name: name.to_owned(),
+        value: None,
+    });
+    let markers = latest
+        .settings_under("")
+        .filter(|(name, value)| !name.starts_with(ISSUER) && restored.setting(name) != Some(value));
+    let markers = markers.map(|(name, value)| Change::Set {
+        name: name.to_owned(),
+        value: Some(value.to_string()),
+    });
+    removed.chain(markers).collect()
+}
+
+/// The changes for one user.
+struct UserChanges<'a> {
+    restored: &'a Access,
+    latest: &'a Access,
+    /// The user's latest state.
+    user: &'a Actor,
+    /// Whether the user also gets what was granted later.
+    is_granted: bool,
+}
+
+impl UserChanges<'_> {
+    fn all(&self, now: TimestampNs) -> Vec<Change> {
+        let Actor {
+            name,
+            kind,
+            roles,
+            attributes,
+            is_disabled,
+            ..
+        } = self.user.clone();
+        let Some(earlier) = self.restored.named(&name) else {
+            let added = Change::AddActor {
+                name,
+                kind,
+                roles,
+                attributes,
+            };
+            return self
+                .is_granted
+                .then(|| [vec![added], self.grants(None)].concat())
+                .unwrap_or_default();
+        };
+        let mut changes = self.ended_keys(earlier, now);
+        for (kind, credential) in &earlier.credentials {
+            if self.user.credentials.get(kind) != Some(credential) {
+                changes.push(self.set_credential(kind));
+            }
+        }
+        let (roles, is_disabled): (BTreeSet<String>, bool) = match self.is_granted {
+            true => (roles, false),
+            false => (&earlier.roles & &roles, earlier.is_disabled || is_disabled),
+        };
+        if self.is_granted && earlier.is_disabled {
+            // Any edit of a disabled user drops their keys, so they are enabled first.
+            changes.insert(0, self.set_rights(earlier.roles.clone(), false));
+        }
+        if self.is_granted {
+            changes.extend(self.grants(Some(earlier)));
+        }
+        if (&roles, is_disabled) != (&earlier.roles, earlier.is_disabled) {
+            changes.push(self.set_rights(roles, is_disabled));
+        }
+        changes
+    }
+
+    fn ended_keys(&self, earlier: &Actor, now: TimestampNs) -> Vec<Change> {
+        let valid = self
+            .restored
+            .keys_of(earlier)
+            .filter(|key| self.restored.is_valid(key, now));
+        let ended = valid.filter_map(|key| {
+            let at = match self.latest.key(&key.id) {
+                None => 0,
+                Some(later) => later.ends.filter(|_| later.ends != key.ends)?,
+            };
+            Some(Change::EndKey {
+                id: key.id.clone(),
+                at,
+            })
+        });
+        ended.collect()
+    }
+
+    /// The credentials and keys that the user got later.
+    fn grants(&self, earlier: Option<&Actor>) -> Vec<Change> {
+        let kinds = self.user.credentials.keys();
+        let kinds =
+            kinds.filter(|kind| earlier.is_none_or(|earlier| !earlier.credentials.contains_key(*kind)));
+        let keys = self
+            .latest
+            .keys_of(self.user)
+            .filter(|key| key.session.is_none() && self.restored.key(&key.id).is_none());
+        let keys = keys.map(|key| Change::AddKey {
+            name: self.user.name.clone(),
+            key: (**key).clone(),
+        });
+        kinds.map(|kind| self.set_credential(kind)).chain(keys).collect()
+    }
+
+    fn set_credential(&self, kind: &str) -> Change {
+        Change::SetCredential {
+            name: self.user.name.clone(),
+            revision: None,
+            kind: kind.to_owned(),
+            credential: self.user.credentials.get(kind).cloned(),
+        }
+    }
+
+    fn set_rights(&self, roles: BTreeSet<String>, is_disabled: bool) -> Change {
+        Change::ChangeActor {
+            name: self.user.name.clone(),
+            revision: None,
+            roles: Some(roles),
+            attributes: None,
+            is_disabled: Some(is_disabled),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use access::{ADMINISTRATOR, ActorKind, Credential, Key, KeyVerifier, first_administrator};
+
+    const NOW: TimestampNs = TimestampNs(1_000);
+
+    fn verifier() -> KeyVerifier {
+        KeyVerifier {
+            data_key: 1,
+            mac: "mac".to_owned(),
+        }
+    }
+
+    fn after(access: &Access, actor: u64, changes: Vec<Change>) -> Access {
+        let mut access = access.clone();
+        assert_eq!(
+            access.apply(TimestampNs(1), &Command { actor, changes }),
+            ChangeResult::Done
+        );
+        access
+    }
+
+    fn add(name: &str, roles: &[&str]) -> Change {
+        let roles = roles.iter().map(|role| (*role).to_owned()).collect();
+        Change::AddActor {
+            name: name.to_owned(),
+            kind: ActorKind::Person,
+            roles,
+            attributes: [].into(),
+        }
+    }
+
+    fn change(name: &str, roles: &[&str], is_disabled: bool) -> Change {
+        let roles = Some(roles.iter().map(|role| (*role).to_owned()).collect());
+        Change::ChangeActor {
+            name: name.to_owned(),
+            revision: None,
+            roles,
+            attributes: None,
+            is_disabled: Some(is_disabled),
+        }
+    }
+
+    fn key(name: &str, id: &str) -> Change {
+        Change::AddKey {
+            name: name.to_owned(),
+            key: Key::new(id.to_owned(), verifier()),
+        }
+    }
+
+    fn end(id: &str, at: u64) -> Change {
+        Change::EndKey {
+            id: id.to_owned(),
+            at,
+        }
+    }
+
+    fn credential(name: &str, kind: &str, value: Option<&str>) -> Change {
+        let credential = value.map(|value| Credential {
+            value: value.to_owned(),
+            proves_alone: true,
+        });
+        Change::SetCredential {
+            name: name.to_owned(),
+            revision: None,
+            kind: kind.to_owned(),
+            credential,
+        }
+    }
+
+    fn issuer(name: &str, value: Option<&str>) -> Change {
+        Change::Set {
+            name: format!("{ISSUER}{name}"),
+            value: value.map(str::to_owned),
+        }
+    }
+
+    fn bank() -> Access {
+        let empty = Access::default();
+        let first = after(
+            &empty,
+            0,
+            first_administrator(&empty, "root".to_owned(), "root-1".to_owned(), verifier()),
+        );
+        let staff = vec![
+            add("ann", &["teller", "auditor"]),
+            key("ann", "ann-1"),
+            key("ann", "ann-2"),
+            key("ann", "ann-3"),
+            credential("ann", "password", Some("leaked")),
+            credential("ann", "passkey.1", Some("stolen")),
+            add("bob", &["teller"]),
+            key("bob", "bob-1"),
+            issuer("old", Some("a")),
+            issuer("changed", Some("a")),
+        ];
+        after(&first, 1, staff)
+    }
+
+    fn carried(restored: &Access, latest: &Access) -> (Access, Vec<String>) {
+        let Revocations { command, warnings } = revocations(restored, latest, NOW).unwrap();
+        let Command { actor, changes } = command.unwrap();
+        (after(restored, actor, changes), warnings)
+    }
+
+    fn key_ids(access: &Access) -> Vec<&str> {
+        access.keys().map(|key| key.id.as_str()).collect()
+    }
+
+    #[test]
+    fn revocations_are_kept_and_grants_are_undone() {
+        let later = vec![
+            end("ann-1", 0),
+            end("ann-2", 5_000),
+            key("ann", "ann-4"),
+            change("ann", &["teller", "operator"], false),
+            credential("ann", "password", Some("new")),
+            credential("ann", "passkey.1", None),
+            credential("ann", "passkey.2", Some("added")),
+            change("bob", &["teller"], true),
+            add("eve", &[ADMINISTRATOR]),
+            key("eve", "eve-1"),
+            issuer("old", None),
+            issuer("changed", Some("b")),
+            issuer("new", Some("a")),
+        ];
+        let (access, warnings) = carried(&bank(), &after(&bank(), 1, later));
+        assert_eq!(key_ids(&access), ["ann-2", "ann-3", "root-1"]);
+        assert_eq!(access.key("ann-2").unwrap().ends, Some(5_000));
+        let ann = access.named("ann").unwrap();
+        assert_eq!(ann.roles, BTreeSet::from(["teller".to_owned()]));
+        let credentials: Vec<_> = ann
+            .credentials
+            .iter()
+            .map(|(kind, it)| (kind.as_str(), it.value.as_str()))
+            .collect();
+        assert_eq!(credentials, [("password", "new")]);
+        assert!(access.named("bob").unwrap().is_disabled && access.named("eve").is_none());
+        let issuers: Vec<_> = access
+            .settings_under(ISSUER)
+            .map(|(name, value)| (name, &**value))
+            .collect();
+        assert_eq!(issuers, [("changed", "a")]);
+        assert!(
+            warnings.len() == 1 && warnings[0].contains("\"changed\""),
+            "{warnings:?}"
+        );
+    }
+
+    #[test]
+    fn a_restore_never_locks_out_all_administrators() {
+        let rotated = after(&bank(), 1, vec![key("root", "root-2"), end("root-1", 0)]);
+        let (access, warnings) = carried(&bank(), &rotated);
+        assert!(access.key("root-1").is_none() && access.key("root-2").is_some() && warnings.len() == 1);
+
+        let successor = vec![
+            add("sue", &[ADMINISTRATOR]),
+            key("sue", "sue-1"),
+            change("root", &[], true),
+        ];
+        let (access, _) = carried(&bank(), &after(&bank(), 1, successor));
+        assert!(access.named("root").unwrap().is_disabled);
+        assert!(access.named("sue").unwrap().is_administrator() && access.key("sue-1").is_some());
+    }
+
+    #[test]
+    fn an_unchanged_or_open_ledger_gets_no_command() {
+        assert!(revocations(&bank(), &bank(), NOW).unwrap().command.is_none());
+        let open = revocations(&Access::default(), &bank(), NOW).unwrap();
+        assert!(open.command.is_none() && open.warnings[0].contains("admits everybody"));
+    }
+}

@@ -1,0 +1,99 @@
+//! The archive's metrics. They report what could be restored, so a gap that the scrubber found counts as lag.
+
+use super::lock;
+use jiff::Timestamp;
+use ledger::{Height, TimestampNs};
+use metrics::{Counted, Exposition};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
+
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The last uploaded block.
+    pub height: AtomicU64,
+    pub objects: AtomicU64,
+    pub bytes: AtomicU64,
+    pub failures: AtomicU64,
+    pub repaired_blocks: AtomicU64,
+    /// When the last successful upload started. This and the next two are in seconds since 1970, or 0.
+    pub uploaded_at: AtomicI64,
+    pub scrubbed_at: AtomicI64,
+    pub point_at: AtomicI64,
+    pub bundle_missing_keys: AtomicU64,
+    /// Since when blocks have been waiting for upload.
+    pub behind_since: Mutex<Option<Instant>>,
+    /// The first block that is known to lack a sound copy, and its time.
+    pub gap: Mutex<Option<(Height, TimestampNs)>>,
+}
+
+impl Progress {
+    pub fn count_object(&self, bytes: u64) {
+        self.objects.fetch_add(1, Relaxed);
+        self.bytes.fetch_add(bytes, Relaxed);
+    }
+
+    fn write_recovery_point(&self, text: &mut Exposition) {
+        let mut height = self.height.load(Relaxed);
+        let mut recovery_point = self.uploaded_at.load(Relaxed);
+        let mut lag = lock(&self.behind_since).map_or(0.0, |since| since.elapsed().as_secs_f64());
+        if let Some((first, began)) = *lock(&self.gap) {
+            height = height.min(first.0 - 1);
+            recovery_point = i64::try_from(began.0 / 1_000_000_000).unwrap_or(0);
+            lag = lag.max(Timestamp::now().as_duration().as_secs_f64() - began.0 as f64 / 1e9);
+        }
+        text.gauge(
+            "shanraq_archive_height",
+            "Last block up to which the archive has no known gap.",
+        )
+        .value(height);
+        text.gauge(
+            "shanraq_archive_lag_seconds",
+            "Age of the oldest block that is not in the archive, or is damaged there; 0 at a node that does not write.",
+        )
+        .value(lag);
+        text.gauge(
+            "shanraq_archive_recovery_point_timestamp_seconds",
+            "Time up to which a restore would succeed, as far as this node knows; 0 at a node that does not write.",
+        )
+        .value(recovery_point);
+    }
+}
+
+impl Counted for Progress {
+    fn write(&self, text: &mut Exposition) {
+        self.write_recovery_point(text);
+        text.counter(
+            "shanraq_archive_objects_total",
+            "Objects with blocks that this node wrote to the archive.",
+        )
+        .value(self.objects.load(Relaxed));
+        text.counter("shanraq_archive_bytes_total", "Bytes of those objects.")
+            .value(self.bytes.load(Relaxed));
+        text.counter(
+            "shanraq_archive_failures_total",
+            "Uploads, merges and scrubs that failed.",
+        )
+        .value(self.failures.load(Relaxed));
+        text.counter(
+            "shanraq_archive_repaired_blocks_total",
+            "Missing or damaged blocks that this node wrote again.",
+        )
+        .value(self.repaired_blocks.load(Relaxed));
+        text.gauge(
+            "shanraq_archive_scrub_timestamp_seconds",
+            "When this node last finished reading the whole archive; 0 until then.",
+        )
+        .value(self.scrubbed_at.load(Relaxed));
+        text.gauge(
+            "shanraq_archive_point_timestamp_seconds",
+            "When the newest sound base backup was made; 0 at a node that does not write.",
+        )
+        .value(self.point_at.load(Relaxed));
+        text.gauge(
+            "shanraq_archive_bundle_missing_keys",
+            "Data keys of this node that the newest recovery bundle lacks; 0 at a node that does not write.",
+        )
+        .value(self.bundle_missing_keys.load(Relaxed));
+    }
+}

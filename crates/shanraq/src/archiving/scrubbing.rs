@@ -1,0 +1,104 @@
+//! Schedules the scrubs of a writing node and limits their rate.
+
+use super::{Shared, lock};
+use archive::{ArchiveError, Line, ScrubEvent, Scrubber};
+use jiff::Timestamp;
+use ledger::Height;
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+const TICK: Duration = Duration::from_millis(200);
+/// Each request counts as at least this many bytes, which also limits the rate of requests.
+const REQUEST_BYTES: u64 = 64 << 10;
+/// Stores charge for requests and downloads, so the pause after a pass is this many times as long as the pass, within these bounds.
+const PAUSE_FACTOR: u32 = 20;
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_hours(24);
+const PAUSE_AFTER_FAILURE_MAX: Duration = Duration::from_mins(10);
+
+pub fn run(shared: &Shared) {
+    node::stand_back();
+    let (mut due, mut has_failed) = (Instant::now(), false);
+    while !shared.node.is_stopping() {
+        let uploaded = lock(&shared.uploaded).clone();
+        match uploaded {
+            None => {
+                *lock(&shared.progress.gap) = None;
+                due = Instant::now();
+            }
+            Some((line, until)) if shared.needs_scrub.swap(false, Relaxed) || due <= Instant::now() => {
+                let began = Instant::now();
+                let passed = pass(shared, &line, until);
+                let pause_max = if passed.is_ok() {
+                    PAUSE_MAX
+                } else {
+                    PAUSE_AFTER_FAILURE_MAX
+                };
+                due = Instant::now() + (PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, pause_max);
+                if let Err(error) = &passed {
+                    shared.progress.failures.fetch_add(1, Relaxed);
+                    if !has_failed {
+                        tracing::warn!(%error, "the archive could not be checked or repaired; the node will try again");
+                    }
+                }
+                has_failed = passed.is_err();
+            }
+            Some(_) => {}
+        }
+        std::thread::sleep(TICK);
+    }
+}
+
+fn pass(shared: &Shared, line: &Line, until: Height) -> Result<(), ArchiveError> {
+    let (store, blocks) = (shared.store()?, shared.node.blocks());
+    let mut scrubber = Scrubber {
+        store: &store,
+        line,
+        blocks: &*blocks,
+        keys: shared.node.keys(),
+        observer: &mut |event| observe(shared, &event),
+    };
+    if scrubber.run(until)? {
+        *lock(&shared.progress.gap) = None;
+        shared
+            .progress
+            .scrubbed_at
+            .store(Timestamp::now().as_second(), Relaxed);
+    }
+    Ok(())
+}
+
+fn observe(shared: &Shared, event: &ScrubEvent<'_>) -> ControlFlow<()> {
+    let progress = &shared.progress;
+    let limit_rate = |bytes: u64| {
+        let rate = shared.config.scrub_bytes_per_second.get();
+        std::thread::sleep(Duration::from_secs_f64(
+            bytes.max(REQUEST_BYTES) as f64 / rate as f64,
+        ));
+    };
+    match *event {
+        ScrubEvent::Read(bytes) => limit_rate(bytes),
+        ScrubEvent::Damaged(error) => tracing::warn!(%error, "an object in the archive is damaged"),
+        ScrubEvent::Gap(height) => {
+            let began = shared.node.blocks().read(height).map(|block| block.timestamp);
+            if lock(&progress.gap)
+                .replace((height, began.unwrap_or_default()))
+                .is_none()
+            {
+                tracing::warn!(code = "ARC-0015", %height, "blocks are missing or damaged in the archive; the node writes them again");
+            }
+        }
+        ScrubEvent::Repaired { blocks, bytes } => {
+            progress.count_object(bytes);
+            progress.repaired_blocks.fetch_add(blocks, Relaxed);
+        }
+        ScrubEvent::Closed => *lock(&progress.gap) = None,
+    }
+    // A requested scrub starts over, because this pass has left the lost objects behind.
+    let is_superseded = matches!(event, ScrubEvent::Read(_)) && shared.needs_scrub.load(Relaxed);
+    match shared.is_writing() && !is_superseded {
+        true => ControlFlow::Continue(()),
+        false => ControlFlow::Break(()),
+    }
+}

@@ -1,0 +1,140 @@
+//! Uploads new blocks and completeness records. Merges run on a thread of their own, so they never delay a new block.
+
+use super::{Shared, lock};
+use archive::{ArchiveError, Archiver, Merge};
+use jiff::Timestamp;
+use node::Members;
+use std::sync::Weak;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::{Duration, Instant};
+
+/// The lag is measured at least this often, whatever the upload interval.
+const TICK: Duration = Duration::from_millis(500);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
+const RECORD_INTERVAL: Duration = Duration::from_secs(10);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub fn run(shared: &Shared, merges: &Sender<Merge>) {
+    let progress = &shared.progress;
+    let (mut archiver, mut last_code, mut due) = (None, None, Instant::now());
+    loop {
+        let is_last = shared.is_stopping.load(Relaxed);
+        if shared.node.status().follows {
+            // After a promotion, the end of the archive must be looked up again.
+            archiver = None;
+            *lock(&shared.uploaded) = None;
+            *lock(&progress.behind_since) = None;
+            progress.uploaded_at.store(0, Relaxed);
+        } else {
+            if shared.node.blocks().head().0 > progress.height.load(Relaxed) {
+                lock(&progress.behind_since).get_or_insert_with(Instant::now);
+            }
+            if is_last || due <= Instant::now() {
+                let uploaded = upload(shared, &mut archiver, merges);
+                due = Instant::now()
+                    + uploaded
+                        .as_ref()
+                        .map_or(PAUSE_AFTER_FAILURE, |()| shared.config.interval);
+                report(shared, uploaded, &mut last_code);
+            }
+        }
+        if is_last {
+            return;
+        }
+        let wait = due.checked_duration_since(Instant::now());
+        std::thread::park_timeout(wait.map_or(TICK, |wait| wait.min(TICK)));
+    }
+}
+
+fn upload(
+    shared: &Shared,
+    archiver: &mut Option<Archiver>,
+    merges: &Sender<Merge>,
+) -> Result<(), ArchiveError> {
+    let (store, progress) = (shared.store()?, &shared.progress);
+    let archiver = archiver.get_or_insert_with(|| {
+        Archiver::new(store).refusing_other_ledgers(!shared.config.allow_other_ledgers)
+    });
+    // Both are taken before the upload, which then covers everything up to them.
+    let (settled, began) = (lock(&shared.settled).take(), Timestamp::now());
+    let done = archiver.upload(&*shared.node.blocks())?;
+    progress.height.store(done.height.0, Relaxed);
+    progress.objects.fetch_add(done.objects, Relaxed);
+    progress.bytes.fetch_add(done.bytes, Relaxed);
+    progress.uploaded_at.store(began.as_second(), Relaxed);
+    *lock(&progress.behind_since) = None;
+    *lock(&shared.uploaded) = archiver.line().map(|line| (line.clone(), done.height));
+    for merge in archiver.take_merges() {
+        let _ = merges.send(merge);
+    }
+    if let Some(until) = settled
+        && !archiver.record_completeness(until)?
+    {
+        shared.needs_scrub.store(true, Relaxed);
+    }
+    Ok(())
+}
+
+/// Logs a failure once for each error code in a row.
+fn report(shared: &Shared, uploaded: Result<(), ArchiveError>, last_code: &mut Option<String>) {
+    let Err(error) = uploaded else {
+        if last_code.take().is_some() {
+            tracing::info!("uploads to the archive work again");
+            // The store may have come back without its data.
+            shared.needs_scrub.store(true, Relaxed);
+        }
+        return;
+    };
+    shared.progress.failures.fetch_add(1, Relaxed);
+    let code = error.to_string().split(':').next().map(str::to_owned);
+    if std::mem::replace(last_code, code) != *last_code {
+        tracing::warn!(%error, "uploads to the archive fail; blocks stay in the journal, and bookings continue");
+    }
+}
+
+/// Runs merges until the uploader has ended.
+pub fn merge(shared: &Shared, due: &Receiver<Merge>) {
+    for merge in due {
+        match shared
+            .store()
+            .and_then(|store| merge.run(&store, &*shared.node.blocks()))
+        {
+            Ok(written) => written
+                .into_iter()
+                .for_each(|bytes| shared.progress.count_object(bytes)),
+            Err(error) => {
+                shared.progress.failures.fetch_add(1, Relaxed);
+                tracing::warn!(%error, "small objects of the archive were not merged; no block is affected");
+            }
+        }
+    }
+}
+
+/// Regularly establishes a time up to which every request is final. It has its own thread, because a stalled journal blocks it.
+pub fn settle(shared: &Shared, members: Option<&Weak<dyn Members>>) {
+    while !shared.node.is_stopping() {
+        let settled = shared
+            .is_writing()
+            .then(|| shared.node.settled_time().ok())
+            .flatten();
+        // A deposed writer does not know what its successor has booked.
+        match settled.filter(|_| members.is_none_or(is_confirmed_writer)) {
+            Some(time) => {
+                let mut settled = lock(&shared.settled);
+                *settled = settled.max(Some(time));
+                drop(settled);
+                std::thread::sleep(RECORD_INTERVAL);
+            }
+            None => std::thread::sleep(TICK),
+        }
+    }
+}
+
+fn is_confirmed_writer(members: &Weak<dyn Members>) -> bool {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let (Some(members), Ok(runtime)) = (members.upgrade(), runtime) else {
+        return false;
+    };
+    runtime.block_on(async { tokio::time::timeout(CONFIRM_TIMEOUT, members.confirm()).await == Ok(true) })
+}

@@ -1,0 +1,184 @@
+//! `shanraq backup keep|unpack`: writes and opens recovery bundles.
+
+use crate::archive_line::timelines;
+use crate::archive_store::StoreArgs;
+use crate::filling::read_keys;
+use crate::output;
+use anyhow::{Context, Result, anyhow, bail};
+use archive::{Chain, Kit, RecoveryKey, Shares, Store};
+use clap::Args;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use storage::{FileSystem, KeyRing, Storage};
+
+/// A bundle is meant for settings and secrets.
+const BYTES_MAX: u64 = 64 << 20;
+const ENTRIES_MAX: usize = 100_000;
+/// The name of the key file in a bundle.
+const KEYS: &str = "keys";
+
+#[derive(Debug, Args)]
+pub struct Keep {
+    /// The archive.
+    #[arg(long)]
+    to: String,
+    /// Which ledger, if the archive has several.
+    #[arg(long)]
+    ledger: Option<String>,
+    /// The ledger's data keys. They must decrypt the archive.
+    #[arg(long)]
+    key_file: PathBuf,
+    /// A directory whose files are included, such as the one with `cluster.toml` and `secrets/`. Symbolic links are followed.
+    #[arg(long)]
+    with: Option<PathBuf>,
+    /// Among how many people the recovery key is split.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
+    people: u8,
+    /// How many of them can use it. Default: all.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=99))]
+    needed: Option<u8>,
+}
+
+#[derive(Debug, Args)]
+pub struct Unpack {
+    /// The archive.
+    #[arg(long)]
+    from: String,
+    /// Which ledger, if the archive has several.
+    #[arg(long)]
+    ledger: Option<String>,
+    /// A file with the recovery key, or with as many of its lines as are needed.
+    #[arg(long)]
+    recovery_key_file: PathBuf,
+    /// A directory to create. The data keys are its file `keys`.
+    #[arg(long)]
+    out: PathBuf,
+}
+
+pub fn keep(keep: &Keep, store: &StoreArgs, json: bool) -> Result<()> {
+    let needed = keep.needed.unwrap_or(keep.people);
+    if needed > keep.people {
+        bail!("--needed: {needed} are more than --people {}", keep.people);
+    }
+    let keys = read_keys(&keep.key_file)?;
+    let mut files = Collector {
+        kit: Kit::from([(KEYS.to_owned(), std::fs::read(&keep.key_file)?)]),
+        ..Collector::default()
+    };
+    if let Some(directory) = &keep.with {
+        files.add_directory(directory, "files").context("--with")?;
+    }
+    let store = store.open(&keep.to)?;
+    let ledger = store.ledger(keep.ledger.as_deref())?;
+    require_keys_of_archive(&store, &ledger, &keys)?;
+    let recovery = RecoveryKey::draw();
+    store.keep_kit(&ledger, &recovery, &files.kit, &keys)?;
+    let (lines, files) = (recovery.lines(keep.people, needed), files.kit.len());
+    if json {
+        println!(
+            "{:#}",
+            json!({ "files": files, "needed": needed, "recovery_key": lines })
+        );
+    } else {
+        lines.iter().for_each(|line| println!("{line}"));
+        eprintln!("{files} files are kept; {needed} of these lines open them");
+    }
+    Ok(())
+}
+
+/// The keys must open the timeline that was written last. An abandoned timeline may have keys of its own.
+fn require_keys_of_archive(store: &Arc<Store>, ledger: &str, keys: &KeyRing) -> Result<()> {
+    let mut lines = timelines(store, ledger)?;
+    lines.sort_by_key(|(_, extent)| extent.recovery_point());
+    let check = |line| Chain::open(store.clone(), keys.clone(), line)?.check_keys();
+    let ((current, _), others) = lines
+        .split_last()
+        .context("--to: the archive has no blocks to check the keys against")?;
+    check(current).context("--key-file: these keys do not open the archive, so no bundle was written")?;
+    for (line, _) in others {
+        if let Err(error) = check(line) {
+            eprintln!("warning: these keys do not open timeline {}: {error}", line.name);
+        }
+    }
+    Ok(())
+}
+
+/// Gathers the files below a directory.
+#[derive(Default)]
+struct Collector {
+    kit: Kit,
+    bytes: u64,
+    entries: usize,
+    /// The directories that are being read, resolved, to detect a cycle of links.
+    open: Vec<PathBuf>,
+}
+
+impl Collector {
+    fn add_directory(&mut self, directory: &Path, name: &str) -> Result<()> {
+        let cannot_read = |path: &Path| format!("cannot read {}", path.display());
+        let resolved = directory.canonicalize().with_context(|| cannot_read(directory))?;
+        if self.open.contains(&resolved) {
+            bail!("{} links to a directory that contains it", directory.display());
+        }
+        self.open.push(resolved);
+        for entry in std::fs::read_dir(directory).with_context(|| cannot_read(directory))? {
+            let path = entry?.path();
+            let own = path.file_name().and_then(|name| name.to_str());
+            let own = own.with_context(|| format!("the name of {} is not valid UTF-8", path.display()))?;
+            let name = format!("{name}/{own}");
+            let metadata = std::fs::metadata(&path).with_context(|| cannot_read(&path))?;
+            self.entries += 1;
+            self.bytes += if metadata.is_file() { metadata.len() } else { 0 };
+            if self.bytes > BYTES_MAX || self.entries > ENTRIES_MAX {
+                bail!(
+                    "has more than {} MiB or {ENTRIES_MAX} files: name a smaller directory",
+                    BYTES_MAX >> 20
+                );
+            }
+            if metadata.is_dir() {
+                self.add_directory(&path, &name)?;
+            } else if metadata.is_file() {
+                self.kit
+                    .insert(name, std::fs::read(&path).with_context(|| cannot_read(&path))?);
+            } else {
+                eprintln!(
+                    "warning: {} is not a regular file and is left out",
+                    path.display()
+                );
+            }
+        }
+        self.open.pop();
+        Ok(())
+    }
+}
+
+pub fn unpack(unpack: &Unpack, store: &StoreArgs, json: bool) -> Result<()> {
+    let text = toml_file::read_to_string(&unpack.recovery_key_file).context("--recovery-key-file")?;
+    let shares = Shares::read(&text).map_err(|reason| anyhow!("--recovery-key-file: {reason}"))?;
+    let store = store.open(&unpack.from)?;
+    let unpacked = store.kit(&store.ledger(unpack.ledger.as_deref())?, &shares)?;
+    if unpack.out.exists() {
+        bail!("--out: {} is there already", unpack.out.display());
+    }
+    for (name, bytes) in &unpacked.kit {
+        if name.split('/').any(|part| part.is_empty() || part == "..") {
+            bail!("the bundle has a file with the invalid name {name:?}");
+        }
+        let path = unpack.out.join(name);
+        FileSystem.create_directory(path.parent().unwrap_or(&unpack.out))?;
+        FileSystem.replace(&path, bytes)?;
+    }
+    for number in &unpacked.unused_lines {
+        eprintln!("warning: line {number} belongs to another recovery key and was not used");
+    }
+    if !unpacked.is_newest {
+        eprintln!(
+            "warning: the archive has a newer bundle that these lines do not open, so these files may be outdated"
+        );
+    }
+    output::print(
+        &[json!({ "files": unpacked.kit.len(), "keys": unpack.out.join(KEYS) })],
+        json,
+    )
+}

@@ -1,0 +1,143 @@
+//! `shanraq backup verify`: reads every block, every base backup and the newest recovery bundle.
+
+use super::backup::moment;
+use crate::archive_line::timelines;
+use crate::commands::verify::hex;
+use crate::copying::progress;
+use crate::output;
+use anyhow::Result;
+use archive::{ArchiveError, Chain, Line, Point, PointChecker, Store};
+use journal::{BlockReader as _, Damage};
+use ledger::{Height, TimestampNs};
+use serde_json::json;
+use std::sync::Arc;
+use storage::KeyRing;
+
+/// Only this many problems are reported. A wrong key file would otherwise give one for each block.
+const PROBLEMS_MAX: usize = 100;
+
+/// What the scan of the blocks found.
+#[derive(Default)]
+struct Scanned {
+    /// How many blocks from the first on can be restored.
+    blocks: u64,
+    events: u64,
+    /// The time of the last of them.
+    until: Option<TimestampNs>,
+    problems: Vec<String>,
+}
+
+/// Returns false if anything is missing or damaged that has no sound copy. A store that does not respond is an error.
+pub fn run(store: &Arc<Store>, line: &Line, keys: &KeyRing, json: bool) -> Result<bool> {
+    let chain = Chain::open(store.clone(), keys.clone(), line)?;
+    let (points, damaged) = store.read_points(&line.ledger)?;
+    let Scanned {
+        blocks,
+        events,
+        mut until,
+        mut problems,
+    } = scan(&chain)?;
+    if problems.is_empty() {
+        until = until.max(chain.extent().recovery_point());
+        for damage in chain.damage() {
+            eprintln!("warning: {damage}. Another object has the same blocks");
+        }
+    }
+    problems.extend(damaged.iter().map(ToString::to_string));
+    problems.extend(check_points(store, &chain, keys, &points)?);
+    let bundle = store.bundle_state(&line.ledger, keys)?;
+    if let Some(object) = bundle.damaged {
+        problems.push(format!(
+            "ARC-0009: the recovery bundle {object} is damaged or missing; run `shanraq backup keep` again"
+        ));
+    } else if bundle.made.is_some() && !bundle.missing_keys.is_empty() {
+        eprintln!(
+            "warning: the newest recovery bundle is not known to hold all of these keys; run `shanraq backup keep` again"
+        );
+    }
+    problems
+        .iter()
+        .skip(1)
+        .for_each(|problem| eprintln!("shanraq: {problem}"));
+    let end = chain.extent().end;
+    let report = json!({
+        "ok": problems.is_empty(),
+        "blocks": blocks,
+        "events": events,
+        "points": points.len(),
+        "height": chain.head().0.to_string(),
+        "hash": end.map(|end| hex(&end.hash.0)),
+        "last_block": end.map(|end| moment(end.timestamp)),
+        "restorable_until": until.map(moment),
+        "problem": problems.first(),
+    });
+    output::print(&[report], json)?;
+    Ok(problems.is_empty())
+}
+
+fn scan(chain: &Chain) -> Result<Scanned> {
+    let (bar, mut scanned) = (progress("checking", chain.head()), Scanned::default());
+    for block in chain.blocks_skipping_damage(Height(1)) {
+        match block {
+            Ok(block) if scanned.problems.is_empty() => {
+                scanned.blocks += 1;
+                scanned.events += block
+                    .entries
+                    .iter()
+                    .map(|entry| entry.results.events() as u64)
+                    .sum::<u64>();
+                scanned.until = Some(block.last_event_timestamp());
+                bar.set_position(block.height.0);
+            }
+            Ok(block) => bar.set_position(block.height.0),
+            Err(
+                error @ ArchiveError::Damaged {
+                    height: Height(1),
+                    damage: Damage::Key(_),
+                    ..
+                },
+            ) => {
+                scanned
+                    .problems
+                    .push(format!("{error}. Or the key file is another ledger's"));
+                break;
+            }
+            Err(error) if error.is_damage() => scanned.problems.push(error.to_string()),
+            Err(error) => return Err(error.into()),
+        }
+        if scanned.problems.len() >= PROBLEMS_MAX {
+            break;
+        }
+    }
+    bar.finish_and_clear();
+    scanned.problems.dedup();
+    Ok(scanned)
+}
+
+/// Each base backup must have sound files, and stand at a block of some timeline.
+fn check_points(store: &Arc<Store>, chain: &Chain, keys: &KeyRing, points: &[Point]) -> Result<Vec<String>> {
+    let ledger = &chain.line().ledger;
+    let mut others = Vec::new();
+    for (line, _) in timelines(store, ledger)?
+        .iter()
+        .filter(|(line, _)| line != chain.line() && !points.is_empty())
+    {
+        others.push(Chain::open(store.clone(), keys.clone(), line)?);
+    }
+    let (mut checker, mut problems) = (PointChecker::new(store, ledger)?, Vec::new());
+    for point in points {
+        problems.extend(checker.check(point)?.map(|damage| damage.to_string()));
+        let holds = |chain: &Chain| {
+            chain
+                .block(point.height)
+                .is_ok_and(|block| point.is_of(block.hash))
+        };
+        if !holds(chain) && !others.iter().any(holds) {
+            let (object, height) = (point.object(ledger), point.height);
+            problems.push(format!(
+                "ARC-0010: {object}: block {height} of this base backup is missing from the archive"
+            ));
+        }
+    }
+    Ok(problems)
+}

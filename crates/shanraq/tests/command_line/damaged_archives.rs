@@ -1,0 +1,235 @@
+//! Property: on a randomly damaged archive, every `backup` and `restore` command gives the right books or fails naming the damage, and none
+//! reduces what can be restored. `SHANRAQ_SEEDS` sets the number of seeds.
+
+use crate::backups::Bank;
+use crate::damage::{Prefix, Snapshot, damage, files, intact_prefix, is_in, snapshot};
+use crate::support::{Node, Said, eventually, shanraq};
+use archive::{ArchivePlace, Archiver, Store};
+use journal::{BlockReader, Journal, LocalJournal, LocalOptions};
+use ledger::TimestampNs;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde_json::Value;
+use std::fs::{self, File};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use storage::{FileSystem, KeyRing};
+
+const TRANSFERS: u32 = 12;
+
+/// A stopped ledger in which transfer n credits 2^n to account 2, so that a balance shows exactly which transfers are there.
+struct Books {
+    bank: Bank,
+    /// The block and the time of each transfer.
+    transfers: Vec<(u64, String)>,
+}
+
+impl Books {
+    fn new() -> Self {
+        let bank = Bank::new();
+        let start = || bank.serve_with("data", "[node]\nsnapshot_rows = 1\nindex_flush_rows = 1\n");
+        let node = start();
+        node.does("account create --id 1 --ledger 1 --code 1");
+        node.does("account create --id 2 --ledger 1 --code 1");
+        let book = |n: u32| {
+            node.does(&format!(
+                "transfer create --id {} --debit 1 --credit 2 --ledger 1 --code 1 --amount {}",
+                n + 1,
+                1 << n
+            ));
+            let stamp = number(&node.get(&format!("/v1/transfers/{}", n + 1))["timestamp"]);
+            let time = jiff::Timestamp::from_nanosecond(stamp.into()).expect("a time");
+            (number(&node.get("/status")["height"]), time.to_string())
+        };
+        let transfers = (0..TRANSFERS).map(book).collect();
+        eventually(|| !files(&bank.path("data/snapshots")).is_empty());
+        drop(node);
+        fs::copy(bank.path("data/keys"), bank.path("keys")).expect("a copy");
+        let books = Self { bank, transfers };
+        // A base backup needs an index that has caught up with the snapshot.
+        eventually(|| {
+            books.create().json()[0]["point"].is_string() || {
+                books
+                    .bank
+                    .serve_with("data", "[node]\nindex_flush_rows = 1\n")
+                    .does("transfer get 1");
+                false
+            }
+        });
+        books
+    }
+
+    fn blocks(&self) -> Arc<dyn BlockReader> {
+        let keys = KeyRing::read_file(&FileSystem, &self.bank.path("keys")).expect("the keys");
+        let opened = LocalJournal::open(
+            Arc::new(FileSystem),
+            &self.bank.path("data/journal"),
+            keys,
+            LocalOptions::default(),
+        );
+        opened.expect("the journal").0.reader()
+    }
+
+    /// Runs `shanraq backup` with these words, followed by the archive.
+    fn backup(&self, words: &str) -> Said {
+        let mut command = shanraq();
+        command
+            .current_dir(self.bank.path(""))
+            .args(["backup", "--json"])
+            .args(words.split(' '));
+        Said::of(command.arg(self.bank.url()))
+    }
+
+    fn create(&self) -> Said {
+        self.backup("create --dir data --to")
+    }
+
+    /// Replaces the archive with one of small and merged objects that are old enough to expire, two base backups and a bundle.
+    fn archive_again(&self, random: &mut StdRng) {
+        let root = self.bank.path("archive");
+        fs::remove_dir_all(&root)
+            .and_then(|()| fs::create_dir(&root))
+            .expect("an empty archive");
+        let store = Arc::new(Store::open(&ArchivePlace::at(&self.bank.url())).expect("a store"));
+        let (blocks, mut archiver, mut height) = (self.blocks(), Archiver::new(store).merging(3), 0);
+        while height < blocks.head().0 {
+            height = blocks.head().0.min(height + random.random_range(1..3));
+            archiver.archive(&Prefix(&*blocks, height)).expect("an upload");
+        }
+        archiver.record_completeness(TimestampNs(1)).expect("a record");
+        drop(blocks);
+        self.create().json();
+        self.backup("name audit --from").json();
+        self.create().json();
+        let lines = self.backup("keep --key-file keys --to").json()["recovery_key"][0].clone();
+        fs::write(self.bank.path("recovery-key"), lines.as_str().expect("a line")).expect("a file");
+        for file in files(&root) {
+            let two_days_ago = SystemTime::now() - Duration::from_hours(48);
+            File::open(file)
+                .and_then(|file| file.set_modified(two_days_ago))
+                .expect("an old file");
+        }
+    }
+
+    /// Restores the first `count` transfers by a random kind of target. It must succeed if their blocks are `intact`.
+    fn check_restore(&self, count: u32, intact: u64, random: &mut StdRng) {
+        let (height, time) = &self.transfers[count as usize - 1];
+        let targets = [
+            ["--height", &height.to_string()],
+            ["--at", time],
+            ["--after-transfer", &count.to_string()],
+        ];
+        let target = &targets[random.random_range(0..targets.len())];
+        let restored = self
+            .bank
+            .restore("restored", &[&["--test"], &target[..]].concat());
+        if restored.code == 0 {
+            let nodes = [Node::at(&self.bank.path("restored")), self.bank.past(target)];
+            for node in nodes {
+                assert_eq!(
+                    number(&node.get("/v1/accounts/2")["credits_posted"]),
+                    (1 << count) - 1,
+                    "{target:?}"
+                );
+            }
+        } else {
+            assert!(
+                *height > intact,
+                "{intact} blocks are intact: {target:?} {restored:#?}"
+            );
+            names_damage(&restored);
+        }
+        let _ = fs::remove_dir_all(self.bank.path("restored"));
+    }
+
+    /// How many blocks `backup verify` finds restorable. It may succeed only if all blocks and base backups are sound.
+    fn check_verify(&self, sound: &Snapshot, head: u64) -> u64 {
+        let verified = self.backup("verify --key-file keys --from");
+        let report: Value = serde_json::from_str(&verified.out).expect("a report");
+        let blocks = report[0]["blocks"].as_u64().expect("a count");
+        let now = snapshot(&self.bank.path("archive"));
+        let mut backups = sound.iter().filter(|(path, _)| is_in(path, "files"));
+        match verified.code {
+            0 => assert!(
+                blocks == head && backups.all(|(path, bytes)| now.get(path) == Some(bytes)),
+                "{verified:#?}"
+            ),
+            _ => names_damage(&verified),
+        }
+        blocks
+    }
+
+    fn check(&self, foreign: &Snapshot, random: &mut StdRng) {
+        self.archive_again(random);
+        let root = self.bank.path("archive");
+        let sound = snapshot(&root);
+        println!("{:#?}", damage(&root, foreign, random));
+        let (intact, head) = (
+            intact_prefix(&*self.blocks(), &sound, &snapshot(&root)),
+            self.blocks().head().0,
+        );
+        let restorable = self.check_verify(&sound, head);
+        assert!(restorable >= intact);
+        self.check_restore(random.random_range(1..=TRANSFERS), restorable, random);
+
+        for words in ["list --from", "status --from", "points --from", "expire --from"] {
+            self.backup(words).json();
+        }
+        for words in [
+            "name later --from",
+            "unpack --recovery-key-file recovery-key --out unpacked --from",
+            "keep --key-file keys --to",
+        ] {
+            let said = self.backup(words);
+            assert!(
+                said.code == 0 || said.err.contains("ARC-00") || said.err.contains("no point"),
+                "{said:#?}"
+            );
+        }
+        if let Ok(keys) = fs::read(self.bank.path("unpacked/keys")) {
+            assert!(keys == fs::read(self.bank.path("keys")).expect("the keys"));
+            fs::remove_dir_all(self.bank.path("unpacked")).expect("it exists");
+        }
+        assert!(
+            self.check_verify(&sound, head) >= restorable,
+            "a command reduced what can be restored"
+        );
+        self.check_restore(TRANSFERS, restorable, random);
+
+        for words in [
+            "create --dir data --to",
+            "expire --remove-damaged --from",
+            "keep --key-file keys --to",
+            "verify --key-file keys --from",
+        ] {
+            self.backup(words).json();
+        }
+        self.check_restore(TRANSFERS, head, random);
+    }
+}
+
+fn number(text: &Value) -> u64 {
+    text.as_str()
+        .and_then(|text| text.parse().ok())
+        .expect("a number")
+}
+
+#[track_caller]
+fn names_damage(said: &Said) {
+    let codes = ["ARC-0003", "ARC-0004", "ARC-0009", "ARC-0010"];
+    assert!(
+        codes
+            .iter()
+            .any(|code| said.err.contains(code) || said.out.contains(code)),
+        "{said:#?}"
+    );
+}
+
+#[test]
+fn every_command_gives_the_right_books_or_names_the_damage() {
+    let (books, foreign) = (Books::new(), snapshot(&Bank::lost().path("archive")));
+    for seed in 0..std::env::var("SHANRAQ_SEEDS").map_or(8, |seeds| seeds.parse().expect("a number")) {
+        println!("seed {seed}");
+        books.check(&foreign, &mut StdRng::seed_from_u64(seed));
+    }
+}

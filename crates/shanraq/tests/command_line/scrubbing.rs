@@ -1,0 +1,93 @@
+//! A running node notices what happens to its archive, repairs it, and reports it in its metrics.
+
+use crate::backups::Bank;
+use crate::damage::{files, is_in};
+use crate::support::{Node, eventually};
+use std::fs;
+
+fn metric(node: &Node, name: &str) -> f64 {
+    let metrics = node.get_text("/metrics");
+    let value = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix(&format!("shanraq_archive_{name} ")));
+    value.expect("the metric exists").parse().expect("a number")
+}
+
+/// A restored ledger with two timelines, whose node has not started yet.
+fn bank() -> Bank {
+    let bank = Bank::lost();
+    bank.restore("data", &["--after-transfer", "4"]).json();
+    bank
+}
+
+#[test]
+fn a_wiped_archive_is_written_again_while_the_ledger_is_idle() {
+    let bank = bank();
+    let node = bank.serve_with("data", "interval = \"50ms\"\n");
+    eventually(|| metric(&node, "scrub_timestamp_seconds") > 0.0);
+    assert!(metric(&node, "repaired_blocks_total") < 1.0);
+    let ledger = fs::read_dir(bank.path("archive"))
+        .expect("an archive")
+        .next()
+        .expect("a ledger");
+    fs::rename(ledger.expect("a ledger").path(), bank.path("lost")).expect("it can be moved");
+
+    let height = metric(&node, "height");
+    eventually(|| metric(&node, "repaired_blocks_total") >= height);
+    eventually(|| metric(&node, "lag_seconds") <= 0.0);
+    drop(node);
+    bank.restore("again", &[]).json();
+    assert_eq!(bank.balance("again"), 1_111);
+}
+
+#[test]
+fn a_gap_that_cannot_be_repaired_counts_as_lag() {
+    let bank = bank();
+    let first = files(&bank.path("archive")).swap_remove(0);
+    fs::write(&first, b"").expect("it can be emptied");
+    // A file in the place of the folder for repair copies makes every repair fail.
+    let blocker = first
+        .ancestors()
+        .nth(2)
+        .expect("the ledger's folder")
+        .join("merged");
+    fs::write(&blocker, b"").expect("a file");
+
+    let node = bank.serve("data");
+    eventually(|| metric(&node, "failures_total") > 0.0);
+    assert!(metric(&node, "height") < 1.0 && metric(&node, "lag_seconds") > 0.0);
+    fs::remove_file(&blocker).expect("it exists");
+    eventually(|| metric(&node, "height") > 1.0 && metric(&node, "lag_seconds") <= 0.0);
+    assert!(fs::read(&first).expect("it is still there").is_empty());
+}
+
+#[test]
+fn the_node_reports_keys_that_the_newest_bundle_lacks() {
+    let bank = bank();
+    let keys = bank.path("data/keys").display().to_string();
+    let missing_keys = |expected: f64| {
+        let node = bank.serve("data");
+        eventually(|| metric(&node, "scrub_timestamp_seconds") > 0.0);
+        eventually(|| (metric(&node, "bundle_missing_keys") - expected).abs() < 0.5);
+    };
+    let keep = || {
+        bank.backup(&["keep", "--json", "--to", &bank.url(), "--key-file", &keys])
+            .json()
+    };
+    missing_keys(1.0);
+    keep();
+    let first = fs::read_to_string(&keys).expect("a key file");
+    fs::write(
+        &keys,
+        format!("{}\n2 {}\n", first.lines().nth(1).expect("a key"), "7".repeat(64)),
+    )
+    .expect("a rotated key file");
+    missing_keys(1.0);
+    keep();
+    missing_keys(0.0);
+    let newest = files(&bank.path("archive"))
+        .into_iter()
+        .rfind(|file| is_in(file, "kit"));
+    fs::write(newest.expect("a bundle"), b"damaged").expect("it can be written");
+    missing_keys(2.0);
+}

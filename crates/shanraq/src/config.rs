@@ -59,6 +59,8 @@ pub struct AccessConfig {
     /// What is kept of the first administrator's key: its id, the number of a data key, and a hash. Nobody gets in without a key then.
     /// Default: none; everybody gets in until `shanraq access init`.
     pub administrator: Option<String>,
+    /// The URLs of the identity providers from which TLS 1.2 is accepted. Default: none.
+    pub tls12_issuers: Vec<String>,
 }
 
 impl AccessConfig {
@@ -409,6 +411,7 @@ impl Config {
         if let Some(traces) = &self.traces {
             traces.check()?;
         }
+        topology::check_tls12_issuers("access.tls12_issuers", &self.access.tls12_issuers)?;
         let positive = [
             ("server.default_timeout_ms", self.server.default_timeout_ms),
             ("server.timeout_max_ms", self.server.timeout_max_ms),
@@ -503,6 +506,7 @@ impl Config {
             balancers: self.server.balancers.clone(),
             tls: self.protection.server(callers),
             relying_party: self.server.public_url.clone(),
+            tls12_issuers: self.access.tls12_issuers.clone(),
             counted: CertificateEnds::of(self)
                 .into_iter()
                 .chain([PartTimes::counted()])
@@ -510,10 +514,17 @@ impl Config {
             traces: self.traces.as_ref().map(|traces| api::TraceOptions {
                 collector: traces.collector.clone(),
                 share: traces.share(),
-                tls: self.protection.others(),
+                tls: self.collector_tls(traces),
             }),
             ..api::ApiConfig::default()
         }
+    }
+
+    fn collector_tls(&self, traces: &Traces) -> Tls {
+        let tls = self.protection.others();
+        // The exporter resolves the URL again, and reports a failure.
+        let resolved = tls.for_url(&traces.collector).unwrap_or(tls);
+        resolved.allowing_tls12(traces.allow_tls12)
     }
 }
 

@@ -235,9 +235,14 @@ fn is_said_twice(message: &str) -> bool {
 fn patroni(line: &str) -> Option<Said> {
     let moment = moment::parse(line.get(..23)?)?;
     let (level, message) = line.get(24..)?.split_once(": ")?;
+    // Every member logs this on every loop while all is well.
+    let level = match message.starts_with("no action. ") {
+        true => Level::Debug,
+        false => Level::named(level)?,
+    };
     Some(Said {
         moment: Some(moment),
-        level: Some(Level::named(level)?),
+        level: Some(level),
         message: message.to_owned(),
         more: Fields::new(),
     })
@@ -337,6 +342,19 @@ mod tests {
         );
         assert_eq!(read("[WARNING]  (7) : Server b/s is DOWN"), Level::Debug);
         assert_eq!(read("[ALERT]    (7) : config : error"), Level::Error);
+    }
+
+    #[test]
+    fn patroni_s_idle_loop_is_debug_output() {
+        let level = |message| read("patroni", &format!("2026-12-22 07:54:11,773 INFO: {message}")).level;
+        assert_eq!(
+            level("no action. I am (h1), the leader with the lock"),
+            Level::Debug
+        );
+        assert_eq!(
+            level("promoted self to leader by acquiring session lock"),
+            Level::Info
+        );
     }
 
     #[test]

@@ -4,7 +4,7 @@
 pub const INDEX_TEMPLATE: &str = include_str!("../store/index-template.json");
 /// For how long Elasticsearch keeps them (ILM).
 pub const LIFECYCLE_ELASTICSEARCH: &str = include_str!("../store/lifecycle-elasticsearch.json");
-/// For how long OpenSearch does (ISM).
+/// For how long OpenSearch does (ISM). It has no `force_merge`, which would block writes of lines that arrive late.
 pub const LIFECYCLE_OPENSEARCH: &str = include_str!("../store/lifecycle-opensearch.json");
 /// What is often looked for, by name.
 pub const SEARCHES: &str = include_str!("../store/searches.json");

@@ -78,15 +78,23 @@ impl Exporter {
     async fn send(&mut self, requests: Vec<TracedRequest>) {
         let count = requests.len() as u64;
         let message = spans::message(&self.resources, requests);
-        let refusal = match timeout(TAKE_WITHIN, self.collector.export(message)).await {
-            Ok(Ok(_)) => {
-                self.counters.sent.fetch_add(count, Ordering::Relaxed);
-                return;
+        let scopes = message.resource_spans.iter().flat_map(|node| &node.scope_spans);
+        let spans: u64 = scopes.map(|scope| scope.spans.len() as u64).sum();
+        let (dropped, refusal) = match timeout(TAKE_WITHIN, self.collector.export(message)).await {
+            Ok(Ok(answer)) => {
+                let partial = answer.into_inner().partial_success.unwrap_or_default();
+                let rejected = u64::try_from(partial.rejected_spans).unwrap_or(0).min(spans);
+                // The collector does not say which spans it rejected, so the same share of the requests counts as dropped.
+                ((count * rejected).div_ceil(spans.max(1)), partial.error_message)
             }
-            Ok(Err(status)) => status.to_string(),
-            Err(_) => "it does not answer".to_owned(),
+            Ok(Err(status)) => (count, status.to_string()),
+            Err(_) => (count, "it does not answer".to_owned()),
         };
-        self.counters.refused.fetch_add(count, Ordering::Relaxed);
+        self.counters.sent.fetch_add(count - dropped, Ordering::Relaxed);
+        if dropped == 0 {
+            return;
+        }
+        self.counters.refused.fetch_add(dropped, Ordering::Relaxed);
         if self
             .complained
             .is_none_or(|last| last.elapsed() >= COMPLAIN_EVERY)
@@ -94,7 +102,8 @@ impl Exporter {
             self.complained = Some(Instant::now());
             tracing::warn!(
                 reason = refusal,
-                "the collector of traces takes none; nothing waits for it"
+                dropped,
+                "the collector did not accept some traces, and they are dropped"
             );
         }
     }

@@ -9,7 +9,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
 };
 use opentelemetry_proto::tonic::collector::trace::v1::{
-    ExportTraceServiceRequest, ExportTraceServiceResponse,
+    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
@@ -40,7 +40,7 @@ impl Told {
     }
 }
 
-/// A collector that speaks OTLP over gRPC.
+/// A collector that speaks OTLP over gRPC. Once nobody listens to it, it rejects every span in a partial success.
 struct Collector(mpsc::UnboundedSender<Told>);
 
 #[tonic::async_trait]
@@ -49,6 +49,7 @@ impl TraceService for Collector {
         &self,
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
+        let mut rejected_spans = 0;
         for told in request.into_inner().resource_spans {
             let attributes = told.resource.unwrap().attributes;
             let node = attributes.into_iter().find(|it| it.key == "service.instance.id");
@@ -58,10 +59,14 @@ impl TraceService for Collector {
             };
             for span in told.scope_spans.into_iter().flat_map(|scope| scope.spans) {
                 let node = node.clone();
-                let _ = self.0.send(Told { node, span });
+                rejected_spans += i64::from(self.0.send(Told { node, span }).is_err());
             }
         }
-        Ok(Response::new(ExportTraceServiceResponse::default()))
+        let partial_success = Some(ExportTracePartialSuccess {
+            rejected_spans,
+            error_message: String::new(),
+        });
+        Ok(Response::new(ExportTraceServiceResponse { partial_success }))
     }
 }
 
@@ -317,6 +322,26 @@ async fn when_everything_is_slow_a_few_say_why_and_the_rest_is_counted_while_a_s
             return;
         }
         assert!(Instant::now() < until, "the silent collector is given up");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spans_rejected_in_a_partial_success_count_as_dropped() {
+    let (address, told) = collector().await;
+    drop(told);
+    let (server, _) = member_with(WriterLocation::Here, traced(address, true)).await;
+    let account = r#"{"accounts":[{"id":1,"ledger":7,"code":1}]}"#;
+    server.post("/v1/accounts", account).await.ok();
+    let until = Instant::now() + LONG;
+    loop {
+        let metrics = server.get("/metrics").await;
+        let metrics = metrics.text();
+        assert!(metrics.contains("\nshanraq_traces_sent_total 0\n"), "{metrics}");
+        if !metrics.contains("shanraq_traces_dropped_total{reason=\"not_taken\"} 0\n") {
+            return;
+        }
+        assert!(Instant::now() < until, "{metrics}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -61,7 +61,7 @@ fn elasticsearch(store: &LogStore, days: u32) -> Result<bool> {
 /// A policy that is there is changed only by who has seen it.
 fn opensearch(store: &LogStore, days: u32) -> Result<bool> {
     let mut policy: Value = serde_json::from_str(LIFECYCLE_OPENSEARCH)?;
-    policy["policy"]["states"][1]["transitions"][0]["conditions"]["min_index_age"] =
+    policy["policy"]["states"][0]["transitions"][0]["conditions"]["min_index_age"] =
         format!("{days}d").into();
     let mut path = format!("/_plugins/_ism/policies/{NAME}");
     let present = store.ask(&path, Question::Get)?;

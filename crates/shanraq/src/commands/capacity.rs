@@ -67,7 +67,9 @@ pub fn run(args: &CapacityArgs) -> Result<bool> {
         ends_at: most.and_then(|(mut labels, _)| labels.remove("part")),
     };
     if capacity.resources.is_empty() {
-        bail!("--monitor: it has no figures of three days yet");
+        bail!(
+            "there is no forecast yet: Prometheus answers, but it needs three days of the cluster's history"
+        );
     }
     match args.json {
         true => println!("{}", serde_json::to_string_pretty(&capacity)?),

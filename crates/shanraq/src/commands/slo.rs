@@ -1,6 +1,6 @@
 //! `shanraq slo`: whether the ledger kept its objectives, month by month.
 
-use crate::objectives::{Account, Period, account};
+use crate::objectives::{Account, Kept, Period, account};
 use crate::prometheus::MonitorArgs;
 use anyhow::{Result, bail};
 use clap::Args;
@@ -30,7 +30,7 @@ pub fn run(args: &SloArgs) -> Result<bool> {
     let accounts = accounts.collect::<Result<Vec<Account>>>()?;
     let is_known = |account: &Account| !account.objectives.is_empty() || account.probe.is_some();
     if !accounts.iter().any(is_known) {
-        bail!("--monitor: it has no figures of a ledger yet");
+        bail!("Prometheus has no requests of a ledger yet; a new cluster has them after about a minute");
     }
     match args.json {
         true => println!("{}", serde_json::to_string_pretty(&accounts)?),
@@ -60,15 +60,23 @@ fn print(account: &Account) {
     }
     for kept in &account.objectives {
         println!(
-            "  {:<13} {:>9.4} %   of {} requests ({}); wanted {} %, budget left {:.0} %",
+            "  {:<13} {:>9.4} %   of {} requests ({}); wanted {} %, {}",
             kept.objective,
             kept.reached * 100.0,
             kept.requests,
             kept.operations,
             kept.target * 100.0,
-            kept.budget_left * 100.0
+            budget(kept)
         );
     }
+}
+
+fn budget(kept: &Kept) -> String {
+    if kept.budget_left >= 0.0 {
+        return format!("budget left {:.0} %", kept.budget_left * 100.0);
+    }
+    let allowed = kept.requests * (1.0 - kept.target);
+    format!("budget used up: {} missed, {allowed:.1} allowed", kept.missed)
 }
 
 /// In two units at the most.
@@ -79,5 +87,25 @@ fn span(seconds: f64) -> String {
         60..3_600 => format!("{} min {} s", whole / 60, whole % 60),
         3_600..86_400 => format!("{} h {} min", whole / 3_600, whole % 3_600 / 60),
         _ => format!("{} d {} h", whole / 86_400, whole % 86_400 / 3_600),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overspent_budget_is_shown_in_requests() {
+        let kept = |missed: f64| Kept {
+            objective: "availability",
+            operations: "book".to_owned(),
+            requests: 20_000.0,
+            missed,
+            target: 0.999_9,
+            reached: 1.0 - missed / 20_000.0,
+            budget_left: 1.0 - missed / 2.0,
+        };
+        assert_eq!(budget(&kept(1.0)), "budget left 50 %");
+        assert_eq!(budget(&kept(5_462.0)), "budget used up: 5462 missed, 2.0 allowed");
     }
 }

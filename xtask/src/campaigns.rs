@@ -111,6 +111,9 @@ pub struct AlertsOptions {
     /// Take the cluster that an earlier run left, if it is healthy, and leave it running.
     #[arg(long)]
     pub keep: bool,
+    /// Instead of the faults: leave a new cluster idle for this long, then lose one host, and check every notification.
+    #[arg(long)]
+    pub idle_minutes: Option<u64>,
 }
 
 /// From which program.
@@ -249,6 +252,9 @@ pub fn alerts(options: &AlertsOptions) -> Result<()> {
     let mut command = Command::new(built("checks")?);
     command.arg("alerts").arg("--binary").arg(binary);
     command.arg("--out").arg(target_folder().join("alerts.md"));
+    if let Some(minutes) = options.idle_minutes {
+        command.arg("--idle-minutes").arg(minutes.to_string());
+    }
     if let Some(faults) = &options.faults {
         command.args(["--faults", faults]);
     }

@@ -46,16 +46,7 @@ impl Arena {
         if let Some(arena) = Self::running(directory, program).filter(|_| keep) {
             return Ok(arena);
         }
-        if directory.exists() {
-            ensure!(
-                directory.join("cluster.toml").exists() || directory.read_dir()?.next().is_none(),
-                "--dir: {} holds something else than a cluster",
-                directory.display()
-            );
-            end(program, directory)?;
-            disks::unmount(&directory.canonicalize()?)?;
-            std::fs::remove_dir_all(directory)?;
-        }
+        clear(directory, program)?;
         describe(directory, program, make)?;
         let mut command = Command::new(program);
         command.args(["cluster", "up", "--hosts", "netns", "--detach"]);
@@ -290,6 +281,21 @@ impl Arena {
     }
 }
 
+/// Ends and removes what an earlier campaign left in a directory.
+pub(crate) fn clear(directory: &Path, program: &Path) -> Result<()> {
+    if directory.exists() {
+        ensure!(
+            directory.join("cluster.toml").exists() || directory.read_dir()?.next().is_none(),
+            "--dir: {} holds something else than a cluster",
+            directory.display()
+        );
+        end(program, directory)?;
+        disks::unmount(&directory.canonicalize()?)?;
+        std::fs::remove_dir_all(directory)?;
+    }
+    Ok(())
+}
+
 fn copy_files(from: &Path, to: &Path) -> Result<()> {
     for file in std::fs::read_dir(from)? {
         let file = file?;
@@ -324,14 +330,14 @@ fn describe(directory: &Path, program: &Path, make: Make) -> Result<()> {
     Ok(())
 }
 
-fn end(program: &Path, directory: &Path) -> Result<()> {
+pub(crate) fn end(program: &Path, directory: &Path) -> Result<()> {
     let mut command = Command::new(program);
     finish(command.args(["cluster", "down", "--dir"]).arg(directory)).context("the cluster does not end")?;
     Ok(())
 }
 
 /// Runs it to its end and gives what it said.
-fn finish(command: &mut Command) -> Result<String> {
+pub(crate) fn finish(command: &mut Command) -> Result<String> {
     let output = command
         .output()
         .with_context(|| format!("cannot run {command:?}"))?;

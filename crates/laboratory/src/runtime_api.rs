@@ -65,6 +65,8 @@ pub fn drain(topology: &Topology, name: &HostName, out: bool) -> Result<(), Clus
             changes.push(("nodes", state));
         }
         changes.push(("writer", state));
+        // The backup servers of all pools follow this one. Earlier releases did not render it.
+        changes.push(("patient", state));
         changes.extend(topology.ports.balancer_readers.map(|_| ("readers", state)));
         // Connections are led to the writer whatever its state is, unless it has no weight.
         changes.push(("http2", if out { "weight 0%" } else { "weight 100%" }));
@@ -73,7 +75,8 @@ pub fn drain(topology: &Topology, name: &HostName, out: bool) -> Result<(), Clus
         for (pool, change) in &changes {
             let path = socket(balancer);
             let answer = command(&path, &format!("set server {pool}/{name} {change}"))?;
-            if !answer.trim().is_empty() {
+            let is_older = *pool == "patient" && answer.starts_with("No such backend");
+            if !answer.trim().is_empty() && !is_older {
                 return Err(ClusterError::Endpoint {
                     endpoint: path.display().to_string(),
                     problem: answer.trim().to_owned(),

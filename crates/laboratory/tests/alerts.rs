@@ -1,6 +1,10 @@
 //! What Prometheus and Alertmanager say to the files that are rendered for them, and every alert under figures that raise it and under such
 //! that do not.
 
+#[path = "alerts/delivery.rs"]
+mod delivery;
+#[path = "alerts/situations.rs"]
+mod situations;
 mod support;
 
 use std::collections::BTreeSet;
@@ -142,11 +146,11 @@ const CASES: &[Case] = &[
     case("PrimaryChanged", 3, &["patroni_postgres_timeline{host=\"h1\"} 1+0x10 0x9", "patroni_postgres_timeline{host=\"h2\"} 1+0x10 2+0x9"], &["patroni_postgres_timeline{host=\"h1\"} 2+0x20"]),
     // 2 % fail; a small share does not matter for a page, nor do nine of a few hundred.
     case("RequestsFail", 30, &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"503\"} 0+300x900"], &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"503\"} 0+1x900"]),
-    // 0.05 %.
-    case("RequestsFailNowAndThen", 180, &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"504\"} 0+8x900"], &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"400\"} 0+8x900"]),
-    case("RequestsAreSlow", 30, &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+12000x900"], &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+14990x900"]),
-    // 4 %.
-    case("RequestsAreSlowNowAndThen", 180, &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+14400x900"], &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+14990x900"]),
+    // 0.27 % for over three hours is 0.04 % of a day.
+    case("RequestsFailNowAndThen", 200, &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"504\"} 0+40x900"], &[BOOKINGS, "shanraq_api_requests_total{operation=\"POST /v1/transfers\", code=\"400\"} 0+40x900"]),
+    case("RequestsAreSlow", 60, &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+12000x900"], &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+14990x900"]),
+    // 30 % for three hours is 4 % of a day.
+    case("RequestsAreSlowNowAndThen", 180, &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+10500x900"], &[ANSWERS, BOOKINGS, "shanraq_api_request_seconds_bucket{operation=\"POST /v1/transfers\", le=\"0.050000\"} 0+14990x900"]),
     case("RequestsAreRefused", 15, &[BOOKINGS, "shanraq_api_requests_total{operation=\"Submit\", code=\"resource_exhausted\"} 0+1000x900"], &[BOOKINGS, "shanraq_api_requests_total{operation=\"GET /readyz\", code=\"503\"} 0+1000x900"]),
     case("NodeBehind", 5, &["shanraq_height{host=\"h1\"} 0+100x30", "shanraq_height{host=\"h2\"} 5+0x30"], &["shanraq_height{host=\"h1\"} 0+100x30", "shanraq_height{host=\"h2\"} -1+100x30"]),
     case("IndexBehind", 3, &["shanraq_index_lag_rows 200000+0x20"], &["shanraq_index_lag_rows 100000+0x20"]),
@@ -164,6 +168,8 @@ const CASES: &[Case] = &[
     case("PostgresLogNotArchived", 30, &["pg_stat_archiver_failed_count{host=\"h1\"} 0+1x200"], &["pg_stat_archiver_failed_count{host=\"h1\"} 7+0x200"]),
     case("HostLost", 2, &["up{job=\"node\", host=\"h1\"} 0+0x20", "up{job=\"etcd\", host=\"h1\"} 0+0x20", "up{job=\"node\", host=\"h2\"} 1+0x20"], &["up{job=\"node\", host=\"h1\"} 0+0x20", "up{job=\"etcd\", host=\"h1\"} 1+0x20"]),
     case("ProcessInterrupted", 3, &["haproxy_process_start_time_seconds{job=\"haproxy\", host=\"h1\"} 100+0x10 165+0x9", "up{job=\"haproxy\", host=\"h1\"} 1+0x20"], &["process_start_time_seconds{job=\"node\", host=\"h1\"} 100+0x10 101+0x9", "up{job=\"node\", host=\"h1\"} 1+0x20"]),
+    case("HostInterrupted", 3, &["up{job=\"node\", host=\"h1\"} 1+0x8 0 1+0x9", "up{job=\"etcd\", host=\"h1\"} 1+0x8 0 1+0x9"], &["up{job=\"node\", host=\"h1\"} 1+0x8 0 1+0x9", "up{job=\"etcd\", host=\"h1\"} 1+0x20"]),
+    case("Heartbeat", 1, &["up 1"], &[]),
     case("PostgresInterrupted", 3, &["patroni_postmaster_start_time{host=\"h1\"} 100+0x10 165+0x9", "patroni_postgres_running{host=\"h1\"} 1+0x20"], &["patroni_postmaster_start_time{host=\"h1\"} 100+0x20", "patroni_postgres_running{host=\"h1\"} 1+0x20"]),
     case("ProcessDown", 3, &["up{job=\"node\", host=\"h1\"} 0+0x20", "up{job=\"etcd\", host=\"h1\"} 1+0x20"], &["up{job=\"node\", host=\"h1\"} 1+0x20"]),
     case("EtcdWithoutLeader", 3, &["etcd_server_has_leader{host=\"h1\"} 0+0x20"], &["etcd_server_has_leader{host=\"h1\"} 1+0x20"]),
@@ -246,8 +252,11 @@ fn every_alert_is_raised_when_it_should_be_and_not_otherwise() {
             "rule_files: [{}]\nevaluation_interval: 15s\ntests:\n",
             files.join(", ")
         );
-        let test = head + &test(case, case.raised, 1) + &test(case, case.quiet, 0);
-        fs::write(place("test"), test).unwrap();
+        let mut text = head + &test(case, case.raised, 1);
+        if !case.quiet.is_empty() {
+            text += &test(case, case.quiet, 0);
+        }
+        fs::write(place("test"), text).unwrap();
         tests.push(path(&place("test")));
     }
     let mut words = vec!["test", "rules"];

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::Command;
@@ -53,7 +53,7 @@ roles = ["etcd", "postgres", "balancer"]
 [[hosts]]
 name = "h3"
 address = "10.130.0.3"
-roles = ["etcd", "postgres", "node"]
+roles = ["etcd", "postgres", "node", "monitor"]
 
 [[hosts]]
 name = "h4"
@@ -255,7 +255,7 @@ fn each_port_is_reached_by_those_whom_the_manual_names_and_by_nobody_else() {
     let table = table();
     let mut ports: Vec<u16> = table.keys().copied().collect();
     ports.push(FOREIGN_PORT);
-    assert_eq!(ports.len(), 22, "all ports that a cluster has: {ports:?}");
+    assert_eq!(ports.len(), 23, "all ports that a cluster has: {ports:?}");
     let address = |host: &Host| host.address.to_string().parse::<Ipv4Addr>().unwrap();
     let hosts = topology
         .hosts
@@ -350,6 +350,23 @@ fn whom_a_new_file_leaves_out_is_cut_off_and_strangers_cannot_claim_the_shared_a
     }
     let (_, from) = heard.recv_from(&mut [MaybeUninit::uninit(); 64]).unwrap();
     assert_eq!(from.as_socket().unwrap().ip(), Ipv4Addr::new(10, 130, 0, 2));
+}
+
+#[test]
+fn only_monitors_gossip_by_udp() {
+    let topology = topology();
+    laboratory::install(&topology, &mut |what| eprintln!("setup: {what}")).unwrap();
+    let [h2, h3, h4] = [2, 3, 4].map(|number| Ipv4Addr::new(10, 130, 0, number));
+    let networks = Networks::create(&[("h2", h2), ("h3", h3), ("h4", h4)]);
+    networks.load(&topology, &topology.hosts[3]);
+    let gossip = (h4, topology.monitor().ports.gossip);
+    let heard = networks.at("h4", || UdpSocket::bind(gossip).unwrap());
+    heard.set_read_timeout(Some(PATIENCE)).unwrap();
+    let send = |who, from| networks.at(who, || UdpSocket::bind((from, 0))?.send_to(b"1", gossip));
+    send("h2", h2).unwrap();
+    networks.wait_for_drops(&topology.hosts[3], 1, "gossip of a host that is no monitor");
+    send("h3", h3).unwrap();
+    assert_eq!(heard.recv_from(&mut [0]).unwrap().1.ip(), h3);
 }
 
 #[test]

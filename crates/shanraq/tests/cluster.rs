@@ -256,6 +256,9 @@ impl Cluster {
         std::fs::write(&file, text + &receiver).unwrap();
         let applied = self.command("apply", &[]);
         assert!(applied.status.success(), "{applied:?}");
+        // Notices are held back until a minute after the cluster has started.
+        let started = "max_over_time(shanraq:starting_since[30s]) < time() - 300";
+        wait_for_answer((monitor, port).into(), started);
     }
 
     /// Every query of every dashboard has an answer, and the objectives are accounted for.
@@ -481,8 +484,12 @@ fn link_to_its_cause(message: &Value) -> &str {
 /// From the link of the alert to a request that failed or waited for the new primary, and to where its time went.
 fn leads_to_its_cause(message: &Value) {
     let link = link_to_its_cause(message);
+    // The first answer counts: nobody reloads a page that says nothing is wrong.
+    let first = wait_for_page(link, "<h1>PrimaryChanged</h1>");
+    assert!(first.contains("Likely cause: <strong>PostgreSQL "), "{first}");
+    assert!(!first.contains("It was not raised"), "{first}");
     let page = wait_for_page(link, "href=\"/traces/");
-    assert!(page.contains("<h1>PrimaryChanged</h1>"), "{page}");
+    assert!(page.contains("promoted self to leader"), "{page}");
     // Patroni says at each host what it does.
     assert!(page.contains("<td>patroni</td>"), "{page}");
     let (_, trace) = page.split_once("href=\"/traces/").unwrap();

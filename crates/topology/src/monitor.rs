@@ -22,7 +22,7 @@ pub struct Monitor {
     pub programs: PathBuf,
     /// Ports, the same on every host.
     pub ports: MonitorPorts,
-    /// Who is told. Default: nobody; Alertmanager shows what is wrong.
+    /// Who is told. Default: nobody; the page `/alerts` shows what is wrong.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub receivers: Vec<Receiver>,
     /// The server that takes the receivers' mail.
@@ -43,6 +43,9 @@ pub struct MonitorPorts {
     pub history: u16,
     /// Alertmanager. Default: 9093.
     pub alertmanager: u16,
+    /// Where Alertmanagers exchange what they have sent, by TCP and UDP, if there are several. Default: 9094.
+    #[serde(skip_serializing_if = "is_default_gossip")]
+    pub gossip: u16,
     /// The exporter of a host's own figures. Default: 9100.
     pub host: u16,
     /// The exporter of PostgreSQL. Default: 9187.
@@ -53,6 +56,11 @@ pub struct MonitorPorts {
     pub probe: u16,
     /// What shows the log lines of a host, and what is behind an alert. Default: 7482.
     pub logs: u16,
+}
+
+/// Earlier releases refuse a file with this key.
+fn is_default_gossip(port: &u16) -> bool {
+    *port == MonitorPorts::default().gossip
 }
 
 /// Somebody who is told of alerts: by one of the two ways.
@@ -68,7 +76,7 @@ pub struct Receiver {
     /// Addresses that get mail by `monitor.mail`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mail: Vec<String>,
-    /// Of which severities they hear. Default: all.
+    /// Of which severities they hear. Default: all but `heartbeat`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub severities: Vec<Severity>,
 }
@@ -83,6 +91,8 @@ pub enum Severity {
     Ticket,
     /// It has healed, and is worth knowing.
     Notice,
+    /// Monitoring works. It always fires, and goes only to receivers that ask for it.
+    Heartbeat,
 }
 
 /// Who takes mail.
@@ -116,7 +126,7 @@ pub struct RemoteWrite {
 }
 
 impl Severity {
-    /// All of them, the gravest first.
+    /// All that people receive, the gravest first.
     pub const ALL: [Self; 3] = [Self::Page, Self::Ticket, Self::Notice];
 
     /// As it stands in an alert's label.
@@ -125,6 +135,7 @@ impl Severity {
             Self::Page => "page",
             Self::Ticket => "ticket",
             Self::Notice => "notice",
+            Self::Heartbeat => "heartbeat",
         }
     }
 }
@@ -151,6 +162,7 @@ impl Default for MonitorPorts {
             prometheus: 9090,
             history: 9091,
             alertmanager: 9093,
+            gossip: 9094,
             host: 9100,
             postgres: 9187,
             pooler: 9127,
@@ -181,6 +193,12 @@ impl Topology {
         self.hosts_with(Role::Monitor).next().is_some()
     }
 
+    /// Whether the monitors' Alertmanagers form a cluster, which notifies once. Alertmanager binds and advertises IP addresses only.
+    pub fn monitors_gossip(&self) -> bool {
+        let monitors = || self.hosts_with(Role::Monitor);
+        monitors().count() > 1 && monitors().all(|host| host.address.ip().is_some())
+    }
+
     /// How it is watched.
     pub fn monitor(&self) -> Monitor {
         self.monitor.clone().unwrap_or_default()
@@ -193,6 +211,9 @@ impl Topology {
         if self.is_monitored() {
             let of_monitor = self.monitor().ports.named();
             all.extend(of_monitor.map(|(name, port)| (format!("monitor.ports.{name}"), port)));
+        }
+        if self.monitors_gossip() {
+            all.push(("monitor.ports.gossip".to_owned(), self.monitor().ports.gossip));
         }
         all
     }
@@ -246,6 +267,12 @@ impl Receiver {
     fn check(&self, field: &str, has_server: bool) -> Result<(), TopologyError> {
         if self.webhook.is_some() != self.mail.is_empty() {
             return refuse(field, "must have either a webhook or mail");
+        }
+        if self.severities.contains(&Severity::Heartbeat) && self.severities.len() > 1 {
+            return refuse(
+                &format!("{field}.severities"),
+                "heartbeat is sent every minute, so it needs a receiver of its own",
+            );
         }
         if let Some(url) = &self.webhook {
             check_url(&format!("{field}.webhook"), url)?;

@@ -2,7 +2,7 @@
 //! writes it into systemd's units; nothing is started here.
 
 use crate::address::at;
-use crate::{Host, ProcessKind, Role, Topology, render};
+use crate::{Host, ProcessKind, Role, TlsMode, Topology, render};
 use std::path::{Path, PathBuf};
 
 /// Who starts and watches the process.
@@ -145,11 +145,20 @@ fn watching(topology: &Topology, host: &Host, kind: ProcessKind, manager: Manage
     let data = host.directories.of_monitor(kind).display().to_string();
     let listen = |port| format!("--web.listen-address={}", at(host, port));
     let web = format!("--web.config.file={}", config(render::WEB_FILE));
+    // Notifications link to this address. The default is the machine's name, where nothing listens.
+    let external = |port| {
+        format!(
+            "--web.external-url={}://{}",
+            render::scheme(topology),
+            at(host, port)
+        )
+    };
     let prometheus = |file, port, kept: &[String]| {
         let own = [
             format!("--config.file={}", config(file)),
             format!("--storage.tsdb.path={data}"),
             listen(port),
+            external(port),
             web.clone(),
         ];
         [&own, kept].concat()
@@ -172,14 +181,14 @@ fn watching(topology: &Topology, host: &Host, kind: ProcessKind, manager: Manage
             ("prometheus", arguments, "prometheus")
         }
         ProcessKind::Alertmanager => {
-            let arguments = vec![
+            let mut arguments = vec![
                 format!("--config.file={}", config(render::ALERTMANAGER_FILE)),
                 format!("--storage.path={data}"),
                 listen(ports.alertmanager),
+                external(ports.alertmanager),
                 web,
-                // Each monitor tells people itself: twice is better than not at all.
-                "--cluster.listen-address=".to_owned(),
             ];
+            arguments.extend(gossip(topology, host));
             ("prometheus-alertmanager", arguments, "prometheus")
         }
         ProcessKind::PostgresExporter => {
@@ -260,6 +269,31 @@ fn watching(topology: &Topology, host: &Host, kind: ProcessKind, manager: Manage
         user,
         groups: &[],
     }
+}
+
+/// How Alertmanagers find each other. Those that cannot reach each other all notify: twice is better than not at all.
+fn gossip(topology: &Topology, host: &Host) -> Vec<String> {
+    if !topology.monitors_gossip() {
+        return vec!["--cluster.listen-address=".to_owned()];
+    }
+    let port = topology.monitor().ports.gossip;
+    let mut arguments = vec![
+        format!("--cluster.listen-address={}", at(host, port)),
+        format!("--cluster.advertise-address={}", at(host, port)),
+        // How long each waits for the one before it to notify. It must be shorter than `group_interval`.
+        "--cluster.peer-timeout=5s".to_owned(),
+        // A busy peer that is taken for dead causes duplicates, while a dead one costs only that wait.
+        "--cluster.probe-timeout=3s".to_owned(),
+        "--cluster.probe-interval=5s".to_owned(),
+    ];
+    let peers = topology.hosts_with(Role::Monitor);
+    let peers = peers.filter(|peer| peer.name != host.name);
+    arguments.extend(peers.map(|peer| format!("--cluster.peer={}", at(peer, port))));
+    if topology.tls == Some(TlsMode::On) {
+        let file = host.directories.config.join(render::GOSSIP_FILE);
+        arguments.push(format!("--cluster.tls-config={}", file.display()));
+    }
+    arguments
 }
 
 /// A directory that must exist before a host's processes start.

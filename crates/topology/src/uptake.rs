@@ -69,6 +69,9 @@ const READERS: &[(&str, ProcessKind, Uptake)] = &[
     ("monitor/grafana/", Prometheus, Alone),
     ("monitor/ledger.key", Probe, Restart),
     ("monitor/alertmanager.yml", Alertmanager, Reload),
+    // It reads the authorities for its gossip only at startup.
+    ("monitor/gossip.yml", Alertmanager, Restart),
+    ("tls/authorities.pem", Alertmanager, Restart),
     // They look at it at their start for whether they speak TLS, and for the certificates with each connection.
     ("monitor/web.yml", Prometheus, Restart),
     ("monitor/web.yml", PrometheusHistory, Restart),

@@ -23,6 +23,15 @@ fn rendered(name: &str) -> String {
     files.iter().find(is_it).unwrap().text.clone()
 }
 
+/// The first line of a rule's expression. Where holds follow, it is in parentheses.
+fn condition(alert: &str) -> &str {
+    let first = alert.lines().nth(2).unwrap().trim();
+    match alert.contains("\n          unless ") {
+        true => &first[1..first.len() - 1],
+        false => first,
+    }
+}
+
 /// A row for each alert: name, severity, what it says, when and for how long.
 fn table() -> String {
     let rules = rendered("monitor/alerts.yml");
@@ -37,24 +46,16 @@ fn table() -> String {
         let severity = field("labels: { severity: ").replace(" }", "");
         let page = field("runbook_url: ").replace("docs/", "");
         let says = field("summary: ");
-        let says = [
-            "host",
-            "job",
-            "member",
-            "mountpoint",
-            "operations",
-            "resource",
-            "figure",
-        ]
-        .iter()
-        .fold(says, |text, label| {
-            text.replace(&format!("{{{{ $labels.{label} }}}}"), &label.to_uppercase())
-        });
+        let says = ["host", "job", "mountpoint", "operations", "resource", "figure"]
+            .iter()
+            .fold(says, |text, label| {
+                text.replace(&format!("{{{{ $labels.{label} }}}}"), &label.to_uppercase())
+            });
         let when = match name.strip_prefix("Requests") {
             Some(rest) if !rest.contains("Refused") => {
                 "its [budget](#objectives) is spent too fast".to_owned()
             }
-            _ => format!("`{}`", field("expr: ").replace('|', "\\|")),
+            _ => format!("`{}`", condition(alert).replace('|', "\\|")),
         };
         let lasts = field("for: ");
         format!("| [{name}]({page}) | {severity} | {says} | {when} | {lasts} |\n")
@@ -164,6 +165,10 @@ fn what_cannot_work_is_refused_with_its_field() {
         ("ports.host = 80", "ports.host"),
         ("ports.history = 9090", "ports.history"),
         ("receivers = [{}]", "receivers[0]"),
+        (
+            "receivers = [{ webhook = \"http://localhost/\", severities = [\"page\", \"heartbeat\"] }]",
+            "receivers[0].severities",
+        ),
         ("receivers = [{ webhook = \"pager\" }]", "receivers[0].webhook"),
         (
             "receivers = [{ webhook = \"https://me:secret@localhost/\" }]",
@@ -222,4 +227,9 @@ fn ports_of_a_monitor_count_where_there_is_one() {
     topology.hosts[0].roles.push(topology::Role::Monitor);
     let error = topology.check().unwrap_err().to_string();
     assert!(error.contains("monitor.ports.host"), "{error}");
+    topology.ports.node = 9094;
+    topology.check().unwrap();
+    topology.hosts[1].roles.push(topology::Role::Monitor);
+    let error = topology.check().unwrap_err().to_string();
+    assert!(error.contains("monitor.ports.gossip"), "{error}");
 }

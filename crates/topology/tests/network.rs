@@ -27,6 +27,24 @@ fn a_firewall_is_rendered_where_the_topology_says_who_may_come() {
 }
 
 #[test]
+fn empty_lists_admit_only_the_other_hosts() {
+    let mut topology = support::monitored();
+    topology.network = Some(Network::default());
+    let machine = Machine {
+        memory_bytes: 1 << 30,
+        disk_bytes: 1 << 30,
+    };
+    let files = render(&topology, &topology.hosts[0], machine, &fixed_secrets());
+    let rules = files.iter().find(|file| file.path.ends_with("nftables.conf"));
+    let (_, ports) = rules.unwrap().text.split_once("chain ports {\n").unwrap();
+    let (accepted, _) = ports.split_once("        counter drop\n").unwrap();
+    assert!(accepted.contains("dport 7410 "), "{ports}");
+    for rule in accepted.lines() {
+        assert!(rule.ends_with(" ip saddr { 192.0.2.2/31 } accept"), "{rule}");
+    }
+}
+
+#[test]
 fn a_range_that_means_nobody_is_refused_with_its_line() {
     let text = |range: &str| {
         let table = format!("[network]\napplications = [\"{range}\"]\n\n[[hosts]]");

@@ -54,6 +54,9 @@ struct AlertsOptions {
     /// Take the cluster that runs there, if it is healthy, and leave it running.
     #[arg(long)]
     keep: bool,
+    /// Instead of the faults: leave a new cluster idle for this long, then lose one host, and check every notification.
+    #[arg(long, conflicts_with_all = ["faults", "keep"], value_parser = clap::value_parser!(u64).range(2..=1_440))]
+    idle_minutes: Option<u64>,
     /// The table is written to this file after each fault.
     #[arg(long, default_value = "target/alerts.md")]
     out: PathBuf,
@@ -187,6 +190,9 @@ fn stand_in(words: &[String]) -> ExitCode {
 }
 
 fn run_alerts(options: AlertsOptions) -> Result<()> {
+    if let Some(minutes) = options.idle_minutes {
+        return alerts::run_idle(&options.binary, &options.dir, minutes);
+    }
     let seed = options
         .seed
         .map_or_else(|| draw_seed().map(|seed| seed % 1_000_000_000), Ok)?;

@@ -4,10 +4,12 @@
 //! Owns: which alert tells of which fault, what the monitors are asked, the judgement and its table. Must not: make a fault of its own.
 
 mod expected;
+mod idle;
 mod monitors;
 mod run;
 mod told;
 
 pub use expected::tells_of;
+pub use idle::run_idle;
 pub use run::{Options, run};
 pub use told::{Report, Told};

@@ -123,6 +123,7 @@ fn shown_by(address: &Address, directory: &Path) -> Option<Vec<Shown>> {
     let answer = ask(address, "/api/v2/alerts", Question::Get, &options).ok()?;
     let mut shown: Vec<Shown> = serde_json::from_slice(&answer.body).ok()?;
     shown.retain(|alert| is_ours(alert, directory));
+    shown.retain(|alert| alert.labels.get("severity").is_none_or(|it| it != "heartbeat"));
     Some(shown)
 }
 

@@ -24,6 +24,8 @@ const WAITED_FOR: Duration = WITHIN.saturating_mul(2);
 const HEALTHY_WITHIN: Duration = Duration::from_secs(240);
 /// How long alerts may stay when the cluster is healthy.
 const GONE_WITHIN: Duration = Duration::from_secs(120);
+/// An alert that has ended still holds back those that it explains, and so does the start of the cluster.
+pub(super) const HOLDS_END_AFTER: Duration = Duration::from_secs(100);
 const LOOK: Duration = Duration::from_millis(100);
 /// They look back for minutes and hours on purpose: what they say stays true when the fault is healed.
 const LOOK_BACK: [&str; 7] = [
@@ -155,6 +157,7 @@ impl Stage {
         if fault.can_move_the_primary() {
             self.arena.end_sentinels_rest().await?;
         }
+        tokio::time::sleep(HOLDS_END_AFTER).await;
         let before = self.wait_until_over(fault).await;
         let status = block_in_place(|| nemesis.look())?;
         let cast = Cast::of(nemesis.local(), &status)?;

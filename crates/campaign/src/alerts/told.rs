@@ -6,7 +6,9 @@ use std::fmt::Write;
 use std::time::Duration;
 
 /// How long it may take until people are told.
-pub const WITHIN: Duration = Duration::from_secs(30);
+pub const WITHIN: Duration = Duration::from_secs(45);
+/// The same for `ProcessDown` and `PostgresDown`, which first give the program a minute to come back.
+const DOWN_WITHIN: Duration = Duration::from_secs(85);
 
 /// An alert of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,17 @@ pub struct Alert {
     pub fired: Duration,
     /// From healing on; zero if it was over before, none if it stays.
     pub cleared: Option<Duration>,
+}
+
+impl Alert {
+    fn is_late(&self) -> bool {
+        self.fired
+            > if self.name.ends_with("Down") {
+                DOWN_WITHIN
+            } else {
+                WITHIN
+            }
+    }
 }
 
 /// One fault.
@@ -47,7 +60,7 @@ impl Told {
         let wanted = tells_of(self.fault).join(" or ");
         let mut problems = match self.expected() {
             None => vec![format!("{wanted} was not raised")],
-            Some(alert) if alert.fired > WITHIN => vec![format!("{wanted} came late")],
+            Some(alert) if alert.is_late() => vec![format!("{wanted} came late")],
             Some(_) => Vec::new(),
         };
         let stays = self.alerts.iter().filter(|alert| alert.cleared.is_none());
@@ -111,7 +124,7 @@ fn row(told: &Told) -> String {
     let alert = told.expected();
     let name = alert.map_or_else(|| tells_of(told.fault).join(", "), |alert| alert.name.clone());
     let fired = match alert {
-        Some(alert) if alert.fired > WITHIN => format!("**{}**", seconds(Some(alert.fired))),
+        Some(alert) if alert.is_late() => format!("**{}**", seconds(Some(alert.fired))),
         Some(alert) => seconds(Some(alert.fired)),
         None => "**never**".to_owned(),
     };
@@ -154,13 +167,13 @@ mod tests {
     #[test]
     fn an_alert_that_is_missing_late_or_stays_is_a_problem() {
         let other = alert("PrimaryChanged", 8, Some(20));
-        let good = told(&[other.clone(), alert("HostLost", 30, Some(5))]);
+        let good = told(&[other.clone(), alert("HostLost", 45, Some(5))]);
         assert_eq!(good.problems(), [""; 0]);
         assert_eq!(
             told(std::slice::from_ref(&other)).problems(),
             ["HostLost was not raised"]
         );
-        let late = told(&[alert("HostLost", 31, Some(5))]);
+        let late = told(&[alert("HostLost", 46, Some(5))]);
         assert_eq!(late.problems(), ["HostLost came late"]);
         let stays = told(&[alert("HostLost", 20, Some(5)), alert("NodeBehind", 40, None)]);
         assert_eq!(stays.problems(), ["NodeBehind stays"]);

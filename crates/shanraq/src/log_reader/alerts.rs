@@ -1,21 +1,43 @@
 //! What is behind an alert: when it began and ended, what else was wrong then, which requests were slow, and what the programs said. Owns: where
 //! each of these is found.
 
+use super::events::{self, Event};
 use super::lines::{Gathered, Hosts, Wish};
 use super::plain;
 use crate::prometheus::{Monitor, Sample};
 use anyhow::{Context, Result};
 use jiff::{SignedDuration, Timestamp};
 use logs::{Level, Record};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What belongs to an alert begins before it.
 const BEFORE: SignedDuration = SignedDuration::from_secs(60);
 /// Of a long one the beginning says why.
 const AT_MOST: SignedDuration = SignedDuration::from_mins(5);
-/// Prometheus looks at rules more often than this.
-const LOOKS_EVERY: SignedDuration = SignedDuration::from_secs(35);
-/// Slow requests that are shown, the slowest first.
-const SLOW_MAX: usize = 20;
+/// A link has the time of the rule's evaluation in whole seconds, which may be just before the alert's first sample.
+const ROUNDING: SignedDuration = SignedDuration::from_secs(2);
+/// Kinds of slow requests that are shown, the slowest first.
+const SLOW_MAX: usize = 10;
+/// The heartbeat is no incident.
+const FIRING: &str = "alertstate=\"firing\", severity!=\"heartbeat\"";
+/// Alerts that report an effect, so that an event of the cluster can be their cause.
+const EFFECTS: [&str; 15] = [
+    "Changed",
+    "Interrupted",
+    "Down",
+    "Lost",
+    "Requests",
+    "Nobody",
+    "Standby",
+    "PrimaryRefusesSessions",
+    "EtcdWithoutLeader",
+    "NodeBehind",
+    "IndexBehind",
+    "JournalIsSlow",
+    "TablesAreOld",
+    "SqlReadersWait",
+    "Network",
+];
 
 /// Where everything is asked for.
 pub struct Alerts {
@@ -39,14 +61,19 @@ pub struct Raised {
 pub struct Behind {
     pub name: String,
     pub host: String,
-    /// What it says, and the page that helps.
-    pub summary: Option<String>,
+    /// What it says, once for each of its series.
+    pub summaries: BTreeSet<String>,
     pub runbook: Option<String>,
     /// None where it has not been raised.
     pub span: Option<Span>,
+    /// The event that most likely caused it.
+    pub cause: Option<Event>,
+    pub events: Vec<Event>,
+    /// What nodes, sentinels and Patroni logged about a failover.
+    pub failover: Gathered,
     pub others: Vec<Raised>,
-    /// The lines of requests that were slow.
-    pub slow: Vec<Record>,
+    /// The slowest request of each kind, and how many there were.
+    pub slow: Vec<(Record, usize)>,
     pub found: Gathered,
 }
 
@@ -61,88 +88,167 @@ pub struct Span {
 impl Alerts {
     /// Those of the last day, the newest first.
     pub fn latest(&self, now: Timestamp) -> Result<Vec<Raised>> {
-        self.raised("1d:30s", now)
+        self.raised("1d:15s", now)
     }
 
     /// Within a time before a moment, looked at in steps.
     fn raised(&self, steps: &str, until: Timestamp) -> Result<Vec<Raised>> {
-        let seen = "timestamp(ALERTS{alertstate=\"firing\"})";
-        let expression = format!("max by (alertname, severity, host) (max_over_time({seen}[{steps}]))");
-        let found = self.monitor.values(&expression, until)?;
-        let mut all: Vec<Raised> = found
-            .into_iter()
-            .filter_map(|sample| raised(sample, until))
-            .collect();
+        let seen = format!("timestamp(ALERTS{{{FIRING}}})");
+        let each = |of: &str| format!("max by (alertname, severity, host) ({of})");
+        let current = self.monitor.values(&each(&seen), Timestamp::now())?;
+        let expression = each(&format!("{seen} or max_over_time({seen}[{steps}])"));
+        let found = self.monitor.values(&expression, until)?.into_iter();
+        let mut all: Vec<Raised> = found.filter_map(|sample| raised(sample, &current)).collect();
         all.sort_by(|a, b| b.seen.cmp(&a.seen).then_with(|| a.name.cmp(&b.name)));
         Ok(all)
     }
 
-    /// An alert that held at that moment, or the last one of the day before.
-    pub fn behind(&self, name: &str, host: &str, at: Timestamp) -> Result<Behind> {
-        plain("alert", name)?;
-        plain("host", host)?;
-        let said = self.monitor.annotations(name)?;
-        let said = |field: &str| Some(said.get(field)?.replace("{{ $labels.host }}", host));
-        let span = self.span(name, host, at)?;
+    /// An alert that fired at that moment, or the last one of the day before. An empty `host` or `job` stands for any.
+    pub fn behind(&self, name: &str, host: &str, job: &str, at: Timestamp) -> Result<Behind> {
+        let mut labels = Vec::new();
+        for (label, value) in [("alertname", name), ("host", host), ("job", job)] {
+            plain(label, value)?;
+            labels.extend((!value.is_empty()).then(|| format!("{label}=\"{value}\"")));
+        }
+        let (span, series) = self.incident(&labels.join(","), at + ROUNDING)?;
         let began = span.map_or(at, |span| span.began);
         let ended = span.map_or(Some(at), |span| span.ended);
-        let until = ended.unwrap_or_else(Timestamp::now).min(began + AT_MOST);
-        let wish = Wish {
-            since: began - BEFORE,
-            until,
-            level: Level::Warn.as_str().to_owned(),
-            trace: None,
-        };
-        let wish = wish.check().map_err(anyhow::Error::msg)?;
-        let mut found = self.hosts.lines(&wish);
+        let (since, until) = (
+            began - BEFORE,
+            ended.unwrap_or_else(Timestamp::now).min(began + AT_MOST),
+        );
+        let events = events::between(&self.monitor, since, until)?;
+        let is_effect = span.is_some() && EFFECTS.iter().any(|part| name.contains(part));
+        let is_here = |event: &&Event| !host.is_empty() && event.host.as_deref() == Some(host);
+        let cause = events.iter().find(is_here).or(events.first());
+        let (mut found, failover) = self.lines(since, until)?;
         let is_slow = |record: &Record| record.trace().is_some() && took_ms(record).is_some();
-        let (mut slow, lines) = found.lines.into_iter().partition::<Vec<_>, _>(is_slow);
+        let (slow, lines) = found.lines.into_iter().partition::<Vec<_>, _>(is_slow);
         found.lines = lines;
-        slow.sort_by(|a, b| took_ms(b).partial_cmp(&took_ms(a)).expect("they are numbers"));
-        slow.truncate(SLOW_MAX);
-        let window = (until.as_second() - began.as_second() + BEFORE.as_secs()).max(1);
+        found.lines.retain_mut(condense);
+        let window = (until.as_second() - since.as_second()).max(1);
         let others = self.raised(&format!("{window}s:5s"), until)?;
+        let mut said = self.monitor.annotations(name)?;
+        let summary = |(labels, _): &Sample| Some(filled(said.get("summary")?, labels));
         Ok(Behind {
             name: name.to_owned(),
             host: host.to_owned(),
-            summary: said("summary"),
-            runbook: said("runbook_url"),
+            summaries: series.iter().filter_map(summary).collect(),
+            runbook: said.remove("runbook_url"),
             span,
+            cause: cause.filter(|_| is_effect).cloned(),
+            events,
+            failover,
             others: others.into_iter().filter(|other| other.name != name).collect(),
-            slow,
+            slow: slowest(slow),
             found,
         })
     }
 
-    /// Prometheus keeps with each alert when it began.
-    fn span(&self, name: &str, host: &str, at: Timestamp) -> Result<Option<Span>> {
-        let host = match host {
-            "" => String::new(),
-            host => format!(",host=\"{host}\""),
+    /// Warnings and errors, and the steps of a failover. They are read separately so that routine lines cannot crowd warnings out.
+    fn lines(&self, since: Timestamp, until: Timestamp) -> Result<(Gathered, Gathered)> {
+        // The page about a lost host must not wait for that host.
+        let lost = self.monitor.values("max by (host) (up) < 1", Timestamp::now())?;
+        let lost: Vec<_> = lost
+            .into_iter()
+            .filter_map(|(mut of, _)| of.remove("host"))
+            .collect();
+        let read = |level: Level| {
+            let wish = Wish {
+                since,
+                until,
+                level: level.as_str().to_owned(),
+                trace: None,
+            };
+            anyhow::Ok(
+                self.hosts
+                    .lines(&wish.check().map_err(anyhow::Error::msg)?, &lost),
+            )
         };
-        let state = format!("ALERTS_FOR_STATE{{alertname=\"{name}\"{host}}}");
-        let began = self
-            .monitor
-            .values(&format!("max(last_over_time({state}[1d]))"), at)?;
-        let Some((_, second)) = began.first() else {
-            return Ok(None);
+        let (warnings, all) = std::thread::scope(|scope| {
+            let all = scope.spawn(|| read(Level::Info));
+            (read(Level::Warn), all.join().expect("it does not panic"))
+        });
+        let failover = Gathered {
+            lines: all?.lines.into_iter().filter(is_of_failover).collect(),
+            ..Gathered::default()
         };
-        let began = Timestamp::from_second(*second as i64).context("it began at no moment")?;
-        let now = Timestamp::now();
-        let looked = now.min(began + SignedDuration::from_hours(24));
-        let seconds = (looked.as_second() - began.as_second()).max(5);
-        let last = format!("max(max_over_time(timestamp({state} == {second})[{seconds}s:5s]))");
-        let last = self.monitor.values(&last, looked)?;
-        let last = last
-            .first()
-            .and_then(|(_, second)| Timestamp::from_second(*second as i64).ok());
-        let last = last.unwrap_or(began);
-        let is_over = last < now - LOOKS_EVERY;
-        Ok(Some(Span {
-            began,
-            ended: is_over.then_some(last),
-        }))
+        Ok((warnings?, failover))
     }
+
+    /// When the alert with these labels began and ended, and its series. Prometheus keeps with each when it began.
+    fn incident(&self, labels: &str, at: Timestamp) -> Result<(Option<Span>, Vec<Sample>)> {
+        let firing = format!("ALERTS{{{labels},alertstate=\"firing\"}}");
+        let moment = |expression: &str, at| {
+            let second = self.monitor.values(expression, at)?.pop();
+            anyhow::Ok(second.and_then(|(_, second)| Timestamp::from_second(second.ceil() as i64).ok()))
+        };
+        let last = format!("max(timestamp({firing}) or max_over_time(timestamp({firing})[1d:15s]))");
+        let Some(seen) = moment(&last, at)? else {
+            return Ok((None, Vec::new()));
+        };
+        let state = format!("sort(ALERTS_FOR_STATE{{{labels}}} and ignoring (alertstate) {firing})");
+        let series = self.monitor.values(&state, seen)?;
+        let began = series
+            .first()
+            .map_or(seen.as_second(), |(_, second)| *second as i64);
+        let began = Timestamp::from_second(began).context("it began at no moment")?;
+        let now = Timestamp::now().max(seen);
+        let window = (now.as_second() - seen.as_second()).max(1);
+        let step = (window / 5_000).max(5);
+        let quiet = format!("(vector(time()) unless on () {firing})");
+        let ended = moment(
+            &format!("min_over_time({quiet}[{window}s:{step}s]) or {quiet}"),
+            now,
+        )?;
+        Ok((Some(Span { began, ended }), series))
+    }
+}
+
+fn filled(template: &str, labels: &BTreeMap<String, String>) -> String {
+    labels.iter().fold(template.to_owned(), |text, (label, value)| {
+        text.replace(&format!("{{{{ $labels.{label} }}}}"), value)
+    })
+}
+
+/// Keeps what HAProxy says about servers, without the numbers that make each line unique. Its lines about single requests and about
+/// backup servers only repeat that.
+fn condense(record: &mut Record) -> bool {
+    if record.service != "haproxy" {
+        return true;
+    }
+    if let Some(end) = record.message.find(", check duration") {
+        record.message.truncate(end);
+    }
+    !record.more.contains_key("haproxy.milliseconds") && !record.message.starts_with("Backup Server ")
+}
+
+fn is_of_failover(record: &Record) -> bool {
+    let logger = record.more.get("log.logger").and_then(|logger| logger.as_str());
+    let parts = ["member::lead", "member::reporter", "sentinel::"];
+    let is_ours = logger.is_some_and(|logger| parts.iter().any(|part| logger.starts_with(part)));
+    is_ours || record.service == "patroni" && record.message.starts_with("promoted self")
+}
+
+/// Requests that differ only in their time are one row.
+fn slowest(mut all: Vec<Record>) -> Vec<(Record, usize)> {
+    all.sort_by(|a, b| took_ms(b).partial_cmp(&took_ms(a)).expect("they are numbers"));
+    let mut kinds: Vec<(Record, usize)> = Vec::new();
+    for record in all {
+        let fields = ["shanraq.operation", "shanraq.status", "shanraq.waited_for"];
+        let is_alike = |other: &Record| {
+            other.host == record.host
+                && fields
+                    .iter()
+                    .all(|name| other.more.get(*name) == record.more.get(*name))
+        };
+        match kinds.iter_mut().find(|(other, _)| is_alike(other)) {
+            Some((_, count)) => *count += 1,
+            None => kinds.push((record, 1)),
+        }
+    }
+    kinds.truncate(SLOW_MAX);
+    kinds
 }
 
 /// How long a request took that was slow.
@@ -150,13 +256,13 @@ pub fn took_ms(record: &Record) -> Option<f64> {
     record.more.get("shanraq.took_ms")?.as_f64()
 }
 
-fn raised((labels, seen): Sample, now: Timestamp) -> Option<Raised> {
+fn raised((labels, seen): Sample, current: &[Sample]) -> Option<Raised> {
     let seen = Timestamp::from_second(seen as i64).ok()?;
     Some(Raised {
         name: labels.get("alertname")?.clone(),
         severity: labels.get("severity").cloned().unwrap_or_default(),
         host: labels.get("host").cloned(),
         seen,
-        is_over: seen < now - LOOKS_EVERY,
+        is_over: current.iter().all(|(other, _)| *other != labels),
     })
 }

@@ -139,11 +139,14 @@ impl Hosts {
         places.iter().map(place).collect::<Result<_>>().map(Self)
     }
 
-    /// Asks all of them at once.
-    pub fn lines(&self, wish: &CheckedWish) -> Gathered {
+    /// Asks all of them at once, except those that are known to be `lost`.
+    pub fn lines(&self, wish: &CheckedWish, lost: &[String]) -> Gathered {
         let answers: Vec<_> = std::thread::scope(|scope| {
             let asked = self.0.iter().map(|(host, address, options)| {
-                let answer = scope.spawn(|| lines_at(address, options, &wish.path));
+                let answer = scope.spawn(move || match lost.contains(host) {
+                    true => bail!("the host is down"),
+                    false => lines_at(address, options, &wish.path),
+                });
                 (host, answer)
             });
             let asked: Vec<_> = asked.collect();

@@ -2,6 +2,7 @@
 //! come, and how much is read at once.
 
 mod alerts;
+mod events;
 mod lines;
 mod pages;
 
@@ -77,6 +78,9 @@ struct About {
     /// Default, and where it is empty: whichever it is.
     #[serde(default)]
     host: String,
+    /// The same for the program.
+    #[serde(default)]
+    job: String,
 }
 
 /// An answer that is none, for people.
@@ -178,7 +182,12 @@ async fn behind(
 ) -> Answer {
     let at = about.moment()?;
     show(reader, move |alerts| {
-        Ok(pages::behind(&alerts.behind(&name, &about.host, at)?))
+        Ok(pages::behind(&alerts.behind(
+            &name,
+            &about.host,
+            &about.job,
+            at,
+        )?))
     })
     .await
 }
@@ -192,7 +201,7 @@ async fn trace(
     let wish = Wish::of_trace(&id, at).check();
     let wish = wish.map_err(|problem| Refusal(StatusCode::BAD_REQUEST, problem))?;
     show(reader, move |alerts| {
-        Ok(pages::trace(&id, &alerts.hosts.lines(&wish)))
+        Ok(pages::trace(&id, &alerts.hosts.lines(&wish, &[])))
     })
     .await
 }

@@ -1,6 +1,7 @@
 //! The pages as HTML. Owns: their words. Whatever a program or a label says is text in them.
 
 use super::alerts::{Behind, Raised, took_ms};
+use super::events::Event;
 use super::lines::Gathered;
 use jiff::Timestamp;
 use logs::{Record, shown};
@@ -81,15 +82,9 @@ pub fn latest(all: &[Raised]) -> String {
 
 /// What is behind one.
 pub fn behind(of: &Behind) -> String {
-    let at = |record: &Record| {
-        format!(
-            "/traces/{}?at={}",
-            record.trace().unwrap_or_default(),
-            record.moment.as_second()
-        )
-    };
     let content = html! {
-        @if let Some(summary) = &of.summary { p { strong { (summary) } } }
+        @for summary in &of.summaries { p { strong { (summary) } } }
+        @if let Some(cause) = &of.cause { p.cause { "Likely cause: " strong { (cause.text) } " (" (began(cause)) ")." } }
         p {
             @match of.span {
                 None => "It was not raised in the day before; these are the lines of that time.",
@@ -105,38 +100,62 @@ pub fn behind(of: &Behind) -> String {
             @if !of.host.is_empty() { " Host: " (of.host) "." }
             @if let Some(runbook) = &of.runbook { " What to do: " (link(runbook)) }
         }
+        @if !of.events.is_empty() {
+            h2 { "What happened, from cause to effect" }
+            table { @for event in &of.events { tr { td { (event.text) } td { (began(event)) } } } }
+        }
+        @if !of.failover.lines.is_empty() {
+            h2 { "The failover, step by step" }
+            (lines(&of.failover))
+        }
         @if !of.others.is_empty() {
             h2 { "Raised at the same time" }
             (alerts(&of.others, false))
         }
         h2 { "Requests that were slow or failed" }
-        @if of.slow.is_empty() { p { "None." } } @else {
-            table {
-                tr { th { "Answered" } th { "At" } th { "Request" } th { "Status" } th { "Took" } th { "Waited most for" } th { "Trace" } }
-                @for record in &of.slow {
-                    tr {
-                        td { (moment(record.moment)) }
-                        td { (record.host) }
-                        td { (field(record, "shanraq.operation")) }
-                        td { (field(record, "shanraq.status")) }
-                        td.number { (format!("{:.0} ms", took_ms(record).unwrap_or_default())) }
-                        td { (field(record, "shanraq.waited_for")) }
-                        td { a href=(at(record)) { (record.trace().unwrap_or_default().get(..8).unwrap_or("its lines")) } }
-                    }
-                }
-            }
-        }
+        @if of.slow.is_empty() { p { "None." } } @else { (requests(&of.slow)) }
         h2 { "What the programs said" }
         (lines(&of.found))
     };
     page(&of.name, &content)
 }
 
+fn began(event: &Event) -> Markup {
+    match event.began {
+        Some(at) => html! { "seen at " (moment(at)) },
+        None => html! { "since earlier" },
+    }
+}
+
+fn requests(slow: &[(Record, usize)]) -> Markup {
+    let at = |record: &Record| {
+        let trace = record.trace().unwrap_or_default();
+        format!("/traces/{trace}?at={}", record.moment.as_second())
+    };
+    html! {
+        table {
+            tr { th { "Answered" } th { "At" } th { "Request" } th { "Status" } th { "Count" } th { "Slowest" } th { "Waited most for" } th { "Trace" } }
+            @for (record, count) in slow {
+                tr {
+                    td { (moment(record.moment)) }
+                    td { (record.host) }
+                    td { (field(record, "shanraq.operation")) }
+                    td { (field(record, "shanraq.status")) }
+                    td.number { (count) }
+                    td.number { (format!("{:.0} ms", took_ms(record).unwrap_or_default())) }
+                    td { (field(record, "shanraq.waited_for")) }
+                    td { a href=(at(record)) { (record.trace().unwrap_or_default().get(..8).unwrap_or("its lines")) } }
+                }
+            }
+        }
+    }
+}
+
 /// A runbook is at an address, or a file of the manual.
 fn link(to: &str) -> Markup {
     match to.starts_with("https://") || to.starts_with("http://") {
         true => html! { a href=(to) { (to) } },
-        false => html! { (to) },
+        false => html! { (to) " in the manual (set " code { "monitor.runbooks" } " to get a link)" },
     }
 }
 

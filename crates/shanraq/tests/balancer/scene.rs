@@ -78,7 +78,23 @@ impl Scene {
         Self::with("", wait).await
     }
 
+    /// HAProxy's health checks go to this port of the host instead of the node's.
+    pub async fn checked_at_7499() -> Self {
+        let redirect = |file: &str| {
+            let servers = file.replace("default-server ", "default-server port 7499 ");
+            assert_ne!(servers, file);
+            servers
+        };
+        Self::unserved("ports.balancer_readers = 7412", redirect).await
+    }
+
     async fn with(fields: &str, change: fn(&str) -> String) -> Self {
+        let scene = Self::unserved(fields, change).await;
+        scene.wait_until_served(NEIGHBOUR).await;
+        scene
+    }
+
+    async fn unserved(fields: &str, change: fn(&str) -> String) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let everybody = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(directory.path(), everybody).unwrap();
@@ -108,7 +124,7 @@ impl Scene {
             .spawn()
             .unwrap();
         let port = |port| at(host, port).parse().unwrap();
-        let scene = Self {
+        Self {
             node,
             api: port(topology.ports.balancer_api),
             health: port(topology.ports.balancer_health),
@@ -116,9 +132,7 @@ impl Scene {
             serving,
             haproxy,
             _directory: directory,
-        };
-        scene.wait_until_served(NEIGHBOUR).await;
-        scene
+        }
     }
 
     pub async fn wait_until_served(&self, source: Ipv4Addr) {
@@ -140,12 +154,18 @@ impl Scene {
 
     /// How many connections the limits have turned away.
     pub async fn turned_away(&self) -> usize {
+        self.metric("haproxy_frontend_denied_connections_total", "api")
+            .await
+    }
+
+    /// One of HAProxy's metrics of a frontend or backend.
+    pub async fn metric(&self, name: &str, proxy: &str) -> usize {
         let mut stream = TcpStream::connect(self.health).await.unwrap();
-        let request = b"GET /metrics HTTP/1.1\r\nhost: haproxy\r\nconnection: close\r\n\r\n";
+        let request = b"GET /metrics HTTP/1.0\r\nhost: haproxy\r\n\r\n";
         stream.write_all(request).await.unwrap();
         let metrics = read_all(&mut stream).await;
-        let name = "haproxy_frontend_denied_connections_total{proxy=\"api\"} ";
-        let line = metrics.lines().find_map(|line| line.strip_prefix(name));
+        let name = format!("{name}{{proxy=\"{proxy}\"}} ");
+        let line = metrics.lines().find_map(|line| line.strip_prefix(&name));
         line.expect("HAProxy counts them").parse().unwrap()
     }
 }

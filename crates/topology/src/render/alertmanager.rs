@@ -1,12 +1,21 @@
-//! Alertmanager's configuration: who hears of what, and what is left unsaid because something else explains it.
+//! Alertmanager's configuration: who receives which alerts, how they are grouped, and how several Alertmanagers authenticate each other.
+//!
+//! There are no inhibition rules: `alert_holds.rs` keeps an explained alert from firing at all.
 
 use super::HEADER;
-use crate::{MailServer, Receiver, Severity, Topology};
+use super::tls::TlsOf;
+use crate::{Host, MailServer, Receiver, Severity, Topology};
 use std::fmt::Write;
 
 pub const FILE: &str = "monitor/alertmanager.yml";
+/// Mutual TLS between Alertmanagers.
+pub const GOSSIP: &str = "monitor/gossip.yml";
 
-/// Everything that is wrong in one way is one message. The first leaves at once: what belongs to it comes within seconds.
+/// Each of these is an incident of its own. In a shared group, Alertmanager would list the resolved ones again with every new one.
+const UNGROUPED: &str = "HostLost|ProcessDown|PostgresDown|.+Interrupted";
+
+/// Alerts of one name are one notification. `group_wait` covers the next evaluation of the rules, and `group_interval` is shorter than
+/// their `keep_firing_for`.
 pub fn config(topology: &Topology) -> String {
     let monitor = topology.monitor();
     let mut text = format!("# {HEADER}\n");
@@ -14,8 +23,8 @@ pub fn config(topology: &Topology) -> String {
     text += "route:
   receiver: nobody
   group_by: [cluster, alertname]
-  group_wait: 2s
-  group_interval: 30s
+  group_wait: 6s
+  group_interval: 15s
   repeat_interval: 4h
 ";
     if !monitor.receivers.is_empty() {
@@ -27,30 +36,43 @@ pub fn config(topology: &Topology) -> String {
             "    - receiver: receiver-{index}\n      continue: true\n      matchers: ['severity=~\"{}\"']",
             severities(receiver)
         );
-        // What has healed is told once.
-        if receiver.severities == [Severity::Notice] {
-            text += "      repeat_interval: 24h\n";
-        }
+        text += match receiver.severities[..] {
+            [Severity::Heartbeat] => "      repeat_interval: 50s\n",
+            // What has healed is told once.
+            [Severity::Notice] => "      repeat_interval: 24h\n",
+            _ => "",
+        };
+        let _ = writeln!(
+            text,
+            "      routes: [{{ matchers: ['alertname=~\"{UNGROUPED}\"'], group_by: ['...'] }}]"
+        );
     }
-    // A lost host explains its programs, and a cluster that does not write all that follows from it.
-    text += "inhibit_rules:
-  - source_matchers: ['alertname=\"HostLost\"']
-    target_matchers: ['alertname=~\"ProcessDown|PostgresDown|ProcessInterrupted|PostgresInterrupted\"']
-    equal: [cluster, host]
-  - source_matchers: ['alertname=\"ProcessDown\"']
-    target_matchers: ['alertname=\"ProcessInterrupted\"']
-    equal: [cluster, host, job]
-  - source_matchers: ['alertname=~\"NobodyWrites|WritesWaitForStandbys\"']
-    target_matchers: ['alertname=~\"RequestsFail|RequestsAreSlow|RequestsAreRefused|JournalIsSlow|StandbyMissing\"']
-    equal: [cluster]
-receivers:
-  - name: nobody
-";
+    text += "receivers:\n  - name: nobody\n";
     for (index, receiver) in monitor.receivers.iter().enumerate() {
         let _ = writeln!(text, "  - name: receiver-{index}");
         text += &way(receiver);
     }
     text
+}
+
+/// None where there is no gossip or no TLS.
+pub fn gossip(topology: &Topology, host: &Host) -> Option<String> {
+    let tls = TlsOf::only(topology, host, pki::Role::Monitor).filter(|_| topology.monitors_gossip())?;
+    let (authorities, certificate, key) = (tls.authorities(), tls.certificate(), tls.key());
+    Some(format!(
+        "# {HEADER}
+tls_server_config:
+  min_version: TLS13
+  cert_file: \"{certificate}\"
+  key_file: \"{key}\"
+  client_auth_type: RequireAndVerifyClientCert
+  client_ca_file: \"{authorities}\"
+tls_client_config:
+  cert_file: \"{certificate}\"
+  key_file: \"{key}\"
+  ca_file: \"{authorities}\"
+"
+    ))
 }
 
 fn severities(receiver: &Receiver) -> String {
@@ -77,6 +99,8 @@ fn mail(server: &MailServer) -> String {
 }
 
 fn way(receiver: &Receiver) -> String {
+    // A dead-man service would take a resolved heartbeat for a sign of life.
+    let resolved = receiver.severities != [Severity::Heartbeat];
     if let Some(url) = &receiver.webhook {
         let token = receiver.token_file.as_ref();
         let token = token.map(|file| {
@@ -84,11 +108,16 @@ fn way(receiver: &Receiver) -> String {
             format!("        http_config: {{ authorization: {{ credentials_file: \"{file}\" }} }}\n")
         });
         let token = token.unwrap_or_default();
-        return format!("    webhook_configs:\n      - url: \"{url}\"\n        send_resolved: true\n{token}");
+        return format!(
+            "    webhook_configs:\n      - url: \"{url}\"\n        send_resolved: {resolved}\n{token}"
+        );
     }
     let mut text = "    email_configs:\n".to_owned();
     for address in &receiver.mail {
-        let _ = writeln!(text, "      - to: \"{address}\"\n        send_resolved: true");
+        let _ = writeln!(
+            text,
+            "      - to: \"{address}\"\n        send_resolved: {resolved}"
+        );
     }
     text
 }

@@ -1,11 +1,12 @@
 //! What people are told of. Owns: every alert with when it is raised, how grave it is, what it says and which page helps.
 //!
 //! An operator is woken (`page`) only where users suffer or will within hours. What costs the cluster a spare part waits until somebody is
-//! there (`ticket`). `docs/monitoring.md` lists them all, which a test holds to this.
+//! there (`ticket`). `docs/monitoring.md` lists them all, which a test holds to this. `alert_holds.rs` says which alert
+//! explains which.
 
-use super::recorded::{EVERY_S, OBJECTIVES};
-use super::{HEADER, log_reader};
-use crate::Severity::{Notice, Page, Ticket};
+use super::recorded::OBJECTIVES;
+use super::{HEADER, alert_budgets, alert_holds, log_reader};
+use crate::Severity::{Heartbeat, Notice, Page, Ticket};
 use crate::{DurabilityMode, Host, Role, Severity, Topology};
 use std::fmt::Write;
 
@@ -14,13 +15,13 @@ pub const FILE: &str = "monitor/alerts.yml";
 /// Of a hundred thousand requests so many may fail, and of a hundred so many be slow: the objectives that budgets follow from.
 const MAY_FAIL: f64 = 1.0 - OBJECTIVES[0].target;
 const MAY_BE_SLOW: f64 = 1.0 - OBJECTIVES[1].target;
-/// Fewer bad answers than this wake nobody, however few requests there are.
-const BAD_AT_LEAST: u32 = 10;
-/// When processes began.
-const STARTS: &str = "__name__=~\"((haproxy|patroni)_)?process_start_time_seconds\"";
+/// Longer than Alertmanager's `group_interval`, so that no alert begins and ends between two notifications of its group.
+const KEEP_FIRING: &str = "20s";
+/// A notice waits this long for an alert that explains it.
+const SETTLE: &str = "15s";
 
 /// Filled in whenever the rule is looked at.
-const MOMENT: &str = "?host={{ $labels.host }}&at={{ with query \"time()\" }}{{ . | first | value | printf \"%.0f\" }}{{ end }}";
+const MOMENT: &str = "?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query \"time()\" }}{{ . | first | value | printf \"%.0f\" }}{{ end }}";
 
 struct Alert {
     name: &'static str,
@@ -65,6 +66,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("ledger", "5s", ledger(topology)),
         ("copies", "15s", copies(topology)),
         ("programs", "5s", programs(topology)),
+        ("interruptions", "5s", interruptions()),
         ("hosts", "5s", hosts(topology)),
         ("monitor", "15s", monitor()),
         ("outlook", "1m", outlook(topology)),
@@ -78,15 +80,17 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
             let _ = writeln!(
                 text,
                 "      - alert: {}
-        expr: '{}'
+        expr: |-
+          {}
         for: {}
+        keep_firing_for: {KEEP_FIRING}
         labels: {{ severity: {} }}
         annotations:
           summary: '{}'
           runbook_url: \"{runbooks}/{}.md\"
           cause_url: '{pages}/{}{MOMENT}'",
                 alert.name,
-                alert.when,
+                alert_holds::expression(alert.name, &alert.when).join("\n          "),
                 alert.lasts,
                 alert.severity.as_str(),
                 alert.summary,
@@ -132,8 +136,8 @@ fn users(topology: &Topology) -> Vec<Alert> {
             alert(
                 "WriterChanged",
                 Notice,
-                "0s",
-                "max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[30s:5s]))",
+                SETTLE,
+                "max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s]))",
                 "Another node writes the ledger now, or the same one began anew",
                 "writer-lost",
             ),
@@ -143,7 +147,7 @@ fn users(topology: &Topology) -> Vec<Alert> {
         all.push(alert(
             "PrimaryRefusesSessions",
             Ticket,
-            "0s",
+            "10s",
             // A failover takes less.
             "shanraq_primary_refuses_seconds > 5",
             "The node of {{ $labels.host }} gets no new session at PostgreSQL''s primary: those that it has may go on",
@@ -173,9 +177,9 @@ fn users(topology: &Topology) -> Vec<Alert> {
         all.push(alert(
             "PrimaryChanged",
             Notice,
-            "0s",
-            // Of each server the least within the last half minute; 0 is one that starts.
-            "max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[30s:5s]))",
+            SETTLE,
+            // Of each server the least within the last minute; 0 is one that starts.
+            "max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s]))",
             "A failover happened: another PostgreSQL server is the primary now",
             "primary-lost",
         ));
@@ -183,36 +187,16 @@ fn users(topology: &Topology) -> Vec<Alert> {
     all
 }
 
-/// How fast the budget of bad answers is spent, over a long window that says it matters and a short one that says it still goes on.
-fn burns(bad: &str, budget: f64, windows: [(&str, &str, f64); 2]) -> String {
-    let share = |window| {
-        format!(
-            "sum by (operations) (sum_over_time(shanraq:{bad}:rate1m[{window}])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[{window}]))"
-        )
-    };
-    let [first, second] = windows.map(|(long, short, factor)| {
-        let most = factor * budget;
-        format!(
-            "({} > {most:.6} and {} > {most:.6} and sum by (operations) (sum_over_time(shanraq:{bad}:rate1m[{long}])) * {EVERY_S} > {BAD_AT_LEAST})",
-            share(long),
-            share(short)
-        )
-    });
-    format!("{first} or {second}")
-}
-
 fn budgets(topology: &Topology) -> Vec<Alert> {
     if !topology.nodes {
         return Vec::new();
     }
-    let fast = [("1h", "5m", 14.4), ("6h", "30m", 6.0)];
-    let slow = [("1d", "2h", 3.0), ("3d", "6h", 1.0)];
     vec![
         alert(
             "RequestsFail",
             Page,
-            "0s",
-            burns("requests_failed", MAY_FAIL, fast),
+            "3m",
+            alert_budgets::fast("requests_failed", MAY_FAIL),
             "Requests that {{ $labels.operations }} fail so often that the month''s budget is gone within days",
             "requests",
         ),
@@ -220,15 +204,15 @@ fn budgets(topology: &Topology) -> Vec<Alert> {
             "RequestsFailNowAndThen",
             Ticket,
             "0s",
-            burns("requests_failed", MAY_FAIL, slow),
+            alert_budgets::slow("requests_failed", MAY_FAIL),
             "Requests that {{ $labels.operations }} fail more often than the objective allows",
             "requests",
         ),
         alert(
             "RequestsAreSlow",
             Page,
-            "0s",
-            burns("requests_slow", MAY_BE_SLOW, fast),
+            "3m",
+            alert_budgets::fast("requests_slow", MAY_BE_SLOW),
             "Requests that {{ $labels.operations }} are slow so often that the month''s budget is gone within days",
             "requests",
         ),
@@ -236,7 +220,7 @@ fn budgets(topology: &Topology) -> Vec<Alert> {
             "RequestsAreSlowNowAndThen",
             Ticket,
             "0s",
-            burns("requests_slow", MAY_BE_SLOW, slow),
+            alert_budgets::slow("requests_slow", MAY_BE_SLOW),
             "Requests that {{ $labels.operations }} are slow more often than the objective allows",
             "requests",
         ),
@@ -401,23 +385,6 @@ fn programs(topology: &Topology) -> Vec<Alert> {
             "host-lost",
         ),
         alert(
-            "ProcessInterrupted",
-            Notice,
-            "0s",
-            // The kernel's time of its own start is a second early or late now and then.
-            format!("up < 1 or {{{STARTS}}} - min_over_time({{{STARTS}}}[30s]) > 3"),
-            "{{ $labels.job }} of {{ $labels.host }} was silent just now, or has begun anew",
-            "restart",
-        ),
-        alert(
-            "PostgresInterrupted",
-            Notice,
-            "0s",
-            "patroni_postgres_running < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[30s]) > 1",
-            "PostgreSQL of {{ $labels.host }} was down just now, or has begun anew",
-            "replica-lost",
-        ),
-        alert(
             "ProcessDown",
             Ticket,
             "1m",
@@ -496,6 +463,36 @@ fn programs(topology: &Topology) -> Vec<Alert> {
     all
 }
 
+/// What was silent or restarted within the last minute, and runs again. What stays down is a ticket instead.
+fn interruptions() -> Vec<Alert> {
+    vec![
+        alert(
+            "HostInterrupted",
+            Notice,
+            SETTLE,
+            alert_holds::interrupted_hosts(),
+            "Several programs of {{ $labels.host }} restarted or were briefly silent",
+            "restart",
+        ),
+        alert(
+            "PostgresInterrupted",
+            Notice,
+            SETTLE,
+            "(min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0",
+            "PostgreSQL of {{ $labels.host }} restarted or was briefly down",
+            "replica-lost",
+        ),
+        alert(
+            "ProcessInterrupted",
+            Notice,
+            SETTLE,
+            alert_holds::interrupted_programs(),
+            "{{ $labels.job }} of {{ $labels.host }} restarted or was briefly silent",
+            "restart",
+        ),
+    ]
+}
+
 fn hosts(topology: &Topology) -> Vec<Alert> {
     let free = "node_filesystem_avail_bytes / node_filesystem_size_bytes";
     let off = |clock: &str| format!("abs({clock} - timestamp({clock})) > 5");
@@ -507,9 +504,10 @@ fn hosts(topology: &Topology) -> Vec<Alert> {
         all.push(alert(
             "NetworkIsSlow",
             Notice,
-            "0s",
-            format!("{took} > 0.01 and {took} > 3 * quantile_over_time(0.5, {took}[1h])"),
-            "Answers from {{ $labels.member }} take {{ $labels.host }} three times as long as usual: so does every write",
+            "10s",
+            // One alert for all links, which come and go separately. Its page names them.
+            format!("count({took} > 0.01 and {took} > 3 * quantile_over_time(0.5, {took}[1h]))"),
+            "Round trips between nodes take three times as long as usual, which slows every write",
             "network",
         ));
     }
@@ -517,9 +515,9 @@ fn hosts(topology: &Topology) -> Vec<Alert> {
         alert(
             "NetworkLosesPackets",
             Notice,
-            "0s",
-            "rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01",
-            "One packet in a hundred of {{ $labels.host }} is lost on its way, and sent again",
+            "10s",
+            "count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01)",
+            "A host has to send more than one packet in a hundred again",
             "network",
         ),
         alert(
@@ -571,10 +569,19 @@ fn hosts(topology: &Topology) -> Vec<Alert> {
 fn monitor() -> Vec<Alert> {
     vec![
         alert(
+            "Heartbeat",
+            Heartbeat,
+            "0s",
+            "vector(1)",
+            "Monitoring works. This alert always fires, so that an outside service notices when it stops",
+            "monitor",
+        ),
+        alert(
             "AlertsAreNotDelivered",
             Page,
-            "1m",
-            "rate(alertmanager_notifications_failed_total[5m]) > 0 or rate(prometheus_notifications_dropped_total[5m]) > 0",
+            // Longer than the window: one failure, such as while Alertmanager starts, wakes nobody.
+            "3m",
+            "rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0",
             "Alerts of {{ $labels.host }} do not reach people",
             "monitor",
         ),

@@ -2,7 +2,7 @@
 
 use super::haproxy_tls as encrypted;
 use super::tls::mode;
-use super::{HEADER, haproxy_headers, haproxy_limits, haproxy_log, haproxy_readers};
+use super::{HEADER, haproxy_fallback, haproxy_headers, haproxy_limits, haproxy_log, haproxy_readers};
 use crate::address::{at, patroni_published};
 use crate::{BalanceAlgorithm, Host, Role, TlsMode, Topology};
 use std::fmt::Write;
@@ -82,6 +82,7 @@ frontend health
                 _ => api(topology, host),
             };
             text += &haproxy_readers::frontend(topology, host);
+            text += &haproxy_fallback::checks(topology, host);
             text += &haproxy_limits::table();
         }
         text += &primary(topology, host);
@@ -105,6 +106,8 @@ frontend health
 /// forwards it or refuses it with a delay: so a failover asks nothing of the client. Reads that a follower may serve go
 /// to any node. Only a connection that did not come about is tried elsewhere,
 /// and the first that fails marks the server down until a check finds it up.
+///
+/// Refusals have a backend of their own so that the availability objective can count them.
 fn api(topology: &Topology, host: &Host) -> String {
     let mut text = format!(
         "
@@ -123,16 +126,21 @@ frontend api
     acl any_node_may_answer req.hdr(shanraq-consistency) -m beg any bounded
     acl no_node nbsrv(nodes) eq 0
     acl no_node req.ver 2.0
-    acl grpc req.hdr(content-type) -m beg application/grpc
-{log}    http-request return status 200 hdr grpc-status 14 hdr grpc-message unavailable hdr shanraq-code API-0010 hdr shanraq-outcome nothing_done hdr retry-after-ms {RETRY_AFTER_MS} if no_node grpc
+{log}    http-request set-var(txn.refused) bool(1) if no_node
     http-after-response set-header content-type application/grpc if {{ res.hdr(grpc-status) -m found }}
-{headers}    http-request return status 503 content-type application/problem+json hdr retry-after 1 string '{nothing_done}' if no_node
-    http-error status 502 content-type application/problem+json string '{broken}'
+{headers}    http-error status 502 content-type application/problem+json string '{broken}'
     http-error status 503 content-type application/problem+json hdr retry-after 1 string '{nothing_done}'
     http-error status 504 content-type application/problem+json string '{late}'
+    use_backend refused if {{ var(txn.refused) -m found }}
     use_backend http2 if is_http2
-    use_backend nodes if any_node_may_answer
+    use_backend nodes if any_node_may_answer || {{ nbsrv(writer) eq 0 }}
     default_backend writer
+
+backend refused
+    mode http
+    acl grpc req.hdr(content-type) -m beg application/grpc
+    http-request return status 200 hdr grpc-status 14 hdr grpc-message unavailable hdr shanraq-code API-0010 hdr shanraq-outcome nothing_done hdr retry-after-ms {RETRY_AFTER_MS} if grpc
+    http-request return status 503 content-type application/problem+json hdr retry-after 1 string '{nothing_done}'
 ",
         binds = binds(topology, host, topology.ports.balancer_api, SILENT_MAX),
         connections = api_connections(topology),
@@ -147,6 +155,7 @@ frontend api
     text += &connections(topology, host);
     // Two silent checks and the time between them: less than a second until reads go past a lost host.
     text += &pool("nodes", "/readyz?role=reader", 300, topology);
+    text += &haproxy_fallback::servers(topology);
     text += &pool("writer", "/readyz?role=writer", 500, topology);
     text += "    option allbackups\n";
     for node in topology.hosts_with(Role::Node) {
@@ -201,7 +210,7 @@ backend http2
         let address = at(node, topology.ports.node);
         let _ = writeln!(text, "    server {} {address}", node.name);
     }
-    text
+    text + &haproxy_fallback::servers(topology)
 }
 
 /// The nodes, by what their check asks for. A silent host is noticed by TCP within five seconds where a check is not

@@ -1,8 +1,8 @@
 //! HAProxy's port for clients that read: it spreads their connections over all nodes, where that of the API leads to the writer.
 
 use super::haproxy::{READERS_CONNECTIONS_MAX, SILENT_MAX, binds};
-use super::haproxy_limits;
 use super::tls::TlsOf;
+use super::{haproxy_fallback, haproxy_limits};
 use crate::address::at;
 use crate::{Host, Role, Topology};
 use std::fmt::Write;
@@ -44,5 +44,5 @@ backend readers
         let must_be = tls.as_ref().map(|tls| tls.must_be(node)).unwrap_or_default();
         let _ = writeln!(text, "    server {name} {address}{must_be}");
     }
-    text
+    text + &haproxy_fallback::servers(topology)
 }

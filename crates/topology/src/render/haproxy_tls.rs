@@ -2,8 +2,8 @@
 //! servers see who calls. It speaks TLS itself where it asks servers how they are, and where it is asked.
 
 use super::haproxy::{SILENT_MAX, api_connections, balance, binds};
-use super::haproxy_limits;
 use super::tls::{TlsOf, mode};
+use super::{haproxy_fallback, haproxy_limits};
 use crate::address::at;
 use crate::{Host, Role, TlsMode, Topology};
 use std::fmt::Write;
@@ -61,6 +61,7 @@ backend http2
         );
     }
     text += &servers(topology, &tls);
+    text += &haproxy_fallback::servers(topology);
     let _ = write!(
         text,
         "

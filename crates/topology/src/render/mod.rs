@@ -4,6 +4,8 @@
 //! the same bytes, which golden files pin. Names, paths and passwords are of plain characters (the topology is checked
 //! for it), so no language's quoting is needed.
 
+mod alert_budgets;
+mod alert_holds;
 mod alertmanager;
 mod alerts;
 mod capacity;
@@ -11,6 +13,7 @@ mod dashboards;
 mod etcd;
 mod fence;
 mod haproxy;
+mod haproxy_fallback;
 mod haproxy_headers;
 mod haproxy_limits;
 mod haproxy_log;
@@ -43,7 +46,7 @@ mod tls;
 use crate::files::{FileOwner, RenderedFile};
 use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 
-pub(crate) use alertmanager::FILE as ALERTMANAGER_FILE;
+pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
 pub use kubernetes::{Objects, PodFiles, manifests, objects};
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub(crate) use node::{FILE as NODE_FILE, LEDGER};
@@ -58,6 +61,7 @@ pub(crate) use prometheus::{
 };
 pub use recorded::{EVERY_S as RATE_EVERY_S, OBJECTIVES, Objective, probed};
 pub(crate) use shipper::{FILE as SHIPPER_FILE, JOURNAL_FILE as SHIPPER_JOURNAL_FILE};
+pub(crate) use tls::scheme;
 
 /// The files of a host, by path. `measured` is for what hosts do not state of their memory and disk.
 pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Secrets) -> Vec<RenderedFile> {
@@ -128,6 +132,9 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
             }
             ProcessKind::Alertmanager => {
                 files.push(root(alertmanager::FILE, alertmanager::config(topology)));
+                files.extend(
+                    alertmanager::gossip(topology, host).map(|text| root(alertmanager::GOSSIP, text)),
+                );
             }
             ProcessKind::Probe => files.push(root(probe::FILE, probe::config(topology, host))),
             ProcessKind::LogReader => files.push(root(log_reader::FILE, log_reader::config(topology, host))),

@@ -143,6 +143,12 @@ pub(super) fn services(topology: &Topology, host: &Host, network: &Network) -> V
             Some(Role::Monitor),
             administrators,
         ),
+        (
+            runs(ProcessKind::Alertmanager) && topology.monitors_gossip(),
+            Some(watching.gossip),
+            Some(Role::Monitor),
+            &nobody,
+        ),
     ];
     rows.into_iter()
         .filter(|(is_here, ..)| *is_here)
@@ -180,6 +186,18 @@ table inet shanraq_firewall {{
             );
         }
         let _ = writeln!(text, "        meta l4proto {VRRP} counter drop");
+    }
+    if topology.monitors_gossip() {
+        // Without TLS, Alertmanagers also gossip by UDP.
+        let port = topology.monitor().ports.gossip;
+        let others = others(topology, host, Some(Role::Monitor)).filter(|_| host.has(Role::Monitor));
+        for (family, sources) in sources(others) {
+            let _ = writeln!(
+                text,
+                "        udp dport {port} {family} saddr {{ {sources} }} accept"
+            );
+        }
+        let _ = writeln!(text, "        udp dport {port} counter drop");
     }
     text += "    }\n    chain ports {\n";
     for service in services(topology, host, network) {
@@ -226,7 +244,8 @@ fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
     items.join(", ")
 }
 
-/// As Debian's own unit for nftables: it is done before any interface is up.
+/// As Debian's own unit for nftables: it is done before any interface is up. That unit flushes every table when it starts, reloads or
+/// stops, so this one follows it.
 fn unit(host: &Host) -> String {
     let file = host.directories.config.join(FILE);
     let file = file.display();
@@ -237,6 +256,9 @@ Description=Shanraq: firewall
 Wants=network-pre.target
 Before=network-pre.target shutdown.target
 Conflicts=shutdown.target
+After=nftables.service
+PartOf=nftables.service
+ReloadPropagatedFrom=nftables.service
 DefaultDependencies=no
 
 [Service]
@@ -249,7 +271,7 @@ ProtectSystem=full
 ProtectHome=yes
 
 [Install]
-WantedBy=sysinit.target
+WantedBy=sysinit.target nftables.service
 "
     )
 }

@@ -109,6 +109,32 @@ const NOBODYS: [&str; 8] = [
 /// Answers by which a request has failed, though it was right.
 const FAILED: &str = "500|503|504|internal|unavailable|deadline_exceeded|unknown|data_loss";
 
+/// Requests and connections a second that HAProxy failed itself, which no node counts. It does not know their operation.
+const FAILED_AT_BALANCER: &str = "(sum(rate(haproxy_backend_sessions_total{proxy=\"refused\"}[1m])) or vector(0)) \
+    + (sum(rate(haproxy_backend_connection_errors_total{proxy=~\"writer|nodes|http2|readers\"}[1m])) or vector(0)) \
+    + (sum(rate(haproxy_backend_response_errors_total{proxy=~\"writer|nodes\"}[1m])) or vector(0))";
+
+/// A cluster that is not up after this many seconds is treated as down.
+const STARTUP_MAX_S: u32 = 300;
+
+/// Has a value if the cluster was starting at some time within the window.
+pub(super) fn starting_within(window: &str) -> String {
+    format!("(max_over_time(shanraq:starting_since[{window}]) > time() - {STARTUP_MAX_S})")
+}
+
+/// The time at which this Prometheus began to run, until the cluster is known to be up; -Inf from then on. It is up once it has worked for
+/// half a minute, or if any of its processes is old, so a restart of the monitor alone hides nothing.
+fn starting_since(topology: &Topology) -> String {
+    let works = match topology.nodes {
+        true => "max(min_over_time(shanraq_probe_up[30s])) > 0",
+        false => "min(min_over_time(patroni_postgres_running[30s])) > 0",
+    };
+    let is_old = format!("time() - min(last_over_time(process_start_time_seconds[20s])) > {STARTUP_MAX_S}");
+    format!(
+        "vector(-Inf) and ({works} or {is_old}) or last_over_time(shanraq:starting_since[30s]) or vector(time())"
+    )
+}
+
 /// Operations of one sort: how they are chosen, and the bound of the bucket within which they are quick enough.
 struct Sort {
     name: &'static str,
@@ -138,16 +164,27 @@ fn pattern(operations: &[&str]) -> String {
 }
 
 pub fn rules(topology: &Topology) -> String {
-    let mut text = format!("# {HEADER}\ngroups:\n");
+    let mut text = format!("# {HEADER}\ngroups:\n  - name: startup\n    interval: 5s\n    rules:\n");
+    record(
+        &mut text,
+        "shanraq:starting_since",
+        None,
+        &starting_since(topology),
+    );
     if topology.nodes {
         text += &format!("  - name: requests\n    interval: {EVERY_S}s\n    rules:\n");
         for sort in sorts() {
             let Sort { name, chosen, quick } = &sort;
             let labels = Some(("operations", *name));
-            let all = format!("sum(rate(shanraq_api_requests_total{{{chosen}}}[1m]))");
-            let failed = format!(
-                "sum(rate(shanraq_api_requests_total{{{chosen}, code=~\"{FAILED}\"}}[1m])) or vector(0)"
-            );
+            let mut all = format!("sum(rate(shanraq_api_requests_total{{{chosen}}}[1m]))");
+            let mut failed =
+                format!("sum(rate(shanraq_api_requests_total{{{chosen}, code=~\"{FAILED}\"}}[1m]))");
+            if *name == "book" {
+                all = format!("({all} or vector(0)) + {FAILED_AT_BALANCER}");
+                failed = format!("({failed} or vector(0)) + {FAILED_AT_BALANCER}");
+            }
+            // As for the probe, a ledger that has not come up yet is not down.
+            let failed = format!("({failed}) unless on () {} or vector(0)", starting_within("40s"));
             let slow = format!(
                 "sum(rate(shanraq_api_request_seconds_count{{{chosen}}}[1m])) - sum(rate(shanraq_api_request_seconds_bucket{{{chosen}, le=~\"{quick}\"}}[1m]))"
             );

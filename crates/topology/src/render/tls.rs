@@ -26,7 +26,7 @@ pub(super) struct TlsOf<'a> {
 }
 
 /// How programs are asked: in clear until everybody speaks TLS.
-pub(super) fn scheme(topology: &Topology) -> &'static str {
+pub(crate) fn scheme(topology: &Topology) -> &'static str {
     match mode(topology) {
         TlsMode::Off | TlsMode::Both => "http",
         TlsMode::On => "https",

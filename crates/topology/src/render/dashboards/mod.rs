@@ -77,7 +77,8 @@ impl Dashboard {
         }
         let failovers = json!({
             "name": "Failovers", "enable": true, "iconColor": "orange", "datasource": source(),
-            "expr": "ALERTS{alertstate=\"firing\", severity=\"notice\"}",
+            // Grafana samples once per step, which over weeks is much longer than these alerts last.
+            "expr": "max_over_time(ALERTS{alertstate=\"firing\", alertname=~\"HostLost|.+Changed|.+Interrupted\"}[$__interval])",
             "titleFormat": "{{alertname}}",
         });
         let source =
@@ -199,20 +200,18 @@ fn sources(topology: &Topology) -> String {
         ),
         TlsMode::Off | TlsMode::Both => ("http", "", ""),
     };
-    for (index, host) in topology.hosts_with(Role::Monitor).enumerate() {
+    for host in topology.hosts_with(Role::Monitor) {
         text += &format!(
             "  - name: {cluster} at {host}
     uid: {cluster}-{host}
     type: prometheus
     access: proxy
     url: {scheme}://{address}
-    isDefault: {first}
-    jsonData: {{ manageAlerts: true, prometheusType: Prometheus, timeInterval: 5s{tls} }}
+    jsonData: {{ manageAlerts: true, prometheusType: Prometheus, timeInterval: 15s{tls} }}
 {files}",
             cluster = topology.name,
             host = host.name,
             address = at(host, topology.monitor().ports.prometheus),
-            first = index == 0,
         );
     }
     text

@@ -39,7 +39,7 @@ const OPERATIONS: Dashboard = Dashboard {
                     "none",
                     Figure,
                     &[(
-                        "count(ALERTS{alertstate=\"firing\", severity!=\"notice\"}) or vector(0)",
+                        "count(ALERTS{alertstate=\"firing\", severity=~\"page|ticket\"}) or vector(0)",
                         "now",
                     )],
                 ),

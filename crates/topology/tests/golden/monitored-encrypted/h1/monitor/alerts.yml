@@ -5,423 +5,640 @@ groups:
     interval: 5s
     rules:
       - alert: NobodyWrites
-        expr: '(max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1'
+        expr: |-
+          ((max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys", alertstate="firing"}[10s])
+          or ((max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyWrites", alertstate="firing"}
         for: 30s
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'No node takes writes: nothing can be booked'
           runbook_url: "docs/runbooks/writer-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NobodyWrites?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NobodyWrites?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: LedgerIsDown
-        expr: 'max(shanraq_probe_up) < 1'
+        expr: |-
+          (max(shanraq_probe_up) < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[10s])
+          unless on () (increase(shanraq_probe_requests_total{operation="read", result="good"}[15s]) > 0)
+          or (max(shanraq_probe_up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="LedgerIsDown", alertstate="firing"}
         for: 15s
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'A client that books and reads through the balancer gets no answer'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/LedgerIsDown?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/LedgerIsDown?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: AnswersAreWrong
-        expr: 'sum(increase(shanraq_probe_requests_total{result="wrong"}[1h])) > 0'
+        expr: |-
+          sum(increase(shanraq_probe_requests_total{result="wrong"}[1h])) > 0
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'The ledger gave back something else than was booked: nobody may rely on it until it is known why'
           runbook_url: "docs/runbooks/data-damaged.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/AnswersAreWrong?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/AnswersAreWrong?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: WriterChanged
-        expr: 'max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[30s:5s]))'
-        for: 0s
+        expr: |-
+          (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s])))
+          unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          unless on () ((up{job="node"} < 1) unless (up{job="node"} offset 90s < 1))
+          unless on () (ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted", alertstate="firing"}[90s]))
+          or (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WriterChanged", alertstate="firing"}
+        for: 15s
+        keep_firing_for: 20s
         labels: { severity: notice }
         annotations:
           summary: 'Another node writes the ledger now, or the same one began anew'
           runbook_url: "docs/runbooks/writer-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/WriterChanged?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/WriterChanged?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PrimaryRefusesSessions
-        expr: 'shanraq_primary_refuses_seconds > 5'
-        for: 0s
+        expr: |-
+          (shanraq_primary_refuses_seconds > 5)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          or (shanraq_primary_refuses_seconds > 5) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}
+        for: 10s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The node of {{ $labels.host }} gets no new session at PostgreSQL''s primary: those that it has may go on'
           runbook_url: "docs/runbooks/primary-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PrimaryRefusesSessions?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PrimaryRefusesSessions?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: WritesWaitForStandbys
-        expr: 'sum(patroni_quorum_standby) < 1'
+        expr: |-
+          (sum(patroni_quorum_standby) < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|NobodyWrites", alertstate="firing"}[10s])
+          or (sum(patroni_quorum_standby) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}
         for: 30s
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'Too few standbys confirm commits: writes wait until one is back'
           runbook_url: "docs/runbooks/replica-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/WritesWaitForStandbys?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/WritesWaitForStandbys?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: StandbyMissing
-        expr: 'sum(patroni_quorum_standby) < 2'
+        expr: |-
+          (sum(patroni_quorum_standby) < 2)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on () last_over_time(ALERTS{alertname=~"HostLost|PostgresDown", alertstate="firing"}[90s])
+          unless on () ALERTS{alertname="ProcessDown", job="patroni"}
+          or (sum(patroni_quorum_standby) < 2) and ignoring (alertname, alertstate, severity) ALERTS{alertname="StandbyMissing", alertstate="firing"}
         for: 15m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'A PostgreSQL server does not confirm commits: if another is lost, writes wait'
           runbook_url: "docs/runbooks/replica-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/StandbyMissing?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/StandbyMissing?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PrimaryChanged
-        expr: 'max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[30s:5s]))'
-        for: 0s
+        expr: |-
+          (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s])))
+          unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          or (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryChanged", alertstate="firing"}
+        for: 15s
+        keep_firing_for: 20s
         labels: { severity: notice }
         annotations:
           summary: 'A failover happened: another PostgreSQL server is the primary now'
           runbook_url: "docs/runbooks/primary-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PrimaryChanged?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PrimaryChanged?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: budgets
     interval: 30s
     rules:
       - alert: RequestsFail
-        expr: '(sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[1h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[1h])) > 0.001440 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[5m])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[5m])) > 0.001440 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[1h])) * 15 > 10) or (sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[6h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[6h])) > 0.000600 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[30m])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[30m])) > 0.000600 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[6h])) * 15 > 10)'
-        for: 0s
+        expr: |-
+          (((sum_over_time(shanraq:requests_failed:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.001440 and sum_over_time(shanraq:requests_failed:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.001440) or (sum_over_time(shanraq:requests_failed:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.000600 and sum_over_time(shanraq:requests_failed:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.000600)) and sum_over_time(shanraq:requests_failed:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.000600)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (((sum_over_time(shanraq:requests_failed:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.001440 and sum_over_time(shanraq:requests_failed:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.001440) or (sum_over_time(shanraq:requests_failed:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.000600 and sum_over_time(shanraq:requests_failed:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.000600)) and sum_over_time(shanraq:requests_failed:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.000600) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFail", alertstate="firing"}
+        for: 3m
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'Requests that {{ $labels.operations }} fail so often that the month''s budget is gone within days'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RequestsFail?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RequestsFail?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RequestsFailNowAndThen
-        expr: '(sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[1d])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[1d])) > 0.000300 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[2h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[2h])) > 0.000300 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[1d])) * 15 > 10) or (sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[3d])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[3d])) > 0.000100 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[6h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[6h])) > 0.000100 and sum by (operations) (sum_over_time(shanraq:requests_failed:rate1m[3d])) * 15 > 10)'
+        expr: |-
+          ((sum_over_time(shanraq:requests_failed:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.000300 and sum_over_time(shanraq:requests_failed:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.000300) or (sum_over_time(shanraq:requests_failed:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.000100 and sum_over_time(shanraq:requests_failed:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.000100))
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsFail", alertstate="firing"}[6h])
+          or ((sum_over_time(shanraq:requests_failed:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.000300 and sum_over_time(shanraq:requests_failed:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.000300) or (sum_over_time(shanraq:requests_failed:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.000100 and sum_over_time(shanraq:requests_failed:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.000100)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Requests that {{ $labels.operations }} fail more often than the objective allows'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RequestsFailNowAndThen?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RequestsFailNowAndThen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RequestsAreSlow
-        expr: '(sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[1h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[1h])) > 0.144000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[5m])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[5m])) > 0.144000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[1h])) * 15 > 10) or (sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[6h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[6h])) > 0.060000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[30m])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[30m])) > 0.060000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[6h])) * 15 > 10)'
-        for: 0s
+        expr: |-
+          (((sum_over_time(shanraq:requests_slow:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.144000 and sum_over_time(shanraq:requests_slow:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.144000) or (sum_over_time(shanraq:requests_slow:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.060000 and sum_over_time(shanraq:requests_slow:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.060000)) and sum_over_time(shanraq:requests_slow:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.060000)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (((sum_over_time(shanraq:requests_slow:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.144000 and sum_over_time(shanraq:requests_slow:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.144000) or (sum_over_time(shanraq:requests_slow:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.060000 and sum_over_time(shanraq:requests_slow:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.060000)) and sum_over_time(shanraq:requests_slow:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.060000) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlow", alertstate="firing"}
+        for: 3m
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'Requests that {{ $labels.operations }} are slow so often that the month''s budget is gone within days'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreSlow?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreSlow?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RequestsAreSlowNowAndThen
-        expr: '(sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[1d])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[1d])) > 0.030000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[2h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[2h])) > 0.030000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[1d])) * 15 > 10) or (sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[3d])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[3d])) > 0.010000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[6h])) / sum by (operations) (sum_over_time(shanraq:requests:rate1m[6h])) > 0.010000 and sum by (operations) (sum_over_time(shanraq:requests_slow:rate1m[3d])) * 15 > 10)'
+        expr: |-
+          ((sum_over_time(shanraq:requests_slow:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.030000 and sum_over_time(shanraq:requests_slow:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.030000) or (sum_over_time(shanraq:requests_slow:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.010000 and sum_over_time(shanraq:requests_slow:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.010000))
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsAreSlow", alertstate="firing"}[6h])
+          or ((sum_over_time(shanraq:requests_slow:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.030000 and sum_over_time(shanraq:requests_slow:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.030000) or (sum_over_time(shanraq:requests_slow:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.010000 and sum_over_time(shanraq:requests_slow:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.010000)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Requests that {{ $labels.operations }} are slow more often than the objective allows'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreSlowNowAndThen?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreSlowNowAndThen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RequestsAreRefused
-        expr: 'sum(rate(shanraq_api_requests_total{operation!="GET /readyz", code=~"429|resource_exhausted"}[5m])) / sum(rate(shanraq_api_requests_total{operation!="GET /readyz"}[5m])) > 0.01'
+        expr: |-
+          (sum(rate(shanraq_api_requests_total{operation!="GET /readyz", code=~"429|resource_exhausted"}[5m])) / sum(rate(shanraq_api_requests_total{operation!="GET /readyz"}[5m])) > 0.01)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (sum(rate(shanraq_api_requests_total{operation!="GET /readyz", code=~"429|resource_exhausted"}[5m])) / sum(rate(shanraq_api_requests_total{operation!="GET /readyz"}[5m])) > 0.01) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreRefused", alertstate="firing"}
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'One request in a hundred is refused because there are too many'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreRefused?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RequestsAreRefused?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: ledger
     interval: 5s
     rules:
       - alert: NodeBehind
-        expr: 'shanraq_height + 1 < scalar(max(shanraq_height offset 1m))'
+        expr: |-
+          (shanraq_height + 1 < scalar(max(shanraq_height offset 1m)))
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          or (shanraq_height + 1 < scalar(max(shanraq_height offset 1m))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NodeBehind", alertstate="firing"}
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The node of {{ $labels.host }} is a minute behind the others: its reads are old'
           runbook_url: "docs/runbooks/writer-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NodeBehind?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NodeBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: IndexBehind
-        expr: 'shanraq_index_lag_rows > 131072'
+        expr: |-
+          shanraq_index_lag_rows > 131072
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The history index of {{ $labels.host }} is behind: at 262,144 rows writes wait'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/IndexBehind?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/IndexBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: JournalIsSlow
-        expr: 'histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[5m]))) > 0.1'
+        expr: |-
+          (histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[5m]))) > 0.1)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on () (shanraq:requests:rate1m{operations="book"} < 5)
+          or (histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[5m]))) > 0.1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="JournalIsSlow", alertstate="firing"}
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Disk or network is slow: one commit in a hundred takes over 0.1 s, and every write waits for one'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/JournalIsSlow?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/JournalIsSlow?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: CertificateEnds
-        expr: 'shanraq_certificate_end_timestamp_seconds - time() < 14 * 86400'
+        expr: |-
+          shanraq_certificate_end_timestamp_seconds - time() < 14 * 86400
         for: 15m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'A certificate of {{ $labels.host }} ends within 14 days'
           runbook_url: "docs/runbooks/certificates.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/CertificateEnds?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/CertificateEnds?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ErrorLogged
-        expr: 'increase(shanraq_log_lines_total{level="error"}[10m]) > 0'
+        expr: |-
+          increase(shanraq_log_lines_total{level="error"}[10m]) > 0
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The node of {{ $labels.host }} has logged an error, which somebody must look at'
           runbook_url: "docs/runbooks/errors.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ErrorLogged?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/ErrorLogged?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: VersionsDiffer
-        expr: 'count(count by (version, rules_known) (shanraq_build_info)) > 1'
+        expr: |-
+          count(count by (version, rules_known) (shanraq_build_info)) > 1
         for: 1h
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Programs of different versions run: an update was left half done'
           runbook_url: "docs/runbooks/restart.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/VersionsDiffer?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/VersionsDiffer?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: TablesAreOld
-        expr: 'max(shanraq_projection_lag_seconds) > 60'
+        expr: |-
+          (max(shanraq_projection_lag_seconds) > 60)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (max(shanraq_projection_lag_seconds) > 60) and ignoring (alertname, alertstate, severity) ALERTS{alertname="TablesAreOld", alertstate="firing"}
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'SQL readers see tables that are over a minute old'
           runbook_url: "docs/runbooks/projection.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/TablesAreOld?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/TablesAreOld?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: NobodyMovesTheTables
-        expr: 'sum(shanraq_projection_active) != 1'
+        expr: |-
+          (sum(shanraq_projection_active) != 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (sum(shanraq_projection_active) != 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'No SQL projection moves the tables, or more than one says so'
           runbook_url: "docs/runbooks/projection.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NobodyMovesTheTables?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NobodyMovesTheTables?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: copies
     interval: 15s
     rules:
       - alert: ArchiveBehind
-        expr: 'max(shanraq_archive_lag_seconds) > 900'
+        expr: |-
+          max(shanraq_archive_lag_seconds) > 900
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'For a quarter of an hour blocks have not reached the archive: they would be lost with the cluster'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ArchiveBehind?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/ArchiveBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: BackupIsOld
-        expr: 'time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800'
+        expr: |-
+          time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800
         for: 15m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The newest point in the archive is over two days old: the ledger would take long to come back'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/BackupIsOld?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/BackupIsOld?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: NoBackup
-        expr: 'max(shanraq_archive_point_timestamp_seconds) == 0'
+        expr: |-
+          max(shanraq_archive_point_timestamp_seconds) == 0
         for: 26h
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'There has been no point in the archive for over a day: the ledger would take long to come back'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NoBackup?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NoBackup?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DrillFailed
-        expr: 'shanraq_drill_failed > 0'
+        expr: |-
+          shanraq_drill_failed > 0
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The ledger did not come back from its archive when {{ $labels.host }} tried'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/DrillFailed?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/DrillFailed?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DrillOverdue
-        expr: 'shanraq_drill_overdue_seconds > 0'
+        expr: |-
+          shanraq_drill_overdue_seconds > 0
         for: 6h
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Nobody has tried for too long whether the ledger comes back from its archive'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/DrillOverdue?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/DrillOverdue?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresLogNotArchived
-        expr: 'increase(pg_stat_archiver_failed_count[10m]) > 0'
+        expr: |-
+          increase(pg_stat_archiver_failed_count[10m]) > 0
         for: 15m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'pgBackRest does not take the log of {{ $labels.host }}: it fills the disk, and backups end here'
           runbook_url: "docs/runbooks/archive.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PostgresLogNotArchived?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PostgresLogNotArchived?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: programs
     interval: 5s
     rules:
       - alert: HostLost
-        expr: 'max by (host) (up) < 1'
+        expr: |-
+          (max by (host) (up) < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          or (max by (host) (up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostLost", alertstate="firing"}
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Nothing of {{ $labels.host }} answers: if another host is lost, writes may stop'
           runbook_url: "docs/runbooks/host-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/HostLost?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
-      - alert: ProcessInterrupted
-        expr: 'up < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[30s]) > 3'
-        for: 0s
-        labels: { severity: notice }
-        annotations:
-          summary: '{{ $labels.job }} of {{ $labels.host }} was silent just now, or has begun anew'
-          runbook_url: "docs/runbooks/restart.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ProcessInterrupted?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
-      - alert: PostgresInterrupted
-        expr: 'patroni_postgres_running < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[30s]) > 1'
-        for: 0s
-        labels: { severity: notice }
-        annotations:
-          summary: 'PostgreSQL of {{ $labels.host }} was down just now, or has begun anew'
-          runbook_url: "docs/runbooks/replica-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PostgresInterrupted?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/HostLost?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ProcessDown
-        expr: 'up < 1'
+        expr: |-
+          (up < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          or (up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessDown", alertstate="firing"}
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.job }} of {{ $labels.host }} does not answer'
           runbook_url: "docs/runbooks/restart.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ProcessDown?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/ProcessDown?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: EtcdWithoutLeader
-        expr: 'etcd_server_has_leader < 1'
+        expr: |-
+          (etcd_server_has_leader < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1)
+          or (etcd_server_has_leader < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}
         for: 10s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The member of etcd at {{ $labels.host }} has no leader: without one nobody takes over'
           runbook_url: "docs/runbooks/etcd.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/EtcdWithoutLeader?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/EtcdWithoutLeader?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: EtcdNearlyFull
-        expr: 'etcd_mvcc_db_total_size_in_bytes > 1.5e9'
+        expr: |-
+          etcd_mvcc_db_total_size_in_bytes > 1.5e9
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'etcd of {{ $labels.host }} is nearly full: at 2 GiB it takes no writes'
           runbook_url: "docs/runbooks/etcd.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/EtcdNearlyFull?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/EtcdNearlyFull?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresDown
-        expr: 'pg_up < 1'
+        expr: |-
+          (pg_up < 1)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) ALERTS{alertname="ProcessDown", job="patroni"}
+          or (pg_up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresDown", alertstate="firing"}
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'PostgreSQL of {{ $labels.host }} takes no sessions'
           runbook_url: "docs/runbooks/replica-lost.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PostgresDown?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PostgresDown?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresSessionsRunOut
-        expr: 'sum by (host) (pg_stat_activity_count) > 160'
+        expr: |-
+          sum by (host) (pg_stat_activity_count) > 160
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'PostgreSQL of {{ $labels.host }} has over 160 sessions, of 200 that it takes'
           runbook_url: "docs/runbooks/requests.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PostgresSessionsRunOut?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PostgresSessionsRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresTransactionTooLong
-        expr: 'max by (host) (pg_stat_activity_max_tx_duration) > 21600'
+        expr: |-
+          max by (host) (pg_stat_activity_max_tx_duration) > 21600
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'A transaction has been open for six hours at {{ $labels.host }}: what is deleted takes up room meanwhile'
           runbook_url: "docs/runbooks/disk-full.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/PostgresTransactionTooLong?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/PostgresTransactionTooLong?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: TransactionIdsRunOut
-        expr: 'max by (host) (pg_transaction_ids_age) > 1e9'
+        expr: |-
+          max by (host) (pg_transaction_ids_age) > 1e9
         for: 1h
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'PostgreSQL of {{ $labels.host }} cannot clear old rows away: at 2.1 billion transactions it takes no more'
           runbook_url: "docs/runbooks/disk-full.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/TransactionIdsRunOut?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/TransactionIdsRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: FilesRunOut
-        expr: 'process_open_fds > 0.8 * process_max_fds'
+        expr: |-
+          process_open_fds > 0.8 * process_max_fds
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.job }} of {{ $labels.host }} runs out of file descriptors: it will take no more connections'
           runbook_url: "docs/runbooks/restart.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/FilesRunOut?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/FilesRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: SqlReadersWait
-        expr: 'max by (host) (shanraq_pooler_wait_seconds) > 5'
+        expr: |-
+          max by (host) (shanraq_pooler_wait_seconds) > 5
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'SQL readers wait for a session at PgBouncer of {{ $labels.host }}'
           runbook_url: "docs/runbooks/balancer.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/SqlReadersWait?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/SqlReadersWait?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+  - name: interruptions
+    interval: 5s
+    rules:
+      - alert: HostInterrupted
+        expr: |-
+          (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1)
+          unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s])
+          unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
+          or (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostInterrupted", alertstate="firing"}
+        for: 15s
+        keep_firing_for: 20s
+        labels: { severity: notice }
+        annotations:
+          summary: 'Several programs of {{ $labels.host }} restarted or were briefly silent'
+          runbook_url: "docs/runbooks/restart.md"
+          cause_url: 'https://192.0.2.1:7482/alerts/HostInterrupted?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: PostgresInterrupted
+        expr: |-
+          ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0)
+          unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) (ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted"} or last_over_time(ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted", alertstate="firing"}[90s]))
+          unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
+          or ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresInterrupted", alertstate="firing"}
+        for: 15s
+        keep_firing_for: 20s
+        labels: { severity: notice }
+        annotations:
+          summary: 'PostgreSQL of {{ $labels.host }} restarted or was briefly down'
+          runbook_url: "docs/runbooks/replica-lost.md"
+          cause_url: 'https://192.0.2.1:7482/alerts/PostgresInterrupted?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: ProcessInterrupted
+        expr: |-
+          (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0)
+          unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1 or (ALERTS{alertname=~"HostInterrupted"} or last_over_time(ALERTS{alertname=~"HostInterrupted", alertstate="firing"}[90s])))
+          unless on (host, job) (ALERTS{alertname=~"ProcessDown"} or last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s]))
+          unless on (host, job) (up{job=~"node"} and on () (ALERTS{alertname=~"PrimaryChanged|WriterChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|WriterChanged", alertstate="firing"}[90s])))
+          unless on (host, job) (up{job=~"patroni|postgres|projection"} and on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s])))
+          unless on (host, job) (up{job=~"node|patroni|postgres"} and on (host) (ALERTS{alertname=~"PostgresInterrupted|PostgresDown"} or last_over_time(ALERTS{alertname=~"PostgresInterrupted|PostgresDown", alertstate="firing"}[90s])))
+          or (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessInterrupted", alertstate="firing"}
+        for: 15s
+        keep_firing_for: 20s
+        labels: { severity: notice }
+        annotations:
+          summary: '{{ $labels.job }} of {{ $labels.host }} restarted or was briefly silent'
+          runbook_url: "docs/runbooks/restart.md"
+          cause_url: 'https://192.0.2.1:7482/alerts/ProcessInterrupted?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: hosts
     interval: 5s
     rules:
       - alert: NetworkIsSlow
-        expr: 'shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h])'
-        for: 0s
+        expr: |-
+          (count(shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h])))
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          or (count(shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkIsSlow", alertstate="firing"}
+        for: 10s
+        keep_firing_for: 20s
         labels: { severity: notice }
         annotations:
-          summary: 'Answers from {{ $labels.member }} take {{ $labels.host }} three times as long as usual: so does every write'
+          summary: 'Round trips between nodes take three times as long as usual, which slows every write'
           runbook_url: "docs/runbooks/network.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NetworkIsSlow?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NetworkIsSlow?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: NetworkLosesPackets
-        expr: 'rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01'
-        for: 0s
+        expr: |-
+          (count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01))
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          or (count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}
+        for: 10s
+        keep_firing_for: 20s
         labels: { severity: notice }
         annotations:
-          summary: 'One packet in a hundred of {{ $labels.host }} is lost on its way, and sent again'
+          summary: 'A host has to send more than one packet in a hundred again'
           runbook_url: "docs/runbooks/network.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/NetworkLosesPackets?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/NetworkLosesPackets?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ClockIsFarOff
-        expr: 'abs(node_time_seconds - timestamp(node_time_seconds)) > 5 or abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5'
+        expr: |-
+          abs(node_time_seconds - timestamp(node_time_seconds)) > 5 or abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5
         for: 0s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The clock of {{ $labels.host }} is off by over 5 s: its node may not write'
           runbook_url: "docs/runbooks/clocks.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ClockIsFarOff?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/ClockIsFarOff?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DiskFillsUp
-        expr: 'node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.2'
+        expr: |-
+          node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.2
         for: 10s
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Less than 20 % of {{ $labels.mountpoint }} at {{ $labels.host }} is free'
           runbook_url: "docs/runbooks/disk-full.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/DiskFillsUp?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/DiskFillsUp?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DiskNearlyFull
-        expr: 'node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.05 and node_filesystem_avail_bytes < 10e9'
+        expr: |-
+          node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.05 and node_filesystem_avail_bytes < 10e9
         for: 1m
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.mountpoint }} at {{ $labels.host }} is nearly full: nodes refuse writes below 256 MiB'
           runbook_url: "docs/runbooks/disk-full.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/DiskNearlyFull?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/DiskNearlyFull?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ClockIsWrong
-        expr: 'abs(node_timex_offset_seconds) > 0.1 or abs(min_over_time((node_time_seconds - timestamp(node_time_seconds))[2m:15s])) > 0.1'
+        expr: |-
+          abs(node_timex_offset_seconds) > 0.1 or abs(min_over_time((node_time_seconds - timestamp(node_time_seconds))[2m:15s])) > 0.1
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'The clock of {{ $labels.host }} is off by over 100 ms: 500 ms ahead, a node may not write'
           runbook_url: "docs/runbooks/clocks.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/ClockIsWrong?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/ClockIsWrong?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: MemoryRunsOut
-        expr: 'node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05'
+        expr: |-
+          node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Less than 5 % of the memory of {{ $labels.host }} is free'
           runbook_url: "docs/runbooks/restart.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/MemoryRunsOut?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/MemoryRunsOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: monitor
     interval: 15s
     rules:
+      - alert: Heartbeat
+        expr: |-
+          vector(1)
+        for: 0s
+        keep_firing_for: 20s
+        labels: { severity: heartbeat }
+        annotations:
+          summary: 'Monitoring works. This alert always fires, so that an outside service notices when it stops'
+          runbook_url: "docs/runbooks/monitor.md"
+          cause_url: 'https://192.0.2.1:7482/alerts/Heartbeat?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: AlertsAreNotDelivered
-        expr: 'rate(alertmanager_notifications_failed_total[5m]) > 0 or rate(prometheus_notifications_dropped_total[5m]) > 0'
-        for: 1m
+        expr: |-
+          rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0
+        for: 3m
+        keep_firing_for: 20s
         labels: { severity: page }
         annotations:
           summary: 'Alerts of {{ $labels.host }} do not reach people'
           runbook_url: "docs/runbooks/monitor.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/AlertsAreNotDelivered?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/AlertsAreNotDelivered?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RulesFail
-        expr: 'rate(prometheus_rule_evaluation_failures_total[5m]) > 0'
+        expr: |-
+          rate(prometheus_rule_evaluation_failures_total[5m]) > 0
         for: 5m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Prometheus of {{ $labels.host }} cannot work out some of its alerts'
           runbook_url: "docs/runbooks/monitor.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/RulesFail?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/RulesFail?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
   - name: outlook
     interval: 1m
     rules:
       - alert: FullWithin30Days
-        expr: 'shanraq:capacity:days_left < 30'
+        expr: |-
+          shanraq:capacity:days_left < 30
         for: 6h
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'As it grows now, {{ $labels.host }} has no {{ $labels.resource }} left within 30 days'
           runbook_url: "docs/runbooks/capacity.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/FullWithin30Days?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/FullWithin30Days?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: UnusualActivity
-        expr: 'max by (figure) (shanraq_baseline_unusual) > 0'
+        expr: |-
+          max by (figure) (shanraq_baseline_unusual) > 0
         for: 15m
+        keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
           summary: 'Unlike in the weeks before at such an hour: {{ $labels.figure }}'
           runbook_url: "docs/runbooks/unusual.md"
-          cause_url: 'https://192.0.2.1:7482/alerts/UnusualActivity?host={{ $labels.host }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+          cause_url: 'https://192.0.2.1:7482/alerts/UnusualActivity?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'

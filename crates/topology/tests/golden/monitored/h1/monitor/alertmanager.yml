@@ -8,30 +8,23 @@ global:
 route:
   receiver: nobody
   group_by: [cluster, alertname]
-  group_wait: 2s
-  group_interval: 30s
+  group_wait: 6s
+  group_interval: 15s
   repeat_interval: 4h
   routes:
     - receiver: receiver-0
       continue: true
       matchers: ['severity=~"page"']
+      routes: [{ matchers: ['alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"'], group_by: ['...'] }]
     - receiver: receiver-1
       continue: true
       matchers: ['severity=~"page|ticket"']
+      routes: [{ matchers: ['alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"'], group_by: ['...'] }]
     - receiver: receiver-2
       continue: true
       matchers: ['severity=~"notice"']
       repeat_interval: 24h
-inhibit_rules:
-  - source_matchers: ['alertname="HostLost"']
-    target_matchers: ['alertname=~"ProcessDown|PostgresDown|ProcessInterrupted|PostgresInterrupted"']
-    equal: [cluster, host]
-  - source_matchers: ['alertname="ProcessDown"']
-    target_matchers: ['alertname="ProcessInterrupted"']
-    equal: [cluster, host, job]
-  - source_matchers: ['alertname=~"NobodyWrites|WritesWaitForStandbys"']
-    target_matchers: ['alertname=~"RequestsFail|RequestsAreSlow|RequestsAreRefused|JournalIsSlow|StandbyMissing"']
-    equal: [cluster]
+      routes: [{ matchers: ['alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"'], group_by: ['...'] }]
 receivers:
   - name: nobody
   - name: receiver-0

@@ -7,5 +7,4 @@ datasources:
     type: prometheus
     access: proxy
     url: http://192.0.2.1:9090
-    isDefault: true
-    jsonData: { manageAlerts: true, prometheusType: Prometheus, timeInterval: 5s }
+    jsonData: { manageAlerts: true, prometheusType: Prometheus, timeInterval: 15s }

@@ -1,0 +1,291 @@
+//! All rules together under `promtool`: which alerts fire, and how often, while a whole cluster starts, idles or has one fault.
+
+use super::{Placed, run};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::ops::Range;
+use topology::TlsMode;
+
+const STEP_S: u32 = 5;
+const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
+const JOBS: [&str; 6] = ["host", "node", "etcd", "patroni", "postgres", "projection"];
+/// When a fault begins.
+const FAULT: u32 = 60;
+const END: u32 = u32::MAX;
+
+const BOOKED: &str = "shanraq_api_requests_total{operation=\"Submit\", code=\"ok\"}";
+const ANSWERED: &str = "shanraq_api_request_seconds_count{operation=\"Submit\"}";
+const QUICK: &str = "shanraq_api_request_seconds_bucket{operation=\"Submit\", le=\"0.05\"}";
+const REFUSED: &str = "haproxy_backend_sessions_total{proxy=\"refused\"}";
+const PROBED: &str = "shanraq_probe_requests_total{operation=\"read\", result=\"good\"}";
+const WRITERS: &str = "haproxy_backend_active_servers{proxy=\"writer\"}";
+
+/// The samples of a cluster. Those of a counter are its rate.
+struct Cluster {
+    seconds: u32,
+    series: BTreeMap<String, Vec<Option<f64>>>,
+}
+
+fn of(metric: &str, host: &str, job: &str) -> String {
+    format!("{metric}{{host=\"{host}\", job=\"{job}\"}}")
+}
+
+impl Cluster {
+    /// Healthy and idle, with processes that started at that second.
+    fn healthy(minutes: u32, started: f64) -> Self {
+        let mut cluster = Self {
+            seconds: minutes * 60,
+            series: BTreeMap::new(),
+        };
+        let mut constant = |series: &str, value| cluster.set(series, 0..END, value);
+        for host in HOSTS {
+            for job in JOBS {
+                constant(&of("up", host, job), 1.0);
+                constant(&of("process_start_time_seconds", host, job), started);
+            }
+            constant(&of("shanraq_epoch", host, "node"), 1.0);
+            constant(&of("etcd_server_has_leader", host, "etcd"), 1.0);
+            constant(&of("pg_up", host, "postgres"), 1.0);
+            constant(&of("patroni_postgres_running", host, "patroni"), 1.0);
+            constant(&of("patroni_postgres_timeline", host, "patroni"), 1.0);
+            constant(&of("patroni_postmaster_start_time", host, "patroni"), started);
+            constant(
+                &of("patroni_quorum_standby", host, "patroni"),
+                f64::from(host != "h1"),
+            );
+        }
+        for series in ["shanraq_probe_up", PROBED, WRITERS, BOOKED, ANSWERED, QUICK] {
+            constant(series, 1.0);
+        }
+        constant(REFUSED, 0.0);
+        cluster
+    }
+
+    fn old(minutes: u32) -> Self {
+        Self::healthy(minutes, -86_400.0)
+    }
+
+    fn set(&mut self, series: &str, during: Range<u32>, value: impl Into<Option<f64>>) {
+        let (value, empty) = (value.into(), vec![None; (self.seconds / STEP_S) as usize + 1]);
+        let samples = self.series.entry(series.to_owned()).or_insert(empty);
+        for (sample, second) in samples.iter_mut().zip((0..).step_by(STEP_S as usize)) {
+            if during.contains(&second) {
+                *sample = value;
+            }
+        }
+    }
+
+    fn set_all(&mut self, metric: &str, job: &str, during: Range<u32>, value: f64) {
+        for host in HOSTS {
+            self.set(&of(metric, host, job), during.clone(), value);
+        }
+    }
+
+    /// A program is down for a time, and a new process afterwards.
+    fn stop(&mut self, host: &str, job: &str, during: Range<u32>) {
+        let started = of("process_start_time_seconds", host, job);
+        self.set(&started, during.end..END, f64::from(during.end));
+        let labels = of("", host, job);
+        let own = self.series.keys().filter(|series| series.ends_with(&labels));
+        for series in own.cloned().collect::<Vec<_>>() {
+            self.set(&series, during.clone(), None);
+        }
+        self.set(&of("up", host, job), during, 0.0);
+    }
+
+    fn stop_postgres(&mut self, host: &str, during: Range<u32>) {
+        for (metric, job) in [("patroni_postgres_running", "patroni"), ("pg_up", "postgres")] {
+            self.set(&of(metric, host, job), during.clone(), 0.0);
+        }
+        for metric in ["patroni_postmaster_start_time", "process_start_time_seconds"] {
+            self.set(
+                &of(metric, host, "patroni"),
+                during.end..END,
+                f64::from(during.end),
+            );
+        }
+    }
+
+    /// The exporter of PostgreSQL is scraped less often, so it is missed later.
+    fn stop_host(&mut self, host: &str, during: Range<u32>) {
+        self.stop_postgres(host, during.start..during.end.saturating_add(20));
+        for job in JOBS {
+            let late = if job == "postgres" { 15 } else { 0 };
+            self.stop(host, job, during.start + late..during.end);
+        }
+    }
+
+    fn fail_over(&mut self, second: u32) {
+        self.set_all("patroni_postgres_timeline", "patroni", second..END, 2.0);
+        self.set_all("shanraq_epoch", "node", second..END, 2.0);
+    }
+
+    fn outage(&mut self, during: Range<u32>) {
+        for series in ["shanraq_probe_up", PROBED, WRITERS, BOOKED, ANSWERED, QUICK] {
+            self.set(series, during.clone(), 0.0);
+        }
+        self.set_all("patroni_quorum_standby", "patroni", during.clone(), 0.0);
+        self.set(REFUSED, during, 50.0);
+    }
+
+    fn load(&mut self, per_second: f64) {
+        for series in [BOOKED, ANSWERED, QUICK] {
+            self.set(series, 0..END, per_second);
+        }
+    }
+
+    /// A test of `promtool`: each of these alerts begins to fire exactly once, and no other does.
+    fn test(&self, name: &str, expected: &[&str]) -> String {
+        let mut text = format!("  - name: {name}\n    interval: {STEP_S}s\n    input_series:\n");
+        for (series, samples) in &self.series {
+            let is_counter = [BOOKED, ANSWERED, QUICK, REFUSED, PROBED].contains(&series.as_str());
+            let mut total = 0.0;
+            let word = |sample: &Option<f64>| match sample {
+                None => "stale".to_owned(),
+                Some(rate) if is_counter => {
+                    total += rate * f64::from(STEP_S);
+                    total.to_string()
+                }
+                Some(value) => value.to_string(),
+            };
+            let values = samples.iter().map(word).collect::<Vec<_>>().join(" ");
+            let _ = writeln!(text, "      - {{ series: '{series}', values: '{values}' }}");
+        }
+        let sample = |alert: &&str| format!("{{ labels: '{{alertname=\"{alert}\"}}', value: 1 }}");
+        let samples: Vec<_> = ["Heartbeat"].iter().chain(expected).map(sample).collect();
+        let (firing, seconds) = ("ALERTS{alertstate=\"firing\"}", self.seconds);
+        let _ = writeln!(
+            text,
+            "    promql_expr_test:
+      - expr: 'sum by (alertname) (count_over_time(({firing} unless {firing} offset {STEP_S}s)[1h:{STEP_S}s]))'
+        eval_time: {seconds}s
+        exp_samples: [{}]",
+            samples.join(", ")
+        );
+        text
+    }
+}
+
+fn check(situations: &[(&str, Cluster, &[&str])]) {
+    let placed = Placed::new(TlsMode::Off);
+    let mut text = format!("rule_files: [recorded-fast.yml, alerts.yml]\nevaluation_interval: {STEP_S}s\n");
+    // `promtool` evaluates every group at every step, so the rules for hours and days are left out, and rates are recorded three times
+    // as often as in Prometheus.
+    let recorded = placed.text("recorded.yml");
+    let (recorded, _) = recorded.split_once("  - name: hours\n").unwrap();
+    std::fs::write(placed.file("recorded-fast.yml"), recorded).unwrap();
+    let mut alerts = placed.text("alerts.yml");
+    for hours in [1, 6, 24, 72] {
+        let samples = |every_s| format!("({} * clamp_min", hours * 3_600 / every_s);
+        assert!(alerts.contains(&samples(topology::RATE_EVERY_S)));
+        alerts = alerts.replace(
+            &samples(topology::RATE_EVERY_S),
+            &samples(STEP_S).replace(" * ", "*"),
+        );
+    }
+    std::fs::write(placed.file("alerts.yml"), alerts).unwrap();
+    text +=
+        "group_eval_order: [startup, requests, users, budgets, ledger, programs, interruptions]\ntests:\n";
+    for (name, cluster, expected) in situations {
+        text += &cluster.test(name, expected);
+    }
+    std::fs::write(placed.file("test.yml"), text).unwrap();
+    let (good, said) = run("promtool", &["test", "rules", &placed.file("test.yml")]);
+    assert!(good, "{said}");
+}
+
+fn with(mut cluster: Cluster, change: impl FnOnce(&mut Cluster)) -> Cluster {
+    change(&mut cluster);
+    cluster
+}
+
+#[test]
+fn a_new_or_idle_cluster_is_quiet_unless_it_never_comes_up() {
+    let new = |minutes| Cluster::healthy(minutes, 0.0);
+    let slow_start = with(new(8), |it| {
+        it.outage(0..200);
+        it.fail_over(190);
+        it.set_all("etcd_server_has_leader", "etcd", 0..60, 0.0);
+        it.stop_host("h3", 0..150);
+    });
+    let slow_probe = with(new(10), |it| {
+        it.set(QUICK, 0..END, 0.0);
+        it.set("shanraq_probe_up", FAULT..END, 0.0);
+        it.set(PROBED, FAULT..END, 0.2);
+    });
+    let never_up = with(new(7), |it| it.outage(0..END));
+    let early_fault = with(new(3), |it| it.stop_host("h3", FAULT..END));
+    // Only Prometheus is new here.
+    let restarted_monitor = with(Cluster::old(1), |it| it.outage(0..END));
+    check(&[
+        ("slow start", slow_start, &[]),
+        ("idle with a slow probe", slow_probe, &[]),
+        ("never up", never_up, &["LedgerIsDown"]),
+        ("fault soon after the start", early_fault, &["HostLost"]),
+        (
+            "outage while the monitor restarts",
+            restarted_monitor,
+            &["LedgerIsDown"],
+        ),
+    ]);
+}
+
+#[test]
+fn one_cause_fires_one_alert() {
+    let old = Cluster::old;
+    let lost_host = with(old(6), |it| {
+        it.fail_over(FAULT + 5);
+        it.stop_host("h1", FAULT..FAULT + 100);
+    });
+    let rebooted = with(old(4), |it| it.stop_host("h3", FAULT..FAULT + 10));
+    let rebooted_primary = with(old(4), |it| {
+        it.fail_over(FAULT + 5);
+        it.stop_host("h1", FAULT..FAULT + 10);
+    });
+    let primary = with(old(4), |it| {
+        it.fail_over(FAULT + 10);
+        it.stop_postgres("h1", FAULT..FAULT + 20);
+        it.stop("h2", "node", FAULT..FAULT + 5);
+    });
+    let replica = with(old(4), |it| it.stop_postgres("h3", FAULT..FAULT + 10));
+    let writer = with(old(6), |it| {
+        it.load(200.0);
+        it.set(REFUSED, FAULT..FAULT + 5, 250.0);
+        it.set_all("shanraq_epoch", "node", FAULT + 5..END, 2.0);
+        it.stop("h1", "node", FAULT..FAULT + 5);
+    });
+    let restarted = with(old(4), |it| it.stop("h2", "etcd", FAULT..FAULT + 5));
+    let stopped = with(old(5), |it| it.stop("h2", "etcd", FAULT..FAULT + 90));
+    let outage = with(old(9), |it| it.outage(FAULT..FAULT + 240));
+    // The ticket was delivered first, so it goes on while the host is lost, and is not sent again.
+    let worse = with(old(6), |it| {
+        it.stop("h2", "etcd", 0..END);
+        it.stop_host("h2", 120..180);
+        it.stop("h2", "etcd", 0..END);
+    });
+    check(&[
+        ("the primary's host is lost", lost_host, &["HostLost"]),
+        ("a host is back at once", rebooted, &["HostInterrupted"]),
+        (
+            "the primary's host is back at once",
+            rebooted_primary,
+            &["PrimaryChanged"],
+        ),
+        ("the primary is killed", primary, &["PrimaryChanged"]),
+        ("a replica is killed", replica, &["PostgresInterrupted"]),
+        ("the writer is killed under load", writer, &["WriterChanged"]),
+        ("a program restarts", restarted, &["ProcessInterrupted"]),
+        ("a program stays down", stopped, &["ProcessDown"]),
+        ("no standby is left", outage, &["LedgerIsDown"]),
+        ("two causes", worse, &["ProcessDown", "HostLost"]),
+    ]);
+}
+
+#[test]
+fn refusals_of_haproxy_burn_the_budget() {
+    let refusing = with(Cluster::old(7), |it| {
+        it.load(200.0);
+        it.set(REFUSED, FAULT..END, 10.0);
+    });
+    check(&[("one request in twenty is refused", refusing, &["RequestsFail"])]);
+}

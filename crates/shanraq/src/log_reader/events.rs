@@ -1,0 +1,99 @@
+//! What happened to the cluster around an alert, read from Prometheus and ordered from cause to effect.
+
+use crate::prometheus::Monitor;
+use anyhow::Result;
+use jiff::Timestamp;
+use std::collections::BTreeSet;
+
+/// Prometheus scrapes most programs this often, in seconds.
+const STEP_S: i64 = 5;
+const STARTS: &str = "{__name__=~\"((haproxy|patroni)_)?process_start_time_seconds\"}";
+
+/// A change in the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    pub text: String,
+    pub host: Option<String>,
+    /// When Prometheus first saw it; None if it was already so before.
+    pub began: Option<Timestamp>,
+}
+
+/// Conditions and their descriptions. Each can cause those below it. The first is a lost host.
+fn kinds() -> [(String, &'static str); 13] {
+    let restarted = format!("{STARTS} - min_over_time({STARTS}[20s]) > 3");
+    let trip = "shanraq_member_round_trip_seconds";
+    [
+        ("max by (host) (up) < 1", "Host HOST stopped answering"),
+        (
+            "max by (host) (node_filesystem_avail_bytes < 512 * 2^20 and node_filesystem_avail_bytes < 0.05 * node_filesystem_size_bytes)",
+            "A disk of HOST is full",
+        ),
+        (
+            "max by (host) (abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5)",
+            "The clock of HOST is wrong",
+        ),
+        ("count(etcd_server_has_leader < 1)", "etcd lost its leader"),
+        (
+            "patroni_postgres_running < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[20s]) > 1",
+            "PostgreSQL of HOST stopped or restarted",
+        ),
+        (
+            "patroni_primary > 0 and patroni_primary offset 20s < 1",
+            "PostgreSQL failed over to HOST",
+        ),
+        (
+            &format!("count by (host, job) (up < 1 or {restarted})"),
+            "JOB of HOST stopped answering or restarted",
+        ),
+        (
+            "sum(patroni_quorum_standby) < 1 and count(patroni_quorum_standby) > 1",
+            "No standby confirms commits",
+        ),
+        (
+            "max(shanraq_epoch) > max(shanraq_epoch offset 20s > 0)",
+            "The ledger's writer changed",
+        ),
+        (
+            "max(haproxy_backend_active_servers{proxy=\"writer\"}) < 1",
+            "HAProxy found no writer",
+        ),
+        (
+            "rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01",
+            "HOST loses packets",
+        ),
+        (
+            &format!("max by (host) ({trip} > 0.01 and {trip} > 3 * quantile_over_time(0.5, {trip}[1h]))"),
+            "Round trips from HOST to other nodes are slow",
+        ),
+        (
+            "avg by (host) (rate(node_cpu_seconds_total{mode=\"idle\"}[30s])) < 0.05",
+            "The processors of HOST are fully used",
+        ),
+    ]
+    .map(|(condition, text)| (condition.to_owned(), text))
+}
+
+/// The likeliest cause comes first. What was already so before `since` comes last.
+pub fn between(monitor: &Monitor, since: Timestamp, until: Timestamp) -> Result<Vec<Event>> {
+    let window = (until.as_second() - since.as_second()).max(STEP_S);
+    let (mut all, mut lost) = (Vec::new(), BTreeSet::new());
+    for (index, (condition, text)) in kinds().into_iter().enumerate() {
+        let first = format!("sort(min_over_time((({condition}) * 0 + time())[{window}s:{STEP_S}s]))");
+        for (mut labels, second) in monitor.values(&first, until)? {
+            let host = labels.remove("host");
+            if host.as_ref().is_some_and(|host| lost.contains(host)) {
+                continue;
+            }
+            lost.extend(host.clone().filter(|_| index == 0));
+            let text = text.replace("JOB", labels.get("job").map_or("", String::as_str));
+            let began = Timestamp::from_second(second as i64).ok();
+            all.push(Event {
+                text: text.replace("HOST", host.as_deref().unwrap_or_default()),
+                host,
+                began: began.filter(|began| began.as_second() > since.as_second() + STEP_S),
+            });
+        }
+    }
+    all.sort_by_key(|event| event.began.is_none());
+    Ok(all)
+}

@@ -1,0 +1,48 @@
+//! HAProxy's last resort: nodes whose health checks are slow, used only while no node passes the quick checks.
+//!
+//! The quick checks make failover fast, but on an overloaded machine every node can miss them at once. A second, patient check of each
+//! node drives a backup server in every pool. A node that is stopped or answers "not ready" fails both kinds.
+
+use super::tls::TlsOf;
+use crate::address::at;
+use crate::{Host, Role, Topology};
+
+/// The patient checks. This backend takes no traffic.
+pub fn checks(topology: &Topology, host: &Host) -> String {
+    let tls = TlsOf::only(topology, host, pki::Role::Balancer);
+    let server = |node: &Host| {
+        let must_be = tls.as_ref().map(|tls| tls.must_be(node)).unwrap_or_default();
+        format!(
+            "    server {} {}{must_be}\n",
+            node.name,
+            at(node, topology.ports.node)
+        )
+    };
+    format!(
+        "
+backend patient
+    mode tcp
+    source {source}
+    option httpchk
+    http-check send meth GET uri /readyz?role=reader ver HTTP/1.1 hdr host patient
+    http-check expect status 200
+    timeout check 5s
+    default-server send-proxy-v2 check check-send-proxy inter 1s fastinter 100ms fall 2 rise 1{check}
+{servers}",
+        source = host.address.bracketed(),
+        check = tls.as_ref().map(TlsOf::check).unwrap_or_default(),
+        servers = topology.hosts_with(Role::Node).map(server).collect::<String>(),
+    )
+}
+
+/// The backup servers of a pool. One that fails the patient checks too is frozen, so its connections are closed.
+pub fn servers(topology: &Topology) -> String {
+    let server = |node: &Host| {
+        let (name, address) = (&node.name, at(node, topology.ports.node));
+        format!(
+            "    server {name}-slow {address} backup no-check track patient/{name} on-marked-down shutdown-sessions\n"
+        )
+    };
+    let servers: String = topology.hosts_with(Role::Node).map(server).collect();
+    format!("    option allbackups\n{servers}")
+}

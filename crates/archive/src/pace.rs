@@ -36,15 +36,21 @@ impl Pace {
         };
         let slice = usize::try_from(rate.get() / SLICES_PER_SECOND).map_or(bytes, |slice| slice.max(1));
         while bytes > 0 {
-            let now = Instant::now();
-            let taken_until = *self.taken_until.lock().expect("nobody panics with it");
-            if taken_until > now {
-                std::thread::sleep(taken_until - now);
-                continue;
+            match self.take_if_idle(slice.min(bytes), Instant::now()) {
+                Ok(()) => bytes = bytes.saturating_sub(slice),
+                Err(wait) => std::thread::sleep(wait),
             }
-            self.take(slice.min(bytes), now);
-            bytes = bytes.saturating_sub(slice);
         }
+    }
+
+    /// Reserves bandwidth only if none is reserved. Otherwise it returns how long to wait before the next attempt.
+    fn take_if_idle(&self, bytes: usize, now: Instant) -> Result<(), Duration> {
+        let taken_until = *self.taken_until.lock().expect("nobody panics with it");
+        if taken_until > now {
+            return Err(taken_until - now);
+        }
+        self.take(bytes, now);
+        Ok(())
     }
 
     fn take(&self, bytes: usize, now: Instant) -> Option<Duration> {
@@ -59,6 +65,16 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn background_uploads_never_queue_ahead_of_others() {
+        let (second, pace) = (Duration::from_secs(1), Pace::new(NonZeroU64::new(100)));
+        let now = Instant::now();
+        assert_eq!(pace.take_if_idle(100, now), Ok(()));
+        assert_eq!(pace.take_if_idle(100, now), Err(second));
+        assert_eq!(pace.take(100, now), Some(second));
+        assert_eq!(pace.take_if_idle(100, now + second), Err(second));
+    }
 
     #[test]
     fn what_is_sent_waits_for_what_was_sent_before() {

@@ -6,6 +6,7 @@ use archive::{ArchiveError, ArchivePlace, Archiver, Chain, Store};
 use journal::{BlockReader, Journal, LocalJournal};
 use ledger::{Height, TimestampNs};
 use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::PathBuf;
 use std::sync::Arc;
 use support::{hashes, keys, open, write};
@@ -323,4 +324,21 @@ fn a_second_ledger_is_refused_if_the_archiver_is_told_so() {
         .upload(&*second.journal.reader())
         .unwrap();
     archiver().upload(&*second.journal.reader()).unwrap();
+}
+
+#[test]
+fn what_root_writes_into_a_directory_goes_to_its_owner() {
+    const NOBODY: u32 = 65_534;
+    let ledger = Ledger::new(1);
+    let store = ledger.store();
+    chown(
+        ledger.directory.path().join("archive"),
+        Some(NOBODY),
+        Some(NOBODY),
+    )
+    .expect("the tests run as root");
+    Archiver::new(store).upload(&*ledger.journal.reader()).unwrap();
+    for path in ledger.objects()[0].ancestors().take(3) {
+        assert_eq!(fs::metadata(path).unwrap().uid(), NOBODY, "{}", path.display());
+    }
 }

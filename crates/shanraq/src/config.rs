@@ -604,6 +604,22 @@ mod tests {
     }
 
     #[test]
+    fn the_upload_interval_is_a_bounded_duration() {
+        let interval = |value: &str| {
+            let config = read(&format!("[archive]\nurl = \"file:///a\"\ninterval = {value}"));
+            config.map(|config| config.archive.unwrap().interval.as_millis())
+        };
+        assert_eq!(
+            (interval("\"250ms\"").unwrap(), interval("\"2m\"").unwrap()),
+            (250, 120_000)
+        );
+        for wrong in ["\"0s\"", "\"-1s\"", "\"2h\"", "\"soon\"", "500"] {
+            let refusal = format!("{:#}", interval(wrong).unwrap_err());
+            assert!(refusal.contains("archive.interval"), "{refusal}");
+        }
+    }
+
+    #[test]
     fn an_archive_may_be_tried_out_regularly() {
         let with = |more: &str| read(&format!("[archive]\nurl = \"file:///a\"\n{more}"));
         let archive = with("credentials_file = \"/c\"").unwrap().archive.unwrap();

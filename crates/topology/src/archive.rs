@@ -41,6 +41,8 @@ pub struct Archive {
     pub bytes_per_second: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scrub_bytes_per_second: Option<NonZeroU64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_other_ledgers: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<Keep>,
     /// Default: one drill a day. A node that is configured by hand runs none unless it is told to.
@@ -105,8 +107,11 @@ impl Archive {
         if uses_role {
             self.check_sts_endpoint()?;
         }
-        if self.interval.as_deref().is_some_and(|it| !is_duration(it)) {
-            return refuse("interval", "must be a duration above zero, such as 500ms or 5s");
+        if self.interval.as_deref().is_some_and(|it| !is_interval(it)) {
+            return refuse(
+                "interval",
+                "must be a duration from 10ms to 1h, such as 500ms or 5s",
+            );
         }
         let endpoint = self.endpoint.as_deref().unwrap_or("https://");
         check_proxy("archive", self.proxy.as_deref(), endpoint)
@@ -122,9 +127,15 @@ impl Archive {
     }
 }
 
-fn is_duration(text: &str) -> bool {
-    let count = |unit: &&str| text.strip_suffix(unit)?.parse::<NonZeroU64>().ok();
-    ["ms", "s", "m", "h"].iter().find_map(count).is_some()
+/// Whether a node accepts this upload interval.
+fn is_interval(text: &str) -> bool {
+    let milliseconds =
+        |(unit, factor): (&str, u64)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(factor);
+    let units = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+    units
+        .into_iter()
+        .find_map(milliseconds)
+        .is_some_and(|ms| (10..=3_600_000).contains(&ms))
 }
 
 /// The value of `drill` in the topology: `false`, or a table.

@@ -159,3 +159,21 @@ fn tls_1_2_needs_its_setting_and_a_proxy_is_never_bypassed() {
         "{refused}"
     );
 }
+
+#[test]
+fn a_store_that_ignores_conditional_writes_receives_no_object() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = StandIn::plain(|_| String::new());
+    let store = crate::Store::open(&place(directory.path(), format!("http://{}", server.address))).unwrap();
+    let refusal = store.put_new("block", Vec::new()).unwrap_err();
+    assert!(
+        matches!(refusal, crate::ArchiveError::UnconditionalWrites(_)),
+        "{refusal}"
+    );
+    assert!(
+        server
+            .requests()
+            .iter()
+            .all(|head| head.contains("conditional-write-probe"))
+    );
+}

@@ -38,6 +38,9 @@ pub fn damage(root: &Path, foreign: &Snapshot, random: &mut StdRng) -> Vec<Strin
     let mut done = Vec::new();
     for _ in 0..random.random_range(1..=4) {
         let files = files(root);
+        if files.is_empty() {
+            break;
+        }
         let [file, other] = [0, 1].map(|_| &files[random.random_range(0..files.len())]);
         let mut bytes = fs::read(file).unwrap();
         let kind = ["remove", "truncate", "flip", "swap", "foreign", "stray"][random.random_range(0..6)];

@@ -91,10 +91,13 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     for entry in listed {
         let entry = entry?;
         let to = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
+        match entry.path().is_dir() {
             true => copy(&entry.path(), &to)?,
             // With its mode.
-            false => drop(fs::copy(entry.path(), to)?),
+            false => drop(
+                fs::copy(entry.path(), to)
+                    .with_context(|| format!("cannot read {}", entry.path().display()))?,
+            ),
         }
     }
     Ok(())

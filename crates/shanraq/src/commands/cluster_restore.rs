@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Bring the archived ledger into a cluster whose nodes have not started yet, as it was at any moment.
 ///
 /// Waits for the PostgreSQL primary, makes the schemas, sets the settings of all nodes again that `shanraq cluster keep` kept, and restores
-/// from `[archive]` of the topology. Where that was interrupted, `drop schema shanraq cascade` as user postgres comes before another try.
+/// from `[archive]` of the topology. An interrupted command resumes when it is repeated.
 #[derive(Debug, Args)]
 pub struct ClusterRestoreArgs {
     /// The topology; `secrets` is beside it.
@@ -31,6 +31,9 @@ pub struct ClusterRestoreArgs {
     /// Instead: up to the request that created this transfer.
     #[arg(long, conflicts_with = "at")]
     after_transfer: Option<String>,
+    /// Instead: up to this block.
+    #[arg(long, conflicts_with_all = ["at", "after_transfer"])]
+    height: Option<u64>,
     /// Which ledger, where the archive has several.
     #[arg(long)]
     ledger: Option<String>,
@@ -89,6 +92,7 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
     let options = [
         ("--at", args.at.map(|at| at.to_string())),
         ("--after-transfer", args.after_transfer.clone()),
+        ("--height", args.height.map(|height| height.to_string())),
         ("--ledger", args.ledger.clone()),
         ("--line", args.line.clone()),
     ];
@@ -148,23 +152,7 @@ fn at_the_primary(servers: &[String], migrate: impl Fn(&str) -> Result<Command>)
 pub fn archive_words(topology: &Topology) -> Result<Vec<OsString>> {
     let archive = topology.archive.as_ref();
     let archive = archive.context("[archive]: the topology has none, so there is nothing to rebuild from")?;
-    let mut words = vec![OsString::from(&archive.url)];
-    let options = [
-        ("--endpoint", archive.endpoint.clone().map(OsString::from)),
-        ("--region", archive.region.clone().map(OsString::from)),
-        (
-            "--credentials-file",
-            archive.credentials_file.clone().map(OsString::from),
-        ),
-        (
-            "--store-authorities",
-            archive.authorities.clone().map(OsString::from),
-        ),
-    ];
-    for (option, value) in options {
-        words.extend(value.into_iter().flat_map(|value| [option.into(), value]));
-    }
-    Ok(words)
+    Ok(archive.command_line())
 }
 
 /// How a role reaches some of the servers.

@@ -367,8 +367,14 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
         Said::of(command.env("SHANRAQ_KEY_FILE", bank.path("key"))).json()
     };
     as_administrator("user add shop --program --role auditor");
-    let [kept, leaked] = [0, 1].map(|_| as_administrator("key create shop"));
-    let target = node.get("/status")["height"].clone();
+    let [kept, leaked] = [0, 1].map(|_| as_administrator("key add shop"));
+    let (_, status) = node.request(
+        kept["key"].as_str().expect("a key"),
+        "GET",
+        "/status",
+        &Value::Null,
+    );
+    let target = status["height"].clone();
     as_administrator(&format!("key end {}", leaked["id"].as_str().expect("an id")));
     drop(node);
     let data = bank.path("data").display().to_string();

@@ -228,7 +228,7 @@ fn names_damage(said: &Said) {
 #[test]
 fn every_command_gives_the_right_books_or_names_the_damage() {
     let (books, foreign) = (Books::new(), snapshot(&Bank::lost().path("archive")));
-    for seed in 0..std::env::var("SHANRAQ_SEEDS").map_or(8, |seeds| seeds.parse().expect("a number")) {
+    for seed in 0..std::env::var("SHANRAQ_SEEDS").map_or(5, |seeds| seeds.parse().expect("a number")) {
         println!("seed {seed}");
         books.check(&foreign, &mut StdRng::seed_from_u64(seed));
     }

@@ -142,12 +142,12 @@ fn a_replay_reproduces_expiries_and_scheduled_transfers_or_names_the_difference(
     };
     let mut before = Value::Null;
     let bank = Bank::lost_after(|node| {
-        node.does("account create --id 3 --ledger 1 --code 1 --flags debits_must_not_exceed_credits");
-        let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(3);
+        node.does("account create --id 3 --ledger 1 --code 1 --flag debits_must_not_exceed_credits");
+        let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(5);
         pay_when_due(node, "20", "800", soon);
         // The cancelled transfer is overdue by the time of the replay.
         pay_when_due(node, "21", "1", soon);
-        node.does("transfer cancel 21");
+        node.post("/v1/transfers/cancel", r#"{"ids":["21"]}"#);
         post(
             node,
             &json!({ "id": "22", "debit_account_id": "1", "credit_account_id": "3", "amount": "1000" }),

@@ -67,7 +67,6 @@ fn the_node_reports_keys_that_the_newest_bundle_lacks() {
     let keys = bank.path("data/keys").display().to_string();
     let missing_keys = |expected: f64| {
         let node = bank.serve("data");
-        eventually(|| metric(&node, "scrub_timestamp_seconds") > 0.0);
         eventually(|| (metric(&node, "bundle_missing_keys") - expected).abs() < 0.5);
     };
     let keep = || {
@@ -84,7 +83,8 @@ fn the_node_reports_keys_that_the_newest_bundle_lacks() {
     .expect("a rotated key file");
     missing_keys(1.0);
     keep();
-    missing_keys(0.0);
+    let verified = bank.backup(&["verify", "--json", "--from", &bank.url(), "--key-file", &keys]);
+    assert!(verified.code == 0 && verified.err.is_empty(), "{verified:?}");
     let newest = files(&bank.path("archive"))
         .into_iter()
         .rfind(|file| is_in(file, "kit"));

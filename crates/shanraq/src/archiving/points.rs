@@ -120,15 +120,22 @@ impl<'a> Chores<'a> {
 
     fn check_bundle(&mut self, store: &Store, ledger: &str) -> Result<(), ArchiveError> {
         let newest = store.newest_bundle(ledger)?;
-        let missing_keys = &self.shared.progress.bundle_missing_keys;
-        // A bundle whose index is still being written lacks keys only for a moment.
-        let is_known = |(known, at): (Option<u64>, Instant)| known == newest && at.elapsed() < CHECK_INTERVAL;
-        if self.bundle.is_some_and(is_known) && missing_keys.load(Relaxed) == 0 {
+        if self
+            .bundle
+            .is_some_and(|(known, at)| known == newest && at.elapsed() < CHECK_INTERVAL)
+        {
             return Ok(());
         }
         let state = store.bundle_state(ledger, self.shared.node.keys())?;
-        missing_keys.store(state.missing_keys.len() as u64, Relaxed);
-        self.bundle = Some((newest, Instant::now()));
+        self.shared
+            .progress
+            .bundle_missing_keys
+            .store(state.missing_keys.len() as u64, Relaxed);
+        // The index of a new bundle may not be written yet, so that bundle is checked again.
+        let is_new = state
+            .made
+            .is_some_and(|made| Timestamp::now().duration_since(made).unsigned_abs() < LOOK_INTERVAL);
+        self.bundle = (!is_new).then(|| (newest, Instant::now()));
         Ok(())
     }
 

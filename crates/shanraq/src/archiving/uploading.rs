@@ -58,6 +58,7 @@ fn upload(
     });
     // Both are taken before the upload, which then covers everything up to them.
     let (settled, began) = (lock(&shared.settled).take(), Timestamp::now());
+    let durable = shared.node.status().height;
     let done = archiver.upload(&*shared.node.blocks())?;
     progress.height.store(done.height.0, Relaxed);
     progress.objects.fetch_add(done.objects, Relaxed);
@@ -68,7 +69,7 @@ fn upload(
     for merge in archiver.take_merges() {
         let _ = merges.send(merge);
     }
-    if let Some(until) = settled
+    if let Some(until) = settled.filter(|_| done.height >= durable)
         && !archiver.record_completeness(until)?
     {
         shared.needs_scrub.store(true, Relaxed);

@@ -29,8 +29,9 @@ struct Scanned {
 
 /// Returns false if anything is missing or damaged that has no sound copy. A store that does not respond is an error.
 pub fn run(store: &Arc<Store>, line: &Line, keys: &KeyRing, json: bool) -> Result<bool> {
-    let chain = Chain::open(store.clone(), keys.clone(), line)?;
+    // The base backups are listed first, because a running node may add a later one meanwhile.
     let (points, damaged) = store.read_points(&line.ledger)?;
+    let chain = Chain::open(store.clone(), keys.clone(), line)?;
     let Scanned {
         blocks,
         events,

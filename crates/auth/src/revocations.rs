@@ -163,10 +163,10 @@ impl UserChanges<'_> {
                 roles,
                 attributes,
             };
-            return self
-                .is_granted
-                .then(|| [vec![added], self.grants(None)].concat())
-                .unwrap_or_default();
+            return match self.is_granted {
+                true => [vec![added], self.grants(None)].concat(),
+                false => Vec::new(),
+            };
         };
         let mut changes = self.ended_keys(earlier, now);
         for (kind, credential) in &earlier.credentials {

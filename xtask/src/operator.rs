@@ -88,7 +88,8 @@ impl Operator<'_> {
         self.figure(node, "shanraq_epoch")
     }
 
-    fn figure(&self, node: &str, name: &str) -> Result<f64> {
+    /// The value of a metric without labels.
+    pub fn figure(&self, node: &str, name: &str) -> Result<f64> {
         let metrics = self.ask(&format!("{node}:7400/metrics"))?;
         let mut lines = metrics.lines().filter_map(|line| line.split_once(' '));
         let (_, figure) = lines

@@ -2,7 +2,7 @@
 //!
 //! Must not: know the objects that follow from it (`render/kubernetes`).
 
-use crate::{Host, Role, Topology, TopologyError};
+use crate::{AddressRange, Host, Role, Topology, TopologyError};
 use serde::{Deserialize, Serialize};
 
 /// Where pods get their programs and disks.
@@ -35,6 +35,24 @@ pub struct Kubernetes {
     /// A priority class that exists, for pods that others have to make room for. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class: Option<String>,
+    /// An existing Secret with the archive's `credentials`, and with `authorities.pem` if `archive.authorities` is set. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_secret: Option<String>,
+    /// The role that nodes assume with the token of `service_account`, instead of using `credentials`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_role_arn: Option<String>,
+    /// An existing service account for the nodes that may write. Default: the namespace's default one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_account: Option<String>,
+    /// Namespaces whose pods may call the API. Naming one shuts out every client that neither this list nor `[network]` names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_namespaces: Vec<String>,
+    /// Namespaces whose pods may collect metrics, like the addresses in `network.prometheus`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub monitoring_namespaces: Vec<String>,
+    /// The addresses from which `shanraq cluster` commands reach the pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operators: Vec<AddressRange>,
 }
 
 impl Kubernetes {
@@ -104,6 +122,8 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         ("postgres_image", kubernetes.postgres_image.as_ref()),
         ("storage_class", kubernetes.storage_class.as_ref()),
         ("priority_class", kubernetes.priority_class.as_ref()),
+        ("archive_secret", kubernetes.archive_secret.as_ref()),
+        ("service_account", kubernetes.service_account.as_ref()),
     ];
     for (name, value) in named {
         let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
@@ -119,6 +139,8 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     }
     check_readers(topology, kubernetes)?;
     check_machines(topology, kubernetes)?;
+    check_namespaces(kubernetes)?;
+    check_archive(topology, kubernetes)?;
     if topology.is_loopback() {
         return refuse(
             "kubernetes",
@@ -140,6 +162,66 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         }
     }
     ROLES.into_iter().try_for_each(|role| check_set(topology, role))
+}
+
+fn check_namespaces(kubernetes: &Kubernetes) -> Result<(), TopologyError> {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_name = |name: &&String| (1..=63).contains(&name.len()) && name.chars().all(is_plain);
+    for (field, names) in [
+        ("kubernetes.client_namespaces", &kubernetes.client_namespaces),
+        (
+            "kubernetes.monitoring_namespaces",
+            &kubernetes.monitoring_namespaces,
+        ),
+    ] {
+        if let Some(wrong) = names.iter().find(|name| !is_name(name)) {
+            return Err(TopologyError::field(
+                field,
+                format!("{wrong:?} is not the name of a namespace"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses an archive that pods could not write to, because the cluster would look backed up and would not be.
+fn check_archive(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
+    let refuse = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
+    let (has_secret, has_role) = (
+        kubernetes.archive_secret.is_some(),
+        kubernetes.archive_role_arn.is_some(),
+    );
+    let Some(archive) = &topology.archive else {
+        return match has_secret || has_role {
+            true => refuse(
+                "archive",
+                "is missing, although [kubernetes] names credentials for it",
+            ),
+            false => Ok(()),
+        };
+    };
+    if !archive.url.starts_with("s3://") {
+        return refuse(
+            "archive.url",
+            "must be s3://bucket/path: a directory in a pod is lost with the pod",
+        );
+    }
+    if !has_secret && !has_role {
+        let problem = "must name the Secret with the archive's credentials, unless archive_role_arn is set";
+        return refuse("kubernetes.archive_secret", problem);
+    }
+    if !has_secret && archive.authorities.is_some() {
+        let problem = "must name a Secret with authorities.pem, because archive.authorities is set";
+        return refuse("kubernetes.archive_secret", problem);
+    }
+    match (has_role, &kubernetes.service_account) {
+        (true, None) => refuse(
+            "kubernetes.service_account",
+            "must name the account that may assume archive_role_arn",
+        ),
+        (true, Some(_)) => archive.check_sts_endpoint(),
+        (false, _) => Ok(()),
+    }
 }
 
 fn check_readers(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {

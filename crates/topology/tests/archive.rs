@@ -93,6 +93,7 @@ fn a_wrong_setting_is_refused_by_its_name() {
         ("drill = true", "drill must be false"),
         ("drill = { evry = \"1d\" }", "evry"),
         ("interval = \"0s\"", "archive.interval"),
+        ("interval = \"2h\"", "archive.interval"),
         ("interval = \"soon\"", "archive.interval"),
         ("scrub_bytes_per_second = 0", "scrub_bytes_per_second"),
         ("proxy = \"localhost:3128\"", "archive.proxy"),

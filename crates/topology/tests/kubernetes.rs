@@ -3,6 +3,7 @@
 
 mod support;
 
+use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -20,7 +21,34 @@ fn secrets(topology: &Topology) -> Secrets {
 fn rendered(tls: TlsMode) -> Vec<RenderedFile> {
     let mut topology = pods();
     topology.tls = Some(tls);
+    archive_by_role(&mut topology);
+    settings(&mut topology).monitoring_namespaces = vec!["monitoring".to_owned()];
+    topology.check().unwrap();
     manifests(&topology, &secrets(&topology))
+}
+
+/// The paths are those of the operator's machine.
+fn archive_by_secret(topology: &mut Topology) {
+    let archive = "url = \"s3://bank/main\"\nendpoint = \"https://localhost:9000\"\nsts_endpoint = \"https://localhost:9000\"\n\
+        credentials_file = \"/root/key\"\nauthorities = \"/root/store.pem\"";
+    topology.archive = Some(toml::from_str(archive).unwrap());
+    settings(topology).archive_secret = Some("store".to_owned());
+}
+
+fn archive_by_role(topology: &mut Topology) {
+    archive_by_secret(topology);
+    settings(topology).archive_role_arn = Some("archiver".to_owned());
+    settings(topology).service_account = Some("ledger".to_owned());
+}
+
+/// The `spec` of one object.
+fn spec(topology: &Topology, kind: &str, name: &str) -> Value {
+    topology.check().unwrap();
+    let objects = topology::objects(topology, &secrets(topology)).unwrap().workloads;
+    let found = objects
+        .iter()
+        .find(|it| it["kind"] == kind && it["metadata"]["name"] == name);
+    found.unwrap()["spec"].clone()
 }
 
 fn text(files: &[RenderedFile], path: &str) -> String {
@@ -278,4 +306,153 @@ fn etcd_and_postgresql_on_machines_get_no_pods_and_are_found_at_their_addresses(
     };
     let files = topology::render(&topology, &topology.hosts[1], machine, &secrets(&topology));
     assert!(text(&files, "patroni.yml").contains("listen: 10.96.0.31:5432"));
+}
+
+#[test]
+fn only_nodes_that_may_write_get_the_archive_and_every_file_that_it_names_is_mounted() {
+    for (configure, expected) in [
+        (
+            archive_by_secret as fn(&mut Topology),
+            ["credentials", "authorities.pem"],
+        ),
+        (archive_by_role, ["authorities.pem", "token"]),
+    ] {
+        let mut topology = pods();
+        configure(&mut topology);
+        let pod = spec(&topology, "StatefulSet", "node")["template"]["spec"].take();
+        let named = |list: &Value, name: &str| {
+            list.as_array()
+                .unwrap()
+                .iter()
+                .find(|it| it["name"] == name)
+                .cloned()
+                .unwrap()
+        };
+        let mount = named(&named(&pod["containers"], "node")["volumeMounts"], "archive");
+        let sources = named(&pod["volumes"], "archive")["projected"]["sources"].take();
+        assert_eq!(sources[0]["secret"]["name"], "store");
+        let items = sources[0]["secret"]["items"].as_array().unwrap().iter();
+        let mounted = items
+            .chain([&sources[1]["serviceAccountToken"]])
+            .filter_map(|it| it["path"].as_str());
+        assert_eq!(mounted.collect::<Vec<_>>(), expected);
+
+        let kept = text(&manifests(&topology, &secrets(&topology)), "secrets.yaml");
+        let config = text(&files_of("node-0", &kept).files, "node.toml");
+        for file in expected {
+            let path = format!("\"{}/{file}\"", mount["mountPath"].as_str().unwrap());
+            assert!(config.contains(&path) && !config.contains("/root/"), "{config}");
+        }
+        assert!(!text(&files_of("reader-0", &kept).files, "node.toml").contains("[archive"));
+        assert!(
+            !spec(&topology, "StatefulSet", "reader")
+                .to_string()
+                .contains("archive")
+        );
+    }
+}
+
+#[test]
+fn an_archive_that_pods_could_not_write_to_is_refused() {
+    type Change = fn(&mut Topology);
+    let cases: [(Change, &str); 6] = [
+        (|it| it.archive = None, "archive"),
+        (
+            |it| it.archive.as_mut().unwrap().url = "file:///backup".to_owned(),
+            "archive.url",
+        ),
+        (
+            |it| it.archive.as_mut().unwrap().sts_endpoint = None,
+            "archive.sts_endpoint",
+        ),
+        (
+            |it| settings(it).service_account = None,
+            "kubernetes.service_account",
+        ),
+        (
+            |it| settings(it).archive_secret = None,
+            "kubernetes.archive_secret",
+        ),
+        (
+            |it| {
+                it.archive.as_mut().unwrap().authorities = None;
+                (settings(it).archive_secret, settings(it).archive_role_arn) = (None, None);
+            },
+            "kubernetes.archive_secret",
+        ),
+    ];
+    for (change, field) in cases {
+        let mut topology = pods();
+        archive_by_role(&mut topology);
+        change(&mut topology);
+        let error = topology.check().unwrap_err().to_string();
+        assert!(error.starts_with(&format!("CLU-0003: {field}: ")), "{error}");
+    }
+}
+
+/// The sources outside the cluster that may reach a port of a set: namespaces, address ranges, or `anyone`.
+fn admitted(topology: &Topology, set: &str, port: u16) -> Vec<String> {
+    let policy = spec(topology, "NetworkPolicy", set);
+    let rules = policy["ingress"].as_array().unwrap().iter();
+    let mut sources = Vec::new();
+    for rule in rules.filter(|rule| rule["ports"][0]["port"] == port) {
+        let from = rule["from"].as_array().cloned().unwrap_or_default();
+        // Kubernetes reads a missing or empty list as all sources.
+        sources.extend(from.is_empty().then(|| "anyone".to_owned()));
+        for peer in &from {
+            let namespace = &peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"];
+            sources.extend(
+                peer["ipBlock"]["cidr"]
+                    .as_str()
+                    .or(namespace.as_str())
+                    .map(str::to_owned),
+            );
+        }
+    }
+    sources
+}
+
+#[test]
+fn policies_admit_only_those_who_are_named() {
+    let mut topology = pods();
+    topology.network = None;
+    assert_eq!(admitted(&topology, "node", 7400), ["anyone"]);
+    topology.network = Some(topology::Network::default());
+    for set in ["node", "reader"] {
+        assert_eq!(admitted(&topology, set, 7400), [""; 0]);
+    }
+    topology.network = None;
+    settings(&mut topology).client_namespaces = vec!["payments".to_owned()];
+    assert_eq!(admitted(&topology, "node", 7400), ["payments"]);
+    settings(&mut topology).monitoring_namespaces = vec!["keda".to_owned()];
+    settings(&mut topology).operators = vec!["192.0.2.0/24".parse().unwrap()];
+    for (set, port, expected) in [
+        ("node", 7400, &["192.0.2.0/24", "keda", "payments"][..]),
+        ("etcd", 2379, &["192.0.2.0/24", "keda"]),
+        ("etcd", 2380, &[]),
+        ("postgres", 8008, &["192.0.2.0/24", "keda"]),
+        ("postgres", 5432, &["192.0.2.0/24"]),
+    ] {
+        assert_eq!(admitted(&topology, set, port), expected, "{set}:{port}");
+    }
+    settings(&mut topology).client_namespaces = vec![String::new()];
+    assert!(
+        topology
+            .check()
+            .unwrap_err()
+            .to_string()
+            .contains("kubernetes.client_namespaces")
+    );
+}
+
+#[test]
+fn kubernetes_replaces_no_pod_of_etcd_or_postgresql_by_itself() {
+    let strategy = |set| spec(&pods(), "StatefulSet", set)["updateStrategy"].take();
+    for set in ["etcd", "postgres"] {
+        assert_eq!(
+            strategy(set),
+            json!({ "type": "OnDelete", "rollingUpdate": null })
+        );
+    }
+    assert!(strategy("node").is_null());
 }

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// Where clients go: the topology's `shared_address`, at the port for them.
-const SERVICE: &str = "https://10.96.0.10:7410";
+const SERVICE: &str = "10.96.0.100:7410";
 /// As the image has it.
 const USER: u32 = 65_532;
 /// A machine that does much else is slow to start nine pods.
@@ -48,6 +48,7 @@ struct Host {
 pub struct Cluster<'a> {
     machine: &'a Machine,
     shanraq: &'a Path,
+    namespace: &'a str,
     topology: String,
     hosts: Vec<Host>,
     folder: PathBuf,
@@ -68,13 +69,23 @@ impl Host {
 
 impl<'a> Cluster<'a> {
     pub fn new(machine: &'a Machine, shanraq: &'a Path, topology: String) -> Result<Self> {
+        Self::in_namespace(machine, shanraq, "default", topology)
+    }
+
+    pub fn in_namespace(
+        machine: &'a Machine,
+        shanraq: &'a Path,
+        namespace: &'a str,
+        topology: String,
+    ) -> Result<Self> {
         let table: toml::Table = topology.parse()?;
         let hosts = table["hosts"].as_array().context("it has hosts")?;
         let hosts: Option<Vec<Host>> = hosts.iter().map(Host::read).collect();
-        let folder = machine.folder().join("cluster");
+        let folder = Self::folder_of(machine, namespace);
         Ok(Self {
             machine,
             shanraq,
+            namespace,
             topology,
             hosts: hosts.context("hosts have names, addresses and roles")?,
             operator: Operator {
@@ -83,6 +94,17 @@ impl<'a> Cluster<'a> {
             },
             folder,
         })
+    }
+
+    /// The operator's directory, with `cluster.toml` and `secrets`.
+    pub fn folder_of(machine: &Machine, namespace: &str) -> PathBuf {
+        machine.folder().join("clusters").join(namespace)
+    }
+
+    pub fn kubectl(&self) -> Command {
+        let mut command = self.machine.kubectl();
+        command.args(["--namespace", self.namespace]);
+        command
     }
 
     pub fn topology(&self) -> &str {
@@ -103,17 +125,17 @@ impl<'a> Cluster<'a> {
     pub fn apply(&self, topology: &str, rendered: &Path) -> Result<()> {
         self.make_volumes()?;
         let began = Instant::now();
-        capture(self.machine.kubectl().args(["apply", "--filename"]).arg(rendered))?;
+        capture(self.kubectl().args(["apply", "--filename"]).arg(rendered))?;
         self.wait_until_well()?;
         println!(
             "the cluster is healthy after {:.0} s",
             began.elapsed().as_secs_f64()
         );
-        run(&mut self.operate(topology, "apply")?)
+        run(&mut self.change(topology, "apply")?)
     }
 
     /// Nothing makes volumes on this machine by itself.
-    fn make_volumes(&self) -> Result<()> {
+    pub fn make_volumes(&self) -> Result<()> {
         let mut volumes = Vec::new();
         for Host { name, disk_gb, .. } in &self.hosts {
             let Some(disk_gb) = disk_gb else { continue };
@@ -123,10 +145,10 @@ impl<'a> Cluster<'a> {
             volumes.push(json!({
                 "apiVersion": "v1",
                 "kind": "PersistentVolume",
-                "metadata": { "name": name },
+                "metadata": { "name": format!("{}-{name}", self.namespace) },
                 "spec": {
                     "storageClassName": "trial",
-                    "claimRef": { "namespace": "default", "name": format!("data-{name}") },
+                    "claimRef": { "namespace": self.namespace, "name": format!("data-{name}") },
                     "capacity": { "storage": format!("{disk_gb}Gi") },
                     "accessModes": ["ReadWriteOnce"],
                     "hostPath": { "path": path },
@@ -162,18 +184,12 @@ impl<'a> Cluster<'a> {
     }
 
     fn get(&self, what: &[&str]) -> Result<Value> {
-        let said = capture(
-            self.machine
-                .kubectl()
-                .arg("get")
-                .args(what)
-                .args(["--output", "json"]),
-        )?;
+        let said = capture(self.kubectl().arg("get").args(what).args(["--output", "json"]))?;
         Ok(serde_json::from_str(&said)?)
     }
 
     pub fn end(&self, pod: &str, end: End) -> Result<()> {
-        let mut delete = self.machine.kubectl();
+        let mut delete = self.kubectl();
         delete.args(["delete", "pod", pod, "--wait=false"]);
         if end == End::Killed {
             let status = self.get(&["pod", pod])?["status"].take();
@@ -192,12 +208,46 @@ impl<'a> Cluster<'a> {
         capture(&mut delete).map(drop)
     }
 
-    /// Has the pods of a set replaced one after the other, as another image or other files do.
+    /// Changes the pods' template without `shanraq cluster`, as a plain `kubectl apply` does, and waits until Kubernetes has replaced them.
     pub fn renew(&self, set: &str) -> Result<()> {
         let set = format!("statefulset/{set}");
-        capture(self.machine.kubectl().args(["rollout", "restart", &set]))?;
+        capture(self.kubectl().args(["rollout", "restart", &set]))?;
         let status = ["rollout", "status", &set, "--timeout=600s"];
-        capture(self.machine.kubectl().args(status)).map(drop)
+        capture(self.kubectl().args(status)).map(drop)
+    }
+
+    /// The same for a set with a quorum: Kubernetes must leave its pods alone, and `cluster apply` must replace all of them.
+    pub fn renew_held(&self, set: &str) -> Result<()> {
+        let pods = || -> Result<BTreeSet<String>> {
+            let pods = self
+                .list("pods")?
+                .into_iter()
+                .map(|mut pod| pod["metadata"].take());
+            let running = pods
+                .filter(|it| it["ownerReferences"][0]["name"] == set && it["deletionTimestamp"].is_null());
+            Ok(running.map(|it| it["uid"].to_string()).collect())
+        };
+        let before = pods()?;
+        capture(self.kubectl().args(["rollout", "restart", "statefulset", set]))?;
+        self.repeat(|| {
+            let now = self.get(&["statefulset", set])?;
+            let is_seen = now["status"]["observedGeneration"] == now["metadata"]["generation"];
+            ensure!(is_seen, "Kubernetes has not seen the change of {set}");
+            Ok(())
+        })?;
+        ensure!(pods()? == before, "Kubernetes replaced a pod of {set} by itself");
+        let topology = fs::read_to_string(self.folder.join("cluster.toml"))?;
+        run(&mut self.change(&topology, "apply --watch 3")?)?;
+        ensure!(
+            pods()?.is_disjoint(&before),
+            "`cluster apply` left a pod of {set} as it was"
+        );
+        Ok(())
+    }
+
+    /// Like [`Self::operate`], for the commands that replace pods.
+    pub fn change(&self, topology: &str, words: &str) -> Result<Command> {
+        self.operate(topology, &format!("{words} --namespace {}", self.namespace))
     }
 
     /// `shanraq cluster` with those words, after the operator has written that topology.
@@ -289,6 +339,37 @@ impl<'a> Cluster<'a> {
         self.operator.wait_until_even(&addresses)
     }
 
+    /// Waits until the writer reports that the archive holds every block that it has now.
+    pub fn wait_until_archived(&self) -> Result<()> {
+        let writer = self.find(Part::Writer)?;
+        let writer = self.hosts.iter().find(|host| host.name == writer);
+        let figure = |name| {
+            self.operator
+                .figure(&writer.context("it is a host")?.address, name)
+        };
+        let height = self.repeat(|| figure("shanraq_height"))?;
+        self.repeat(|| {
+            let archived = figure("shanraq_archive_height")?;
+            ensure!(archived >= height, "{archived} of {height} blocks are archived");
+            Ok(())
+        })
+    }
+
+    /// The totals of the ledger in which the clients book.
+    pub fn books(&self) -> Result<Value> {
+        let answer = self.repeat(|| {
+            self.operator
+                .ask(&format!("{SERVICE}/v1/ledgers/978/trial-balance"))
+        })?;
+        let mut books: Value = serde_json::from_str(&answer)?;
+        // A restored ledger begins a new term, which adds a block.
+        books
+            .as_object_mut()
+            .context("a trial balance is an object")?
+            .retain(|name, _| name != "height" && name != "timestamp");
+        Ok(books)
+    }
+
     /// Of writing.
     pub fn term(&self) -> Result<f64> {
         let node = self.hosts_with("node").next().context("it has nodes")?;
@@ -311,7 +392,7 @@ impl<'a> Cluster<'a> {
             "--patch",
             &patch,
         ];
-        capture(self.machine.kubectl().args(change)).map(drop)
+        capture(self.kubectl().args(change)).map(drop)
     }
 
     /// Tells what the vertical autoscaler would have each container ask for.
@@ -331,7 +412,8 @@ impl<'a> Cluster<'a> {
 
     /// Clients, which come by the service.
     pub fn clients(&self, checks: &Path, count: u16, does: Does) -> Result<Steady> {
-        self.operator.clients(checks, SERVICE, count, does)
+        self.operator
+            .clients(checks, &format!("https://{SERVICE}"), count, does)
     }
 
     /// Tries until it succeeds.

@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 pub const ADDRESS: &str = "10.77.0.1";
 /// Of pods. The trial's topology has addresses of [`SERVICES`].
 pub const PODS: &str = "10.88.0.0/24";
+/// The issuer in the tokens of service accounts.
+pub const TOKEN_ISSUER: &str = "https://10.77.0.1:6443";
 const SERVICES: &str = "10.96.0.0/16";
 /// How long any of its programs may take to answer on a machine that does much else.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -105,7 +107,7 @@ impl Machine {
                 &format!("--advertise-address={ADDRESS}"),
                 &format!("--cert-dir={}", file("certificates")),
                 &format!("--token-auth-file={}", token.display()),
-                "--service-account-issuer=https://kubernetes.default.svc",
+                &format!("--service-account-issuer={TOKEN_ISSUER}"),
                 &format!("--service-account-key-file={}", file("accounts.pub")),
                 &format!("--service-account-signing-key-file={}", file("accounts.key")),
                 "--authorization-mode=RBAC,Node",
@@ -395,7 +397,7 @@ impl Drop for Machine {
 const PAUSE: &str = "localhost/pause:1";
 
 /// Readable by its owner alone.
-fn private(path: &Path, text: &str) -> Result<()> {
+pub fn private(path: &Path, text: &str) -> Result<()> {
     let mut file = File::options()
         .create(true)
         .truncate(true)

@@ -2,11 +2,13 @@
 //! killed, replaced and added, and their count afterwards.
 
 mod autoscalers;
+mod backups;
 mod beside_machines;
 mod changes;
 mod cluster;
 mod image;
 mod machine;
+mod object_store;
 mod programs;
 
 use crate::one_machine;
@@ -35,6 +37,9 @@ pub struct Options {
     /// Nodes alone are pods; etcd and PostgreSQL are on three hosts beside Kubernetes.
     #[arg(long)]
     machines: bool,
+    /// Only archive a cluster and restore it into a new namespace. This part needs no autoscalers.
+    #[arg(long, conflicts_with = "machines")]
+    backups: bool,
 }
 
 /// Runs it; an error says what did not come about or was lost.
@@ -42,7 +47,9 @@ pub fn run(options: &Options) -> Result<()> {
     let folder = target_folder().join("kubernetes");
     let tried = options.trial.programs(&folder)?;
     let programs = Programs::install()?;
-    let autoscalers = (!options.machines).then(Autoscalers::install).transpose()?;
+    let autoscalers = (!options.machines && !options.backups)
+        .then(Autoscalers::install)
+        .transpose()?;
     let image = match &options.image {
         Some(image) => image,
         None => {
@@ -51,8 +58,21 @@ pub fn run(options: &Options) -> Result<()> {
         }
     };
     let topology = TOPOLOGY.replace(image::NAME, image);
-    let machine = Machine::start(programs, &folder.join("machine"))?;
-    machine.load(image)?;
+    let start = || -> Result<Machine> {
+        let machine = Machine::start(programs.clone(), &folder.join("machine"))?;
+        machine.load(image)?;
+        Ok(machine)
+    };
+    let back_up = || {
+        let machine = start()?;
+        let done = backups::run(&machine, &tried, &topology);
+        options.trial.stay(&done, &machine.kubectl())?;
+        done
+    };
+    if options.backups {
+        return back_up();
+    }
+    let machine = start()?;
     capture(
         machine
             .containers()
@@ -65,10 +85,11 @@ pub fn run(options: &Options) -> Result<()> {
         return done;
     };
     autoscalers.start(&machine)?;
-    let done = disturb(&Cluster::new(&machine, &tried.shanraq, topology)?, &tried);
+    let done = disturb(&Cluster::new(&machine, &tried.shanraq, topology.clone())?, &tried);
     options.trial.stay(&done, &machine.kubectl())?;
     drop(machine);
-    one_machine::compare(&tried, &done?)
+    one_machine::compare(&tried, &done?)?;
+    back_up()
 }
 
 /// Clients book all the while. What was acknowledged must be there afterwards, once. Gives back the pause that the loss of each part cost.
@@ -88,11 +109,16 @@ fn disturb(cluster: &Cluster, tried: &Tried) -> Result<Vec<(&'static str, u64)>>
             clients.tell(&format!("{pod} is back"), Duration::ZERO)?;
         }
     }
-    for set in ["etcd", "postgres", "node"] {
-        cluster.renew(set)?;
-        cluster.wait_until_well()?;
-        clients.tell(&format!("Kubernetes replaces all pods of {set}"), Duration::ZERO)?;
+    for set in ["etcd", "postgres"] {
+        cluster.renew_held(set)?;
+        clients.tell(
+            &format!("`cluster apply` replaces all pods of {set}"),
+            Duration::ZERO,
+        )?;
     }
+    cluster.renew("node")?;
+    cluster.wait_until_well()?;
+    clients.tell("Kubernetes replaces all pods of node", Duration::ZERO)?;
     changes::run(cluster, &mut clients)?;
     scale(cluster, tried, &mut clients)?;
     clients.end()?;

@@ -34,9 +34,10 @@ const OF_DEBIAN: [(&str, &str); 9] = [
     ("debootstrap", "/usr/sbin/debootstrap"),
 ];
 
-const MICROMAMBA: &str = "micromamba must be installed: it brings Kubernetes' programs from conda-forge";
+pub const MICROMAMBA: &str = "micromamba must be installed: it brings Kubernetes' programs from conda-forge";
 
 /// The directories of Kubernetes' own programs.
+#[derive(Clone)]
 pub struct Programs {
     pub server: PathBuf,
     pub node: PathBuf,

@@ -63,14 +63,16 @@ impl Objects {
         all
     }
 
-    /// All but the job, with sets whose pods Kubernetes replaces by itself again.
+    /// All but the job, with sets whose pods Kubernetes replaces by itself again. The sets of etcd and PostgreSQL are always held.
     pub fn let_go(&self) -> Vec<Value> {
         let mut all = self.all.clone();
         all.retain(|object| object["kind"] != "Job");
-        for spec in all
-            .iter_mut()
-            .filter_map(|object| object.get_mut("spec")?.as_object_mut())
-        {
+        let has_quorum = |object: &Value| {
+            let component = &object["metadata"]["labels"]["app.kubernetes.io/component"];
+            component == "etcd" || component == "postgres"
+        };
+        let others = all.iter_mut().filter(|object| !has_quorum(object));
+        for spec in others.filter_map(|object| object.get_mut("spec")?.as_object_mut()) {
             spec.remove("updateStrategy");
         }
         all
@@ -167,6 +169,16 @@ mod tests {
         assert_eq!(cut_short.let_go(), wanted.let_go());
         assert!(cut_short.is_whole());
         assert!(!Objects::as_applied(&wanted.let_go()).is_whole());
+    }
+
+    #[test]
+    fn etcd_and_postgresql_stay_held_after_a_change() {
+        let secrets = tempfile::tempdir().unwrap();
+        let after = applied(&rendered(secrets.path(), "localhost/shanraq:1").held()).let_go();
+        let held = after
+            .iter()
+            .filter(|it| it["spec"]["updateStrategy"]["type"] == "OnDelete");
+        assert!(held.map(|set| &set["metadata"]["name"]).eq(["etcd", "postgres"]));
     }
 
     #[test]

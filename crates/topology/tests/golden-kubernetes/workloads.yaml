@@ -202,6 +202,15 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: etcd
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: files
           secret:
@@ -218,6 +227,9 @@ spec:
           name: shared-memory
         - emptyDir: {}
           name: tmp
+  updateStrategy:
+    rollingUpdate: null
+    type: OnDelete
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -260,6 +272,9 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
       ports:
         - port: 2379
           protocol: TCP
@@ -554,6 +569,15 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: postgres
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: files
           secret:
@@ -570,6 +594,9 @@ spec:
           name: shared-memory
         - emptyDir: {}
           name: tmp
+  updateStrategy:
+    rollingUpdate: null
+    type: OnDelete
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -620,6 +647,9 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
       ports:
         - port: 8008
           protocol: TCP
@@ -737,7 +767,7 @@ spec:
   template:
     metadata:
       annotations:
-        shanraq/files: "7dab012507c5"
+        shanraq/files: "4e4e6006d304"
       labels:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: shanraq
@@ -788,6 +818,9 @@ spec:
               name: shared-memory
             - mountPath: /tmp
               name: tmp
+            - mountPath: /archive-credentials
+              name: archive
+              readOnly: true
       enableServiceLinks: false
       initContainers:
         - command:
@@ -837,6 +870,7 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
+      serviceAccountName: ledger
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
         - labelSelector:
@@ -848,6 +882,15 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: node
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: files
           secret:
@@ -864,6 +907,18 @@ spec:
           name: shared-memory
         - emptyDir: {}
           name: tmp
+        - name: archive
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  items:
+                    - key: authorities.pem
+                      path: authorities.pem
+                  name: store
+              - serviceAccountToken:
+                  audience: sts.amazonaws.com
+                  path: token
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -906,6 +961,9 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
       ports:
         - port: 7400
           protocol: TCP
@@ -1111,6 +1169,15 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: reader
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: files
           secret:
@@ -1169,6 +1236,9 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
       ports:
         - port: 7400
           protocol: TCP
@@ -1344,6 +1414,15 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: projection
+              app.kubernetes.io/instance: shanraq
+              app.kubernetes.io/name: shanraq
+          maxSkew: 1
+          nodeTaintsPolicy: Honor
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: files
           secret:
@@ -1394,6 +1473,9 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: shanraq
               app.kubernetes.io/name: shanraq
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
       ports:
         - port: 7480
           protocol: TCP

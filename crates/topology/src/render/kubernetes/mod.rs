@@ -3,6 +3,7 @@
 //! Owns: which objects there are. A role is a StatefulSet, so that Kubernetes changes one pod after the other; each pod has a service with an
 //! address that stays, which is its host's in the topology. Must not: say how a program is configured or started.
 
+mod archive;
 mod etcd;
 mod files;
 mod policy;
@@ -58,6 +59,10 @@ pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<Objects> {
     let mut kept = Vec::new();
     let mut open = vec![clients(topology)];
     for role in ROLES {
+        let topology = &Topology {
+            archive: archive::for_role(topology, kubernetes, role),
+            ..topology.clone()
+        };
         let Some((set, hosts)) = topology.pods(role) else {
             continue;
         };
@@ -83,7 +88,7 @@ pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<Objects> {
             &files::hash(&secret),
         ));
         open.push(budget(topology, set, role));
-        open.push(policy::of(topology, set, role));
+        open.push(policy::of(topology, kubernetes, set, role));
         if kubernetes.recommend {
             open.push(scaling::recommendation(topology, set, role));
         }

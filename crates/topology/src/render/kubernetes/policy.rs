@@ -2,11 +2,11 @@
 
 use super::super::nftables::services;
 use super::{all_labels, labels, object, playing};
-use crate::{AddressRange, Network, Role, Topology};
+use crate::{AddressRange, Kubernetes, Network, Role, Topology};
 use serde_json::{Value, json};
 
 /// For the pods of one role. Whoever no rule names is kept out, where the cluster's network looks at policies.
-pub fn of(topology: &Topology, set: &str, role: Role) -> Value {
+pub fn of(topology: &Topology, kubernetes: &Kubernetes, set: &str, role: Role) -> Value {
     let nobody = Network::default();
     let network = topology.network.as_ref().unwrap_or(&nobody);
     let host = topology.pods(role).map(|(_, hosts)| hosts[0]);
@@ -21,16 +21,18 @@ pub fn of(topology: &Topology, set: &str, role: Role) -> Value {
             };
             let mut from = vec![json!({ "podSelector": { "matchLabels": inside } })];
             from.extend(service.outside.iter().map(range));
-            rule(service.port, Some(from))
+            // Ports that only one role may reach carry replication.
+            if service.hosts.is_none() {
+                from.extend(kubernetes.operators.iter().map(range));
+                if service.port != topology.ports.postgres {
+                    from.extend(kubernetes.monitoring_namespaces.iter().map(|it| namespace(it)));
+                }
+            }
+            json!({ "ports": tcp(service.port), "from": from })
         })
         .collect();
     if matches!(role, Role::Node | Role::Reader) {
-        // Clients come to the node itself: no balancer is between.
-        let from = topology.network.as_ref().map(|network| {
-            let ranges = network.applications.iter().chain(&network.administrators);
-            ranges.map(range).collect()
-        });
-        rules.push(rule(topology.ports.node, from));
+        rules.extend(clients(topology, kubernetes));
     }
     let spec = json!({
         "podSelector": { "matchLabels": labels(topology, role.into()) },
@@ -50,11 +52,23 @@ fn range(range: &AddressRange) -> Value {
     json!({ "ipBlock": { "cidr": range.network().to_string() } })
 }
 
-/// Without `from` everybody may come.
-fn rule(port: u16, from: Option<Vec<Value>>) -> Value {
-    let ports = json!([{ "port": port, "protocol": "TCP" }]);
-    match from {
-        Some(from) => json!({ "ports": ports, "from": from }),
-        None => json!({ "ports": ports }),
+fn namespace(name: &str) -> Value {
+    json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": name } } })
+}
+
+fn tcp(port: u16) -> Value {
+    json!([{ "port": port, "protocol": "TCP" }])
+}
+
+/// The rule for clients, which reach the node itself. There is none if no client is allowed, because an empty `from` matches every source.
+fn clients(topology: &Topology, kubernetes: &Kubernetes) -> Option<Value> {
+    let ports = tcp(topology.ports.node);
+    if topology.network.is_none() && kubernetes.client_namespaces.is_empty() {
+        return Some(json!({ "ports": ports }));
     }
+    let networks = topology.network.iter();
+    let ranges = networks.flat_map(|network| network.applications.iter().chain(&network.administrators));
+    let namespaces = kubernetes.client_namespaces.iter().map(|it| namespace(it));
+    let from: Vec<Value> = ranges.map(range).chain(namespaces).collect();
+    (!from.is_empty()).then(|| json!({ "ports": ports, "from": from }))
 }

@@ -2,7 +2,7 @@
 
 use super::super::tls::mode;
 use super::files::{AUTHORITIES, OWNER_PASSWORD, hash};
-use super::{CLAIM_GB, Part, USER, claim_spec, etcd, keeps_data, labels, object, playing, question};
+use super::{CLAIM_GB, Part, USER, archive, claim_spec, etcd, keeps_data, labels, object, playing, question};
 use crate::address::at;
 use crate::processes::{Manager, ProcessSpec, spec};
 use crate::{Directories, Host, Kubernetes, ProcessKind, Role, TlsMode, Topology};
@@ -63,14 +63,17 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         _ => 60,
     }
     .into();
-    // On one machine only where there are not enough of them.
-    pod["topologySpreadConstraints"] = json!([{
-        "maxSkew": 1,
-        "topologyKey": "kubernetes.io/hostname",
-        "whenUnsatisfiable": "DoNotSchedule",
-        "nodeTaintsPolicy": "Honor",
-        "labelSelector": { "matchLabels": labels },
-    }]);
+    pod["topologySpreadConstraints"] = spread(&labels);
+    if let Some(account) = kubernetes
+        .service_account
+        .as_deref()
+        .filter(|_| role == Role::Node)
+    {
+        pod["serviceAccountName"] = account.into();
+    }
+    if let Some(archive) = &topology.archive {
+        archive::mount(&mut pod, kubernetes, archive);
+    }
     let mut of_pods = playing(topology, role);
     of_pods["app.kubernetes.io/component"] = Part::from(role).as_str().into();
     let mut spec = json!({
@@ -78,6 +81,11 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         "podManagementPolicy": "Parallel",
         "selector": { "matchLabels": labels },
     });
+    // A rolling update deletes the last pod even while another one is down, which would cost the quorum.
+    if matches!(role, Role::Etcd | Role::Postgres) {
+        // The null removes the default that Kubernetes gave a set of an earlier release, which it refuses beside `OnDelete`.
+        spec["updateStrategy"] = json!({ "type": "OnDelete", "rollingUpdate": null });
+    }
     // Where the load says how many there are, a number here would end them at each `kubectl apply`.
     if role != Role::Reader || kubernetes.reads_per_node.is_none() {
         spec["replicas"] = hosts.len().into();
@@ -94,6 +102,23 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         "spec": pod,
     });
     object("apps/v1", "StatefulSet", set, &labels, spec)
+}
+
+/// Pods share a machine only when there are too few. Zones are a preference, because a machine without a zone label must stay usable.
+fn spread(labels: &Value) -> Value {
+    let over = |key: &str, otherwise: &str| {
+        json!({
+            "maxSkew": 1,
+            "topologyKey": key,
+            "whenUnsatisfiable": otherwise,
+            "nodeTaintsPolicy": "Honor",
+            "labelSelector": { "matchLabels": labels },
+        })
+    };
+    json!([
+        over("kubernetes.io/hostname", "DoNotSchedule"),
+        over("topology.kubernetes.io/zone", "ScheduleAnyway")
+    ])
 }
 
 /// What a pod has that brings schemas into the database, and its Secret.

@@ -23,13 +23,10 @@ fn rendered(name: &str) -> String {
     files.iter().find(is_it).unwrap().text.clone()
 }
 
-/// The first line of a rule's expression. Where holds follow, it is in parentheses.
+/// The first line of a rule's expression, without its parentheses.
 fn condition(alert: &str) -> &str {
     let first = alert.lines().nth(2).unwrap().trim();
-    match alert.contains("\n          unless ") {
-        true => &first[1..first.len() - 1],
-        false => first,
-    }
+    &first[1..first.len() - 1]
 }
 
 /// A row for each alert: name, severity, what it says, when and for how long.

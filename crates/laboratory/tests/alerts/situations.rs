@@ -217,7 +217,17 @@ fn a_new_or_idle_cluster_is_quiet_unless_it_never_comes_up() {
     let early_fault = with(new(3), |it| it.stop_host("h3", FAULT..END));
     // Only Prometheus is new here.
     let restarted_monitor = with(Cluster::old(1), |it| it.outage(0..END));
+    let own_host = with(Cluster::old(3), |it| {
+        it.set(&of("process_start_time_seconds", "h1", "prometheus"), 0..END, 0.0);
+        it.set("shanraq_probe_up", 0..5, 0.0);
+        let starts = it.series.keys().filter(|it| it.starts_with("process_start"));
+        for series in starts.cloned().collect::<Vec<_>>() {
+            it.set(&series, 0..5, None);
+        }
+        it.stop_postgres("h1", 0..55);
+    });
     check(&[
+        ("the monitor's own host recovers", own_host, &[]),
         ("slow start", slow_start, &[]),
         ("idle with a slow probe", slow_probe, &[]),
         ("never up", never_up, &["LedgerIsDown"]),
@@ -257,9 +267,11 @@ fn one_cause_fires_one_alert() {
     let restarted = with(old(4), |it| it.stop("h2", "etcd", FAULT..FAULT + 5));
     let stopped = with(old(5), |it| it.stop("h2", "etcd", FAULT..FAULT + 90));
     let outage = with(old(9), |it| it.outage(FAULT..FAULT + 240));
-    // The ticket was delivered first, so it goes on while the host is lost, and is not sent again.
+    // Two tickets were delivered first, so they go on while the host is lost, and are not sent again.
     let worse = with(old(6), |it| {
         it.stop("h2", "etcd", 0..END);
+        it.set(&of("node_filesystem_avail_bytes", "h2", "host"), 0..END, 10e9);
+        it.set(&of("node_filesystem_size_bytes", "h2", "host"), 0..END, 100e9);
         it.stop_host("h2", 120..180);
         it.stop("h2", "etcd", 0..END);
     });
@@ -277,7 +289,7 @@ fn one_cause_fires_one_alert() {
         ("a program restarts", restarted, &["ProcessInterrupted"]),
         ("a program stays down", stopped, &["ProcessDown"]),
         ("no standby is left", outage, &["LedgerIsDown"]),
-        ("two causes", worse, &["ProcessDown", "HostLost"]),
+        ("three causes", worse, &["ProcessDown", "DiskFillsUp", "HostLost"]),
     ]);
 }
 

@@ -33,18 +33,20 @@ pub fn interrupted_hosts() -> String {
     format!("count by (host) ({programs} unless on (job) up{{job=~\"patroni|postgres\"}}) > 1")
 }
 
-/// The rule's expression: its condition, then one line for each hold.
+/// The rule's expression: its condition, one line for each hold, and what keeps it firing.
 pub fn expression(name: &str, condition: &str) -> Vec<String> {
-    let holds = holds(name);
-    if holds.is_empty() {
-        return vec![condition.to_owned()];
+    let own = "alertname, alertstate, severity";
+    let firing = format!("ALERTS{{alertname=\"{name}\", alertstate=\"firing\"}}");
+    let mut lines = vec![format!("({condition})")];
+    lines.extend(holds(name).iter().map(|hold| format!("unless {hold}")));
+    if lines.len() > 1 {
+        lines.push(format!("or ({condition}) and ignoring ({own}) {firing}"));
     }
-    let already_fires = format!(
-        "or ({condition}) and ignoring (alertname, alertstate, severity) ALERTS{{alertname=\"{name}\", alertstate=\"firing\"}}"
-    );
-    let holds = holds.into_iter().map(|hold| format!("unless {hold}"));
-    let first = [format!("({condition})")].into_iter();
-    first.chain(holds).chain([already_fires]).collect()
+    // A full disk is not resolved just because its host no longer reports it.
+    lines.push(format!(
+        "or max without ({own}) ({firing}) and on (host, job) (up < 1 or {SILENT_HOSTS})"
+    ));
+    lines
 }
 
 fn holds(name: &str) -> Vec<String> {
@@ -87,7 +89,12 @@ fn holds(name: &str) -> Vec<String> {
         | "PostgresInterrupted"
         | "WriterChanged"
         | "ProcessInterrupted" => {
-            let mut holds = vec![all(&starting_within("1m")), outage()];
+            // A monitor that went down with its host never saw `HostLost`, but sees the host recover.
+            let own_host = format!(
+                "(time() - process_start_time_seconds{{job=\"prometheus\"}} < 180 and {})",
+                all(&starting_within("3m"))
+            );
+            let mut holds = vec![all(&starting_within("1m")), outage(), same_host(&own_host)];
             holds.extend(of_notice(name, &host_lost()));
             holds
         }

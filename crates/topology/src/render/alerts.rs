@@ -203,7 +203,8 @@ fn budgets(topology: &Topology) -> Vec<Alert> {
         alert(
             "RequestsFailNowAndThen",
             Ticket,
-            "0s",
+            // Long enough for a page about the same requests to come first.
+            "5m",
             alert_budgets::slow("requests_failed", MAY_FAIL),
             "Requests that {{ $labels.operations }} fail more often than the objective allows",
             "requests",
@@ -219,7 +220,7 @@ fn budgets(topology: &Topology) -> Vec<Alert> {
         alert(
             "RequestsAreSlowNowAndThen",
             Ticket,
-            "0s",
+            "5m",
             alert_budgets::slow("requests_slow", MAY_BE_SLOW),
             "Requests that {{ $labels.operations }} are slow more often than the objective allows",
             "requests",

@@ -10,6 +10,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys", alertstate="firing"}[10s])
           or ((max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyWrites", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyWrites", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 30s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -24,6 +25,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[10s])
           unless on () (increase(shanraq_probe_requests_total{operation="read", result="good"}[15s]) > 0)
           or (max(shanraq_probe_up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="LedgerIsDown", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="LedgerIsDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -33,7 +35,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/LedgerIsDown?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: AnswersAreWrong
         expr: |-
-          sum(increase(shanraq_probe_requests_total{result="wrong"}[1h])) > 0
+          (sum(increase(shanraq_probe_requests_total{result="wrong"}[1h])) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AnswersAreWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -46,10 +49,12 @@ groups:
           (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s])))
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
           unless on () ((up{job="node"} < 1) unless (up{job="node"} offset 90s < 1))
           unless on () (ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted", alertstate="firing"}[90s]))
           or (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WriterChanged", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WriterChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -64,6 +69,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
           or (shanraq_primary_refuses_seconds > 5) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -77,6 +83,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|NobodyWrites", alertstate="firing"}[10s])
           or (sum(patroni_quorum_standby) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 30s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -91,6 +98,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"HostLost|PostgresDown", alertstate="firing"}[90s])
           unless on () ALERTS{alertname="ProcessDown", job="patroni"}
           or (sum(patroni_quorum_standby) < 2) and ignoring (alertname, alertstate, severity) ALERTS{alertname="StandbyMissing", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="StandbyMissing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -103,8 +111,10 @@ groups:
           (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s])))
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
           or (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryChanged", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -121,6 +131,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (((sum_over_time(shanraq:requests_failed:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.001440 and sum_over_time(shanraq:requests_failed:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.001440) or (sum_over_time(shanraq:requests_failed:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.000600 and sum_over_time(shanraq:requests_failed:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.000600)) and sum_over_time(shanraq:requests_failed:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.000600) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFail", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -134,7 +145,8 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsFail", alertstate="firing"}[6h])
           or ((sum_over_time(shanraq:requests_failed:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.000300 and sum_over_time(shanraq:requests_failed:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.000300) or (sum_over_time(shanraq:requests_failed:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.000100 and sum_over_time(shanraq:requests_failed:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.000100)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}
-        for: 0s
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+        for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
@@ -147,6 +159,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (((sum_over_time(shanraq:requests_slow:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.144000 and sum_over_time(shanraq:requests_slow:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.144000) or (sum_over_time(shanraq:requests_slow:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.060000 and sum_over_time(shanraq:requests_slow:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.060000)) and sum_over_time(shanraq:requests_slow:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.060000) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlow", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -160,7 +173,8 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsAreSlow", alertstate="firing"}[6h])
           or ((sum_over_time(shanraq:requests_slow:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.030000 and sum_over_time(shanraq:requests_slow:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.030000) or (sum_over_time(shanraq:requests_slow:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.010000 and sum_over_time(shanraq:requests_slow:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.010000)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}
-        for: 0s
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+        for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
@@ -173,6 +187,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (sum(rate(shanraq_api_requests_total{operation!="GET /readyz", code=~"429|resource_exhausted"}[5m])) / sum(rate(shanraq_api_requests_total{operation!="GET /readyz"}[5m])) > 0.01) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreRefused", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreRefused", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -189,6 +204,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (shanraq_height + 1 < scalar(max(shanraq_height offset 1m))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NodeBehind", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NodeBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -198,7 +214,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/NodeBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: IndexBehind
         expr: |-
-          shanraq_index_lag_rows > 131072
+          (shanraq_index_lag_rows > 131072)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="IndexBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -212,6 +229,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on () (shanraq:requests:rate1m{operations="book"} < 5)
           or (histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[5m]))) > 0.1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="JournalIsSlow", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="JournalIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -221,7 +239,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/JournalIsSlow?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: CertificateEnds
         expr: |-
-          shanraq_certificate_end_timestamp_seconds - time() < 14 * 86400
+          (shanraq_certificate_end_timestamp_seconds - time() < 14 * 86400)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="CertificateEnds", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -231,7 +250,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/CertificateEnds?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ErrorLogged
         expr: |-
-          increase(shanraq_log_lines_total{level="error"}[10m]) > 0
+          (increase(shanraq_log_lines_total{level="error"}[10m]) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ErrorLogged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -241,7 +261,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/ErrorLogged?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: VersionsDiffer
         expr: |-
-          count(count by (version, rules_known) (shanraq_build_info)) > 1
+          (count(count by (version, rules_known) (shanraq_build_info)) > 1)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="VersionsDiffer", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -255,6 +276,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (max(shanraq_projection_lag_seconds) > 60) and ignoring (alertname, alertstate, severity) ALERTS{alertname="TablesAreOld", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="TablesAreOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -268,6 +290,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (sum(shanraq_projection_active) != 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -280,7 +303,8 @@ groups:
     rules:
       - alert: ArchiveBehind
         expr: |-
-          max(shanraq_archive_lag_seconds) > 900
+          (max(shanraq_archive_lag_seconds) > 900)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -290,7 +314,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/ArchiveBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: BackupIsOld
         expr: |-
-          time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800
+          (time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="BackupIsOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -300,7 +325,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/BackupIsOld?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: NoBackup
         expr: |-
-          max(shanraq_archive_point_timestamp_seconds) == 0
+          (max(shanraq_archive_point_timestamp_seconds) == 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NoBackup", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 26h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -310,7 +336,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/NoBackup?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DrillFailed
         expr: |-
-          shanraq_drill_failed > 0
+          (shanraq_drill_failed > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillFailed", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -320,7 +347,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/DrillFailed?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DrillOverdue
         expr: |-
-          shanraq_drill_overdue_seconds > 0
+          (shanraq_drill_overdue_seconds > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillOverdue", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 6h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -330,7 +358,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/DrillOverdue?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresLogNotArchived
         expr: |-
-          increase(pg_stat_archiver_failed_count[10m]) > 0
+          (increase(pg_stat_archiver_failed_count[10m]) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresLogNotArchived", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -346,6 +375,7 @@ groups:
           (max by (host) (up) < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           or (max by (host) (up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostLost", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostLost", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -359,6 +389,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessDown", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -372,6 +403,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1)
           or (etcd_server_has_leader < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -381,7 +413,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/EtcdWithoutLeader?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: EtcdNearlyFull
         expr: |-
-          etcd_mvcc_db_total_size_in_bytes > 1.5e9
+          (etcd_mvcc_db_total_size_in_bytes > 1.5e9)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -396,6 +429,7 @@ groups:
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) ALERTS{alertname="ProcessDown", job="patroni"}
           or (pg_up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresDown", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -405,7 +439,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/PostgresDown?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresSessionsRunOut
         expr: |-
-          sum by (host) (pg_stat_activity_count) > 160
+          (sum by (host) (pg_stat_activity_count) > 160)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresSessionsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -415,7 +450,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/PostgresSessionsRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: PostgresTransactionTooLong
         expr: |-
-          max by (host) (pg_stat_activity_max_tx_duration) > 21600
+          (max by (host) (pg_stat_activity_max_tx_duration) > 21600)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresTransactionTooLong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -425,7 +461,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/PostgresTransactionTooLong?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: TransactionIdsRunOut
         expr: |-
-          max by (host) (pg_transaction_ids_age) > 1e9
+          (max by (host) (pg_transaction_ids_age) > 1e9)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="TransactionIdsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -435,7 +472,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/TransactionIdsRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: FilesRunOut
         expr: |-
-          process_open_fds > 0.8 * process_max_fds
+          (process_open_fds > 0.8 * process_max_fds)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="FilesRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -445,7 +483,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/FilesRunOut?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: SqlReadersWait
         expr: |-
-          max by (host) (shanraq_pooler_wait_seconds) > 5
+          (max by (host) (shanraq_pooler_wait_seconds) > 5)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="SqlReadersWait", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -461,10 +500,12 @@ groups:
           (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1)
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s])
           unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
           or (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostInterrupted", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -477,10 +518,12 @@ groups:
           ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0)
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) (ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted"} or last_over_time(ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted", alertstate="firing"}[90s]))
           unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
           or ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresInterrupted", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -493,6 +536,7 @@ groups:
           (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0)
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1 or (ALERTS{alertname=~"HostInterrupted"} or last_over_time(ALERTS{alertname=~"HostInterrupted", alertstate="firing"}[90s])))
           unless on (host, job) (ALERTS{alertname=~"ProcessDown"} or last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s]))
@@ -500,6 +544,7 @@ groups:
           unless on (host, job) (up{job=~"patroni|postgres|projection"} and on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s])))
           unless on (host, job) (up{job=~"node|patroni|postgres"} and on (host) (ALERTS{alertname=~"PostgresInterrupted|PostgresDown"} or last_over_time(ALERTS{alertname=~"PostgresInterrupted|PostgresDown", alertstate="firing"}[90s])))
           or (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessInterrupted", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -516,6 +561,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (count(shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkIsSlow", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -529,6 +575,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -538,7 +585,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/NetworkLosesPackets?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ClockIsFarOff
         expr: |-
-          abs(node_time_seconds - timestamp(node_time_seconds)) > 5 or abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5
+          (abs(node_time_seconds - timestamp(node_time_seconds)) > 5 or abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsFarOff", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -548,7 +596,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/ClockIsFarOff?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DiskFillsUp
         expr: |-
-          node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.2
+          (node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.2)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskFillsUp", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -558,7 +607,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/DiskFillsUp?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: DiskNearlyFull
         expr: |-
-          node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.05 and node_filesystem_avail_bytes < 10e9
+          (node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.05 and node_filesystem_avail_bytes < 10e9)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -568,7 +618,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/DiskNearlyFull?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ClockIsWrong
         expr: |-
-          abs(node_timex_offset_seconds) > 0.1 or abs(min_over_time((node_time_seconds - timestamp(node_time_seconds))[2m:15s])) > 0.1
+          (abs(node_timex_offset_seconds) > 0.1 or abs(min_over_time((node_time_seconds - timestamp(node_time_seconds))[2m:15s])) > 0.1)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -578,7 +629,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/ClockIsWrong?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: MemoryRunsOut
         expr: |-
-          node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05
+          (node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MemoryRunsOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -591,7 +643,8 @@ groups:
     rules:
       - alert: Heartbeat
         expr: |-
-          vector(1)
+          (vector(1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="Heartbeat", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: heartbeat }
@@ -601,7 +654,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/Heartbeat?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: AlertsAreNotDelivered
         expr: |-
-          rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0
+          (rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AlertsAreNotDelivered", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -611,7 +665,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/AlertsAreNotDelivered?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RulesFail
         expr: |-
-          rate(prometheus_rule_evaluation_failures_total[5m]) > 0
+          (rate(prometheus_rule_evaluation_failures_total[5m]) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RulesFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -624,7 +679,8 @@ groups:
     rules:
       - alert: FullWithin30Days
         expr: |-
-          shanraq:capacity:days_left < 30
+          (shanraq:capacity:days_left < 30)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="FullWithin30Days", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 6h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -634,7 +690,8 @@ groups:
           cause_url: 'https://192.0.2.1:7482/alerts/FullWithin30Days?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: UnusualActivity
         expr: |-
-          max by (figure) (shanraq_baseline_unusual) > 0
+          (max by (figure) (shanraq_baseline_unusual) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="UnusualActivity", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }

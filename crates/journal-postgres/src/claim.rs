@@ -76,10 +76,12 @@ pub(crate) fn claimant(link: &mut Link, shard: ShardId) -> Result<Option<WriterI
     Ok(found.map(|Uuid(writer)| writer))
 }
 
-/// Refuses a journal whose import has not finished.
+/// Refuses a journal whose import has not finished. A claim that is damaged on this server is no reason to refuse.
 pub(crate) fn require_complete(link: &mut Link, shard: ShardId) -> Result<(), PostgresError> {
-    match claimant(link, shard)? {
-        Some(claimant) if is_importer(claimant) => Err(PostgresError::Incomplete),
-        _ => Ok(()),
+    match claimant(link, shard) {
+        Ok(Some(claimant)) if is_importer(claimant) => Err(PostgresError::Incomplete),
+        // Nodes must still start then: they serve reads, and their failed claims bring about another primary.
+        Err(error) if error.is_damage() => Ok(()),
+        found => found.map(drop),
     }
 }

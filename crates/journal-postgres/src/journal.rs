@@ -10,7 +10,7 @@ use crate::link::{AbortHandle, Link, Purpose, scalar};
 use crate::reader::FinalHead;
 use crate::schema::{check_version, ensure_partitions, partition_heights};
 use crate::seek::TIMELINE;
-use crate::settings::take_back;
+use crate::settings::{require_settings, take_back};
 use crate::tables::{Mark, block, last_final, visible};
 use crate::{ConnectOptions, PostgresError, PostgresOptions, PostgresReader};
 use futures::future::try_join3;
@@ -259,6 +259,8 @@ impl PostgresJournal {
         let top = visible(&mut session.link, shard)?;
         let height = top.map_or(Height(0), |mark| mark.height);
         session.partitions_until = ensure_partitions(&mut session.link, Height(height.0 + 1))?;
+        // A claim uses up an epoch, and a new cluster tries ten times a second until Patroni has named a standby.
+        require_settings(&mut session.link, &self.options.durability)?;
         let (ours, replacing) = match self.importer {
             Some(importer) => (importer, Replacing::Only(Some(importer))),
             None => (writer, Replacing::AnyWriter),

@@ -3,7 +3,7 @@
 
 use crate::finality::{Lsn, Observation, check_settings};
 use crate::link::{AbortHandle, Link, Purpose};
-use crate::{PostgresError, PostgresOptions};
+use crate::{Durability, PostgresError, PostgresOptions};
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -104,14 +104,23 @@ fn look(
             link.insert(Link::open(&connect, Purpose::Append, abort.clone())?)
         }
     };
-    // Once for each of the two.
+    match require_settings(link, &options.durability) {
+        // The next append reports it.
+        Err(PostgresError::Setting { .. }) => Ok(()),
+        looked => looked,
+    }
+}
+
+/// Refuses settings under which a commit would not wait for the right disks, after taking back those that it may.
+pub(crate) fn require_settings(link: &mut Link, durability: &Durability) -> Result<(), PostgresError> {
+    // Once for each of the two settings.
     for _ in 0..2 {
-        match check_settings(&options.durability, &settings(link)?) {
-            Err(PostgresError::Setting { name, value, .. }) if take_back(link, name, &value)? => {}
-            _ => break,
+        match check_settings(durability, &settings(link)?) {
+            Err(PostgresError::Setting { name, ref value, .. }) if take_back(link, name, value)? => {}
+            checked => return checked,
         }
     }
-    Ok(())
+    check_settings(durability, &settings(link)?)
 }
 
 /// The setting under which a commit would not wait for whom it must now, if there is one. Nothing is changed.

@@ -45,6 +45,8 @@ fn settings_under_which_a_commit_proves_nothing_are_refused_and_nothing_is_writt
         assert_stepped_down(&writer, appended, "PGJ-0005");
         assert_eq!(world.sql(COUNT), (2 * count).to_string(), "{name} = {bad}");
         let begun = writer.journal.begin_term(WriterId(99), TimestampNs(1));
+        let claimed = world.sql("select epoch from shanraq.term_claim");
+        assert_eq!(claimed, count.to_string(), "a refused term uses up no epoch");
         assert!(
             matches!(begun, Err(AppendError::SteppedDown)),
             "{name} = {bad}: {begun:?}"

@@ -3,12 +3,16 @@
 use super::{HEADER, root};
 use crate::files::RenderedFile;
 use crate::processes::{Manager, ProcessSpec, directories, spec};
-use crate::{Host, ProcessKind, Topology};
+use crate::{Directories, Host, ProcessKind, Topology};
 use std::fmt::Write;
 
 /// What Linux has by itself, in nanoseconds. Some virtual machines are started with 0: a core that has nothing to do for a moment is then
 /// given back to the host, and each of the dozen hand-overs of a commit waits until it is back (`single` took 1.25 ms instead of 0.84).
 const HALT_POLL: &str = "w /sys/module/haltpoll/parameters/guest_halt_poll_ns - - - - 200000";
+
+/// journald drops a unit's lines beyond its rate limit. Debian 12's systemd reads a unit's limit of 0 as "use the default", so this
+/// is a limit that no program reaches.
+const LOG_RATE: &str = "LogRateLimitIntervalSec=1s\nLogRateLimitBurst=1000000";
 
 /// Units below `systemd/`, and `tmpfiles/shanraq.conf` for systemd-tmpfiles.
 pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
@@ -16,7 +20,12 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
         .processes(host)
         .into_iter()
         .filter_map(|kind| spec(topology, host, kind, Manager::Systemd))
-        .map(|spec| root(&format!("systemd/shanraq-{}.service", spec.kind), unit(&spec)))
+        .map(|spec| {
+            root(
+                &format!("systemd/shanraq-{}.service", spec.kind),
+                unit(&spec, &host.directories),
+            )
+        })
         .collect();
     let mut text = format!("# {HEADER}\n");
     for needed in directories(topology, host) {
@@ -37,11 +46,38 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     files
 }
 
-fn unit(spec: &ProcessSpec) -> String {
-    let (description, kind, after) = match spec.kind {
-        ProcessKind::Etcd => ("etcd", "notify", ""),
+/// Makes a program wait for the volumes that it writes to. Boot does not wait for `nofail` or `_netdev` mounts, and the program would
+/// start on the empty directories that tmpfiles has made below the mount point.
+fn mounts(kind: ProcessKind, of: &Directories) -> String {
+    let paths = match kind {
+        ProcessKind::Etcd => vec![of.etcd()],
+        ProcessKind::Patroni => [of.postgres(), of.postgres_log()]
+            .into_iter()
+            .chain(of.postgres_wal())
+            .collect(),
+        ProcessKind::Node => vec![of.node()],
+        ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
+            vec![of.of_monitor(kind)]
+        }
+        ProcessKind::Shipper => vec![of.shipper(), of.log.clone()],
+        _ => return String::new(),
+    };
+    let paths: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
+    format!("RequiresMountsFor={}\n", paths.join(" "))
+}
+
+/// A unit's description, its type, and the units that it starts after and stops before.
+fn describe(kind: ProcessKind) -> (&'static str, &'static str, &'static str) {
+    match kind {
+        // etcd reports readiness only with a quorum, which would hold back the units after it and end in a timeout.
+        ProcessKind::Etcd => ("etcd", "exec", ""),
         ProcessKind::Haproxy => ("HAProxy", "notify", ""),
-        ProcessKind::Patroni => ("Patroni and PostgreSQL", "simple", " shanraq-etcd.service"),
+        // Patroni reaches the other servers through HAProxy's relays, also while it stops.
+        ProcessKind::Patroni => (
+            "Patroni and PostgreSQL",
+            "simple",
+            " shanraq-etcd.service shanraq-haproxy.service",
+        ),
         ProcessKind::Pgbouncer => ("PgBouncer", "notify", " shanraq-haproxy.service"),
         ProcessKind::Keepalived => ("keepalived", "simple", " shanraq-haproxy.service"),
         ProcessKind::Projection => ("SQL projection", "simple", " shanraq-patroni.service"),
@@ -64,7 +100,12 @@ fn unit(spec: &ProcessSpec) -> String {
             "simple",
             " shanraq-etcd.service shanraq-patroni.service",
         ),
-    };
+    }
+}
+
+fn unit(spec: &ProcessSpec, directories: &Directories) -> String {
+    let (description, kind, after) = describe(spec.kind);
+    let mounts = mounts(spec.kind, directories);
     let environment = spec.environment.iter();
     let environment: String = environment
         .map(|(name, value)| format!("Environment=\"{name}={value}\"\n"))
@@ -79,7 +120,7 @@ fn unit(spec: &ProcessSpec) -> String {
 Description=Shanraq: {description}
 Wants=network-online.target
 After=network-online.target{after}
-StartLimitIntervalSec=0
+{mounts}StartLimitIntervalSec=0
 
 [Service]
 Type={kind}
@@ -104,21 +145,24 @@ User={user}
         | ProcessKind::Prometheus
         | ProcessKind::PrometheusHistory
         | ProcessKind::Alertmanager => "ExecReload=/bin/kill -HUP $MAINPID\n",
-        // Where memory runs out, a recovery drill ends and its node goes on.
-        ProcessKind::Node => "OOMPolicy=continue\n",
+        // Where memory runs out, a recovery drill ends and its node goes on. A node raises the priority of the threads that
+        // requests wait for.
+        ProcessKind::Node => "OOMPolicy=continue\nLimitNICE=-20\n",
         // The others would end: they have no settings to read anew, or are told them through etcd.
         _ => "",
     };
-    text += "Restart=always
+    text + &format!(
+        "Restart=always
 RestartSec=500ms
 LimitNOFILE=65536
 LimitCORE=0
+{LOG_RATE}
 NoNewPrivileges=yes
 ProtectHome=yes
 PrivateTmp=yes
 
 [Install]
 WantedBy=multi-user.target
-";
-    text
+"
+    )
 }

@@ -5,9 +5,9 @@ mod common;
 use common::{PATIENCE, block_on, check_one_leads, confirm, start_brief, wait, wait_leader};
 use election::{BootTime, ElectionError, Elector, Leadership};
 use etcd_servers::Servers;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::net::TcpListener;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 #[test]
@@ -103,7 +103,7 @@ fn without_a_quorum_nobody_leads_and_with_it_somebody_does_again() {
 /// A member in a process of its own; ends with this one's interest in it.
 struct Process {
     child: Child,
-    lines: BufReader<ChildStdout>,
+    lines: deadlines::Lines,
 }
 
 impl Process {
@@ -122,18 +122,14 @@ impl Process {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap());
+        let lines = deadlines::lines(child.stdout.take().unwrap());
         Self { child, lines }
     }
 
     /// The next sample: when it was begun, and whether it said "leading".
     fn sample(&mut self) -> (BootTime, bool) {
         loop {
-            let mut line = String::new();
-            assert!(
-                self.lines.read_line(&mut line).unwrap() > 0,
-                "the member has ended"
-            );
+            let line = self.lines.next().expect("the member has ended");
             let mut words = line.split_whitespace();
             if words.next() == Some("sample") {
                 let ns = words.next().unwrap().parse().unwrap();

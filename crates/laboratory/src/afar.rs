@@ -1,10 +1,10 @@
 //! A cluster wherever it runs, looked at over the network by whoever has its topology and its secrets. Owns: what is wrong with the whole.
 //! Must not: need a login at a host.
 
-use crate::ClusterError;
 use crate::asker::{ANSWER_WITHIN, Asker};
 use crate::http::get;
 use crate::status::LAG_BYTES_MAX;
+use crate::{ClusterError, FirewallState};
 use connect::Tls;
 use serde::Serialize;
 use serde_json::Value;
@@ -22,6 +22,8 @@ pub struct Seen {
     pub healthy: bool,
     /// What is wrong, a sentence each.
     pub problems: Vec<String>,
+    /// What could not be checked. These do not make the cluster unhealthy.
+    pub warnings: Vec<String>,
     /// The host whose node writes; none if there is not exactly one.
     pub writer: Option<HostName>,
     /// The host whose PostgreSQL takes writes; none if there is not exactly one.
@@ -34,6 +36,8 @@ pub struct SeenHost {
     pub name: HostName,
     pub address: String,
     pub processes: Vec<SeenProcess>,
+    /// Set by [`crate::check_firewalls`], where the topology has `[network]`.
+    pub firewall: Option<FirewallState>,
     #[serde(skip)]
     writes: bool,
     #[serde(skip)]
@@ -95,6 +99,7 @@ pub fn look(topology: &Topology, secrets: &Path) -> Result<Seen, ClusterError> {
         name: topology.name.clone(),
         healthy: problems.is_empty(),
         problems,
+        warnings: Vec::new(),
         writer,
         primary,
         hosts,
@@ -143,6 +148,7 @@ fn at(asker: &Asker<'_>, host: &Host, tls: &Tls) -> SeenHost {
             name: host.name.clone(),
             address: host.address.to_string(),
             processes: processes.collect(),
+            firewall: None,
             writes: writes.join().expect("asking does not panic"),
             is_primary: is_primary.join().expect("asking does not panic"),
             below: below.join().expect("asking does not panic"),
@@ -291,6 +297,7 @@ mod tests {
                     serves: None,
                 }])
                 .collect(),
+            firewall: None,
             writes: false,
             is_primary: false,
             below: None,

@@ -243,17 +243,30 @@ impl Keeper {
     }
 
     /// Runs a script at a host as root, and gives what it says.
-    fn run(&self, host: &Host, script: &str, words: &[String], input: &[u8]) -> Result<String, ClusterError> {
-        let is_here = matches!(self, Self::Supervisor(_)) || is_own(host);
-        let mut command = if is_here {
-            let mut command = Command::new("sh");
-            command.args(["-c", script, "sh"]).args(words);
-            command
-        } else {
-            at_host(host, &[quoted(script, words)])
-        };
-        finished(&mut command, &host.name.0, input)
+    pub(crate) fn run(
+        &self,
+        host: &Host,
+        script: &str,
+        words: &[String],
+        input: &[u8],
+    ) -> Result<String, ClusterError> {
+        match matches!(self, Self::Supervisor(_)) || is_own(host) {
+            true => run_here(host, script, words, input),
+            false => finished(&mut at_host(host, &[quoted(script, words)]), &host.name.0, input),
+        }
     }
+}
+
+/// Runs a script on this machine, which is `host`, and returns its output.
+pub(crate) fn run_here(
+    host: &Host,
+    script: &str,
+    words: &[String],
+    input: &[u8],
+) -> Result<String, ClusterError> {
+    let mut command = Command::new("sh");
+    command.args(["-c", script, "sh"]).args(words);
+    finished(&mut command, &host.name.0, input)
 }
 
 /// A script as the shell at the other end of `ssh` takes it. Words are of plain characters, as everything in a topology, and scripts have no
@@ -291,7 +304,11 @@ fn unit(kind: ProcessKind) -> String {
 /// A program that runs at a host as root, in the way by which its files come there. Words are of plain characters.
 pub fn at_host(host: &Host, words: &[String]) -> Command {
     let mut command = Command::new("ssh");
-    command.args(["-o", "BatchMode=yes", &host.name.0]).args(words);
+    // A host that is down or stops answering ends the command instead of holding it.
+    for option in ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=20"] {
+        command.args(["-o", option]);
+    }
+    command.arg(&host.name.0).args(words);
     command
 }
 

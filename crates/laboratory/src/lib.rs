@@ -5,12 +5,14 @@
 //! ([`observe`]), the faults that can be made in them, and changes of a cluster that runs ([`roll_out`]). Must not: decide how a program is configured, which is the crate `topology`'s,
 //! know the ledger's rules or formats, or hold anything that the ledger's safety rests on.
 
+mod addresses;
 mod afar;
 mod asker;
 mod control;
 mod error;
 mod etcd_access;
 mod etcd_leader;
+mod firewall;
 mod handover;
 mod http;
 mod impair;
@@ -34,11 +36,13 @@ mod table;
 mod teardown;
 mod upgrade;
 
+pub use addresses::{addresses, api_addresses, localhost_address, silent_page};
 pub use afar::{Seen, SeenHost, SeenProcess, look};
 pub use control::{Order, Target, Verb, send};
 pub use error::ClusterError;
 pub use etcd_access::guard_etcd;
 pub use etcd_leader::lead_etcd;
+pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use impair::{BadLine, Impairment, impair};
 pub use keeper::{Keeper, at_host, is_own};

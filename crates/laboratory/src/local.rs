@@ -61,7 +61,8 @@ pub fn prepare(directory: &Path, mode: Option<HostMode>, program: &Path) -> Resu
     let directory = &directory
         .canonicalize()
         .map_err(|e| ClusterError::io("find", directory, e))?;
-    if Table::read(directory)?.has_supervisor() {
+    let table = Table::read(directory)?;
+    if table.has_supervisor() {
         let detail = "its supervisor lives".to_owned();
         return Err(ClusterError::Running {
             directory: directory.clone(),
@@ -84,7 +85,8 @@ pub fn prepare(directory: &Path, mode: Option<HostMode>, program: &Path) -> Resu
         return Err(ClusterError::Refused(text));
     }
     check_way_in(directory)?;
-    if local.topology.programs.shanraq == own_program(directory) {
+    // A cluster that has outlived its supervisor keeps its program: changing that is the job of `cluster upgrade`.
+    if local.topology.programs.shanraq == own_program(directory) && table.alive().is_empty() {
         copy_program(program, &own_program(directory))?;
     }
     Ok(local)
@@ -239,6 +241,8 @@ impl Local {
             return Err(ClusterError::Refused(problem.to_owned()));
         }
         self.topology.tls = Some(TlsMode::On);
+        let url = self.topology.public_url.take();
+        self.topology.public_url = url.map(|url| url.replace("http://", "https://"));
         write_topology(&self.directory.join("cluster.toml"), &self.topology)?;
         Ok(self)
     }
@@ -452,7 +456,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         pre_promote: None,
         tls12_issuers: Vec::new(),
         public_url: (mode == HostMode::Loopback)
-            .then(|| format!("http://localhost:{}", Ports::default().balancer_api)),
+            .then(|| format!("http://localhost:{}", free_localhost_port())),
         // Its network is one of this machine alone.
         tls: Some(TlsMode::Off),
         durability: Durability::default(),
@@ -522,6 +526,17 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         }
     }
     Ok(topology)
+}
+
+/// The port of the API if `localhost` has it free, otherwise the next free one above the cluster's own.
+fn free_localhost_port() -> u16 {
+    let usual = Ports::default().balancer_api;
+    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+    [usual]
+        .into_iter()
+        .chain(7420..7480)
+        .find(is_free)
+        .unwrap_or(usual)
 }
 
 /// All of 127.0.0.0/8 is this machine, so another cluster's ports are avoided by taking other addresses.

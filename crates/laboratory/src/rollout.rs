@@ -6,7 +6,7 @@ use crate::asker::{ANSWER_WITHIN, Asker};
 use crate::etcd_access::{EtcdAccess, is_to_ask, refusal};
 use crate::http::{self, Endpoint};
 use crate::local::operator_token;
-use crate::{ClusterError, Keeper, operator_credentials};
+use crate::{ClusterError, Keeper, firewall, operator_credentials};
 use connect::Tls;
 use serde_json::{Value, json};
 use std::fs::File;
@@ -109,8 +109,9 @@ pub fn roll_out_with(
         begins_to_ask,
         hosts,
     };
-    let is_changed = begins_to_ask || rollout.hosts.iter().any(|(_, files)| !files.is_empty());
-    if is_changed {
+    let has_files = begins_to_ask || rollout.hosts.iter().any(|(_, files)| !files.is_empty());
+    let is_changed = rollout.place_shared(tell)? || has_files;
+    if has_files {
         rollout.run(turns(tls), tell)?;
     }
     for (host, _) in &rollout.hosts {
@@ -141,11 +142,25 @@ fn lock(secrets: &Path) -> Result<File, ClusterError> {
 }
 
 impl Rollout<'_> {
-    fn run(&self, turns: &[(ProcessKind, Turn)], tell: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
+    /// Places the files that wait for no program's turn, and loads the firewalls, so that a program that starts on a new port is
+    /// both reachable and protected. True if a firewall was changed, which may be needed without any new file.
+    fn place_shared(&self, tell: Tell<'_>) -> Result<bool, ClusterError> {
+        let mut is_changed = false;
         for (host, files) in &self.hosts {
             let shared: Vec<_> = files.iter().filter(|file| only_reader(file).is_none()).collect();
             self.keeper.place(host, &shared, self.tls)?;
+            let is_new = files
+                .iter()
+                .any(|file| file.ends_with("shanraq-firewall.service"));
+            if let Some(change) = firewall::apply(self.keeper, self.topology, host, is_new)? {
+                tell(&change);
+                is_changed = true;
+            }
         }
+        Ok(is_changed)
+    }
+
+    fn run(&self, turns: &[(ProcessKind, Turn)], tell: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
         self.set_passwords(tell)?;
         for (kind, turn) in turns.iter().copied() {
             let hosts = self.in_turn(kind);

@@ -2,11 +2,12 @@
 //! its own is set up by the same code: it lacks the same programs.
 
 mod policy;
+mod services;
 
 use crate::ClusterError;
-use crate::links::run;
 use crate::local::require_root;
 use policy::Policy;
+use services::Services;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -91,11 +92,13 @@ impl Needs {
 
     fn install(&self, tell: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
         let policy = Path::new(policy::FILE);
-        if self.missing_packages().is_empty() && !self.lacks_patroni() && !policy::is_left(policy) {
+        let tools = tools::directory();
+        let services = Services::new(Path::new("/"), &tools);
+        let was_killed = policy::is_left(policy) || services.has_pending();
+        if self.missing_packages().is_empty() && !self.lacks_patroni() && !was_killed {
             return Ok(());
         }
         require_root("installs programs")?;
-        let tools = tools::directory();
         // Whatever root's umask says: others run what is in it.
         public(&["/bin/mkdir", "-p", &tools.to_string_lossy()])?;
         fs::set_permissions(&tools, Permissions::from_mode(0o755))
@@ -105,42 +108,21 @@ impl Needs {
         let lock = File::create(&path).map_err(|e| ClusterError::io("create", &path, e))?;
         lock.lock().map_err(|e| ClusterError::io("lock", &path, e))?;
         policy::clear(policy)?;
+        services.disable_pending()?;
         let missing = self.missing_packages();
         if !missing.is_empty() {
             tell(&format!("apt-get install {}", missing.join(" ")));
-            install_packages(&missing, &lock, &path)?;
+            services.disabling_new(&missing, || install_packages(&missing, &lock, &path))?;
         }
-        self.disable_services()?;
+        let needed: Vec<&str> = self.packages.iter().map(|(package, _)| *package).collect();
+        for unit in services.enabled(&needed) {
+            tell(&format!(
+                "{unit} was here before and stays enabled; disable it if it listens on the cluster's addresses"
+            ));
+        }
         if self.lacks_patroni() {
             tell("pip install patroni into a virtual environment");
             make_environment()?;
-        }
-        Ok(())
-    }
-
-    /// Those of an installation that was killed, too.
-    fn disable_services(&self) -> Result<(), ClusterError> {
-        if !Path::new("/usr/bin/systemctl").exists() {
-            return Ok(());
-        }
-        for (package, unit) in [
-            ("postgresql-15", "postgresql.service"),
-            ("etcd-server", "etcd.service"),
-            ("haproxy", "haproxy.service"),
-            ("pgbouncer", "pgbouncer.service"),
-            ("keepalived", "keepalived.service"),
-            ("prometheus", "prometheus.service"),
-            ("prometheus-alertmanager", "prometheus-alertmanager.service"),
-            ("prometheus-node-exporter", "prometheus-node-exporter.service"),
-            (
-                "prometheus-postgres-exporter",
-                "prometheus-postgres-exporter.service",
-            ),
-        ] {
-            let is_needed = self.packages.iter().any(|(needed, _)| *needed == package);
-            if is_needed && Path::new("/lib/systemd/system").join(unit).exists() {
-                run("systemctl", &["disable", "--quiet", unit])?;
-            }
         }
         Ok(())
     }

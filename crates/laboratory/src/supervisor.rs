@@ -1,7 +1,8 @@
 //! The supervisor: keeps the processes of a whole cluster on one machine, and takes orders to stop, start, kill and freeze.
 //!
 //! One loop, one thread, no plug-ins. It starts what shall run and does not, with a growing pause between tries; it ends
-//! everything when it is told to. It holds no state that is not in the table on disk, so its own death loses nothing.
+//! everything when it is told to. It holds no state that is not in the table on disk, so its own death loses nothing:
+//! the next supervisor adopts the processes that still run.
 
 use crate::control::{self, Order, Verb};
 use crate::process::{self, Identity};
@@ -44,6 +45,7 @@ pub struct Supervisor {
     /// Likewise the projection. It is made after the journal's, on which it builds.
     projection_schema: Schema,
     written: Table,
+    resumes: bool,
     /// Why the table could not be written, the last time.
     unsaved: Option<String>,
     _lock: File,
@@ -54,6 +56,7 @@ struct Slot {
     host: Host,
     kind: ProcessKind,
     wanted: bool,
+    /// None while nothing runs, and for a process that an earlier supervisor started.
     child: Option<Child>,
     process: Option<Identity>,
     /// HAProxy's processes from before it read its files again: each ends with its last connection, or after half a minute.
@@ -67,10 +70,10 @@ struct Slot {
 }
 
 impl Supervisor {
-    /// Takes a cluster's directory; nothing is started yet.
+    /// Takes a cluster's directory and adopts the processes of a supervisor that was killed; nothing is started yet.
     ///
     /// # Errors
-    /// Another supervisor has it, processes of an earlier one still run, or the disk refuses.
+    /// Another supervisor has it, a process runs that this topology has no place for, or the disk refuses.
     pub fn new(local: Local) -> Result<Self, ClusterError> {
         let directory = local.directory().to_owned();
         let path = directory.join("run").join("supervisor.lock");
@@ -80,7 +83,15 @@ impl Supervisor {
             return Err(ClusterError::Running { directory, detail });
         }
         let table = Table::read(&directory)?;
-        let left = [table.alive(), crate::table::postgres_processes(local.topology())].concat();
+        let mut slots = slots(&local);
+        let mut left = table.alive();
+        let resumes = !left.is_empty();
+        left.retain(|(host, kind, _)| !slots.iter().any(|it| it.host.name == *host && it.kind == *kind));
+        if resumes {
+            slots.iter_mut().for_each(|slot| slot.adopt(&table));
+        } else {
+            left = crate::table::postgres_processes(local.topology());
+        }
         if let Some((host, kind, process)) = left.first() {
             let detail = format!("{host}/{kind} is process {}", process.process_id);
             return Err(ClusterError::Running { directory, detail });
@@ -91,7 +102,6 @@ impl Supervisor {
         listener
             .set_nonblocking(true)
             .map_err(|e| ClusterError::io("listen at", &socket, e))?;
-        let slots = slots(&local);
         let mut supervisor = Self {
             passwords: Schema::new(&local, Of::Passwords),
             journal_schema: Schema::new(&local, Of::Journal),
@@ -101,11 +111,17 @@ impl Supervisor {
             listener,
             etcd_seen: false,
             written: Table::default(),
+            resumes,
             unsaved: None,
             _lock: lock,
         };
         supervisor.save()?;
         Ok(supervisor)
+    }
+
+    /// Whether it has adopted a running cluster, whose files and networks must then stay as they are.
+    pub fn resumes(&self) -> bool {
+        self.resumes
     }
 
     /// Keeps everything running until `stop` is set, then ends everything.
@@ -172,7 +188,7 @@ impl Supervisor {
                 }
                 _ => false,
             };
-            if slot.wanted && slot.child.is_none() && now >= slot.next_start && !held {
+            if slot.wanted && !slot.runs() && now >= slot.next_start && !held {
                 slot.start(&self.local, now);
             }
         }
@@ -335,6 +351,18 @@ impl Slot {
         self.host.name == target.host && target.process.is_none_or(|kind| kind == self.kind)
     }
 
+    fn runs(&self) -> bool {
+        self.child.is_some() || self.process.is_some()
+    }
+
+    /// Takes over its process from an earlier supervisor's table. One that was stopped is started, as by every `up`.
+    fn adopt(&mut self, table: &Table) {
+        if let Some(row) = table.row(&self.host.name, self.kind) {
+            self.process = row.process.filter(|process| process.is_alive());
+            self.restarts = row.restarts;
+        }
+    }
+
     fn row(&self) -> ProcessRow {
         ProcessRow {
             host: self.host.name.clone(),
@@ -399,15 +427,20 @@ impl Slot {
     fn reap(&mut self, now: Instant) {
         self.former
             .retain_mut(|former| matches!(former.try_wait(), Ok(None)));
-        let Some(child) = &mut self.child else { return };
-        if let Ok(Some(status)) = child.try_wait() {
+        let ended = match (&mut self.child, self.process) {
+            (Some(child), _) => child.try_wait().ok().flatten().map(|status| status.to_string()),
+            // Only its parent learns how a process ended.
+            (None, Some(adopted)) => (!adopted.is_alive()).then(|| "exit status unknown".to_owned()),
+            (None, None) => return,
+        };
+        if let Some(status) = ended {
             self.child = None;
             self.process = None;
             self.kill_at = None;
             if now.duration_since(self.started) >= WELL_AFTER {
                 self.pause = Duration::ZERO;
             }
-            self.put_off(now, status.to_string());
+            self.put_off(now, status);
         } else if self.kill_at.is_some_and(|at| now >= at) {
             self.send(Signal::KILL);
         }

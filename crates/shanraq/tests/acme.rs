@@ -131,9 +131,8 @@ impl Node {
             .stderr(File::create(&log).unwrap())
             .spawn()
             .unwrap();
-        let mut line = String::new();
         let output = server.stdout.take().unwrap();
-        BufReader::new(output).read_line(&mut line).unwrap();
+        let line = deadlines::lines(output).next().unwrap_or_default();
         let said: Value = serde_json::from_str(&line).expect("it serves");
         let port = said["address"].as_str().unwrap().rsplit(':').next().unwrap();
         Self {

@@ -1,14 +1,17 @@
 //! A whole cluster with ledger nodes, run by the real binary: load through both HAProxy while one process of each kind is
 //! killed, one after another; then every acknowledged transfer is there exactly once, and nothing is left running.
 
+#[path = "support/supervision.rs"]
+mod supervision;
 #[path = "support/webhook.rs"]
 mod webhook;
 
+use deadlines::OutputInTime as _;
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Output};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -44,32 +47,23 @@ impl Cluster {
             .unwrap();
         let everybody = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(directory.path(), everybody).unwrap();
-        let mut process = Command::new(env!("CARGO_BIN_EXE_shanraq"))
-            .args(["cluster", "up", "--while-stdin", "--dir"])
-            .arg(directory.path())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let output = process.stdout.take().unwrap();
         let mut cluster = Self {
+            // No cluster starts in a second, so its health is always reported late.
+            process: supervision::up(directory.path(), &["--within-seconds", "1"]),
             directory,
             balancers: Vec::new(),
-            process,
         };
-        // It says nothing before it is healthy, then all addresses; that of the last balancer's metrics is the last.
-        let mut said = String::new();
-        for line in BufReader::new(output).lines().map(Result::unwrap) {
-            said += &format!("{line}\n");
-            if line.contains(" API ") {
-                let address = line.split_whitespace().last().unwrap();
-                cluster.balancers.push(address.to_owned());
-            }
-            if cluster.balancers.len() == 2 && line.contains(" metrics ") {
-                break;
-            }
+        let report = supervision::report(&mut cluster);
+        let apis = report.iter().filter(|line| line.contains(" API "));
+        cluster.balancers = apis
+            .map(|line| line.rsplit(' ').next().unwrap().to_owned())
+            .collect();
+        assert_eq!(cluster.balancers.len(), 2, "{report:?}");
+        let progress = supervision::progress(&cluster);
+        for part in ["starting the cluster", "CLU-0009", " · PostgreSQL "] {
+            assert!(progress.contains(part), "{part}: {progress}");
         }
-        assert_eq!(cluster.balancers.len(), 2, "{said}{}", cluster.logs());
+        supervision::every_address_answers(&report);
         cluster
     }
 
@@ -127,7 +121,7 @@ impl Cluster {
         if let Some(words) = line.strip_prefix("shanraq ") {
             line = format!("{} {words}", env!("CARGO_BIN_EXE_shanraq"));
         }
-        let output = Command::new("sh").args(["-c", &line]).output().unwrap();
+        let output = Command::new("sh").args(["-c", &line]).output_in_time();
         // 2 says that it was done, and that the answer is no: not all is well, which is why somebody looks.
         let code = output.status.code();
         let is_done = code == Some(0) || code == Some(2) && line.contains(" cluster ");
@@ -142,7 +136,7 @@ impl Cluster {
     fn command(&self, action: &str, more: &[&str]) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
         command.args(["cluster", action, "--dir"]).arg(self.path());
-        command.args(more).output().unwrap()
+        command.args(more).output_in_time()
     }
 
     fn status(&self) -> Value {
@@ -233,7 +227,7 @@ impl Cluster {
         let topology = self.path().join("cluster.toml");
         let mut status = Command::new(env!("CARGO_BIN_EXE_shanraq"));
         let status = status.args(["cluster", "status", "--json", "--topology"]);
-        let said = status.arg(topology).output().unwrap();
+        let said = status.arg(topology).output_in_time();
         let seen: Value = serde_json::from_slice(&said.stdout).unwrap_or_else(|_| panic!("{said:?}"));
         let code = if seen["healthy"] == true { 0 } else { 2 };
         assert_eq!(said.status.code(), Some(code), "{seen}");
@@ -286,8 +280,7 @@ impl Cluster {
         let mut slo = Command::new(env!("CARGO_BIN_EXE_shanraq"));
         let months = slo
             .args(["slo", "--json", "--monitor", &address])
-            .output()
-            .unwrap();
+            .output_in_time();
         let months: Value = serde_json::from_slice(&months.stdout).unwrap();
         let month = &months[1];
         assert!(month["probe"]["watched_s"].as_f64() > Some(1.0), "{months}");
@@ -343,8 +336,7 @@ impl Cluster {
             let output = Command::new("psql")
                 .args(["-X", "-t", "-A", "-q", "-w", "-c", sql, &url])
                 .env("PGPASSWORD", password.trim())
-                .output()
-                .unwrap();
+                .output_in_time();
             let seen = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             if seen == expected {
                 eprintln!("the tables hold all: {:.1} s", began.elapsed().as_secs_f64());
@@ -363,7 +355,7 @@ impl Cluster {
     /// As when this process dies: the pipe closes, and nothing may be left.
     fn end_with_its_starter(mut self) {
         drop(self.process.stdin.take());
-        let status = self.process.wait().unwrap();
+        let status = deadlines::wait(&mut self.process);
         assert!(status.success(), "{status}");
         let left = processes_of(self.path());
         assert!(left.is_empty(), "left: {left:?}");
@@ -501,7 +493,7 @@ fn leads_to_its_cause(message: &Value) {
 
 #[test]
 fn acknowledged_transfers_are_there_exactly_once_after_one_kill_of_each_kind() {
-    let cluster = Cluster::start();
+    let mut cluster = Cluster::start();
     let account = |id: u32| json!({ "id": id, "ledger": 1, "code": 10 });
     let opened = ask(
         &cluster,
@@ -589,5 +581,6 @@ fn acknowledged_transfers_are_there_exactly_once_after_one_kill_of_each_kind() {
     let seen = cluster.look_from_afar();
     let problems = seen["problems"].as_array().unwrap();
     assert_eq!(*problems, ["h2: haproxy does not serve"], "{seen}");
+    supervision::resumes_after_a_kill(&mut cluster);
     cluster.end_with_its_starter();
 }

@@ -10,6 +10,7 @@ mod rebuilding;
 
 use certificates::{Authority, Wanted};
 use data_encoding::BASE64;
+use deadlines::OutputInTime as _;
 use encrypted::{Cluster, WITHIN};
 use rebuilding::Archive;
 use serde_json::{Value, json};
@@ -86,7 +87,7 @@ fn ask_etcd_as_patroni(cluster: &Cluster, path: &str, token: &str, question: &Va
     curl.args(["--header", &format!("authorization: {token}")]);
     curl.args(["--json", &question.to_string()]);
     let url = format!("https://{}/v3/{path}", cluster.at(1, "etcd_client"));
-    let answer = curl.arg(url).output().unwrap();
+    let answer = curl.arg(url).output_in_time();
     serde_json::from_slice(&answer.stdout).unwrap_or_else(|error| panic!("{error}: {answer:?}"))
 }
 

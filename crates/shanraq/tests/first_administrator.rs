@@ -3,8 +3,8 @@
 #[path = "support/told.rs"]
 mod told;
 
+use deadlines::OutputInTime as _;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -19,9 +19,9 @@ struct Running<'a> {
 impl Drop for Running<'_> {
     fn drop(&mut self) {
         drop(self.process.stdin.take());
-        let _ = self.process.wait();
+        deadlines::wait(&mut self.process);
         let mut down = shanraq(&["cluster", "down", "--dir"]);
-        let _ = down.arg(self.directory).output();
+        down.arg(self.directory).output_in_time();
     }
 }
 
@@ -50,12 +50,10 @@ fn a_new_cluster_is_open_to_the_administrator_whose_key_was_rendered_and_to_nobo
     ]);
     let process = up.arg(directory).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut process = process.spawn().unwrap();
-    let output = BufReader::new(process.stdout.take().unwrap());
+    let mut lines = deadlines::lines(process.stdout.take().unwrap());
     let _running = Running { directory, process };
-    let mut lines = output.lines().map_while(Result::ok);
     let api = lines.find_map(|line| Some(line.strip_prefix("shared   API")?.trim().to_owned()));
     let api = api.expect("it becomes healthy");
-    std::thread::spawn(move || lines.for_each(drop));
 
     let authorities = directory.join("secrets/pki/authorities.pem");
     let ask = |key: Option<&Path>, words: &[&str]| {

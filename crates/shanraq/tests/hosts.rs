@@ -1,8 +1,10 @@
 //! What an operator does for hosts of their own, by the real binary: install programs, render files.
 
+use deadlines::OutputInTime as _;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Child, Command, Output, Stdio};
 
 const SHANRAQ: &str = env!("CARGO_BIN_EXE_shanraq");
 
@@ -37,7 +39,7 @@ roles = ["balancer"]
 fn run(directory: &Path, path: &str, words: &[&str]) -> Output {
     let mut command = Command::new(SHANRAQ);
     command.arg("cluster").args(words).current_dir(directory);
-    command.env("PATH", path).output().unwrap()
+    command.env("PATH", path).output_in_time()
 }
 
 /// What a command said that went well, on standard output and on standard error.
@@ -70,8 +72,7 @@ fn every_program_that_a_hosts_units_start_is_there_once_it_is_installed() {
             let output = Command::new("setpriv")
                 .args(user)
                 .args([program, "--version"])
-                .output()
-                .unwrap();
+                .output_in_time();
             assert!(output.status.success(), "its user can run it: {output:?}");
         }
     }
@@ -104,4 +105,133 @@ fn a_render_that_makes_secrets_says_so_and_the_next_one_takes_them() {
     assert_eq!(said, "");
     let keys = |out: &str| fs::read(directory.path().join(out).join("h1/ledger-keys")).unwrap();
     assert_eq!(keys("first"), keys("second"));
+}
+
+/// Stands in for a running systemd. The real `systemctl` enables units; only the firewall's unit is run, by its own lines.
+const SYSTEMCTL: &str = r#"#!/bin/sh
+run() { $(sed -n "s/^$1=//p" /etc/systemd/system/shanraq-firewall.service); }
+active=/etc/systemd/system/active
+case "$*" in
+*enable*|*disable*) SYSTEMD_OFFLINE=1 exec /usr/bin/systemctl "$@" ;;
+"start shanraq-firewall.service") [ -f $active ] || { run ExecStart && touch $active; } ;;
+"reload shanraq-firewall.service") [ -f $active ] && run ExecReload ;;
+"stop shanraq-firewall.service") run ExecStop && rm $active ;;
+esac
+"#;
+
+/// A host with a network and system directories of its own, so that this machine gets neither its rules nor its units.
+struct IsolatedHost {
+    directory: tempfile::TempDir,
+    /// Holds the namespaces until its input closes.
+    holder: Child,
+}
+
+impl IsolatedHost {
+    fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let bin = directory.path().join("bin");
+        fs::create_dir(&bin).unwrap();
+        // The last two would change the kernel, which the host shares with this machine.
+        for (name, text) in [
+            ("systemctl", SYSTEMCTL),
+            ("sysctl", "#!/bin/sh"),
+            ("systemd-tmpfiles", "#!/bin/sh"),
+        ] {
+            fs::write(bin.join(name), text).unwrap();
+            fs::set_permissions(bin.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let script = "for place in /etc/systemd/system /etc/tmpfiles.d /etc/sysctl.d /usr/local/bin; do mount -t tmpfs tmpfs $place; done
+            ip link set lo up; ip address add 10.130.0.1/24 dev lo; echo ready; exec cat";
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--net", "--mount", "sh", "-ec", script]);
+        let mut holder = unshare
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let ready = deadlines::lines(holder.stdout.take().unwrap()).next();
+        assert_eq!(ready.as_deref(), Some("ready"));
+        Self { directory, holder }
+    }
+
+    /// Writes the topology, with these lines at its end.
+    fn describe(&self, network: &str) {
+        let place = self.directory.path().display();
+        let text = format!(
+            "name = 'shanraq'\ntls = 'off'\ndurability = {{ mode = 'local' }}\nprograms = {{ shanraq = '{SHANRAQ}' }}
+            [[hosts]]\nname = 'h1'\naddress = '10.130.0.1'\nroles = ['etcd', 'postgres', 'node']\nmemory_mb = 1024\ndisk_gb = 8
+            directories = {{ config = '{place}/etc', data = '{place}/data', run = '{place}/run', log = '{place}/log' }}
+            {network}"
+        );
+        fs::write(self.directory.path().join("cluster.toml"), text).unwrap();
+    }
+
+    /// Runs a line of shell there, which must succeed, and returns its output.
+    fn run(&self, line: &str) -> String {
+        let place = self.directory.path().display();
+        let line = format!("cd {place}; PATH={place}/bin:$PATH; shanraq() {{ {SHANRAQ} \"$@\"; }}; {line}");
+        let mut nsenter = Command::new("nsenter");
+        nsenter.args(["--net", "--mount", "--target", &self.holder.id().to_string()]);
+        let output = nsenter.args(["sh", "-ec", &line]).output_in_time();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// The firewall's state by `cluster status`, which calls every state but one a problem.
+    fn firewall(&self) -> String {
+        let seen = self.run("shanraq cluster status --json --topology cluster.toml || [ $? = 2 ]");
+        let seen: serde_json::Value = serde_json::from_str(&seen).unwrap();
+        let state = seen["hosts"][0]["firewall"].as_str().unwrap_or_default();
+        let is_problem = seen["problems"].to_string().contains("firewall");
+        assert_eq!(is_problem, state != "active", "{seen}");
+        state.to_owned()
+    }
+}
+
+impl Drop for IsolatedHost {
+    fn drop(&mut self) {
+        drop(self.holder.stdin.take());
+        deadlines::wait(&mut self.holder);
+    }
+}
+
+#[test]
+fn the_firewall_is_loaded_by_install_checked_by_status_and_kept_right_by_apply() {
+    const APPLY: &str = "shanraq cluster apply --topology cluster.toml";
+    let host = IsolatedHost::new();
+    host.describe("[network]\nprometheus = ['10.130.0.8']");
+    // Outside, where the package manager has a network.
+    done(host.directory.path(), &["install", "--host", "h1"]);
+    host.run("shanraq cluster render --out rendered");
+    assert_eq!(host.firewall(), "not_loaded");
+    host.run("shanraq cluster install --host h1 --start");
+    assert_eq!(host.firewall(), "active");
+    assert_eq!(host.run(APPLY), "nothing has changed\n");
+
+    for (damage, state) in [
+        ("nft flush ruleset", "not_loaded"),
+        ("nft insert rule inet shanraq_firewall ports accept", "differs"),
+        ("systemctl disable shanraq-firewall.service", "not_enabled"),
+    ] {
+        host.run(damage);
+        assert_eq!(host.firewall(), state);
+        assert_eq!(host.run(APPLY), "h1: the firewall is active\ndone\n", "{damage}");
+        assert_eq!(host.firewall(), "active");
+    }
+
+    host.describe("[network]\nprometheus = ['10.130.0.9']");
+    host.run(APPLY);
+    let rules = host.run("nft list ruleset");
+    assert!(
+        rules.contains("10.130.0.9") && !rules.contains("10.130.0.8"),
+        "{rules}"
+    );
+
+    host.describe("");
+    assert!(host.run(APPLY).contains("the firewall is removed"));
+    assert_eq!(
+        host.run("nft list ruleset; find /etc/systemd/system -name '*firewall*'"),
+        ""
+    );
+    assert_eq!(host.run(APPLY), "nothing has changed\n");
 }

@@ -10,6 +10,7 @@ use client::ledger::{
 };
 use client::tls::{Credentials, TlsPaths};
 use client::{Client, Options, Secret, Tls};
+use deadlines::OutputInTime as _;
 use encrypted::told::Told;
 use encrypted::{Cluster, WITHIN, from_a_server};
 use serde_json::Value;
@@ -72,8 +73,7 @@ impl<'a> Manual<'a> {
             .args(["-c", &here])
             .current_dir(self.cluster.path())
             .env("PATH", path)
-            .output()
-            .unwrap();
+            .output_in_time();
         assert!(
             output.status.success(),
             "{line}: {output:?}{}",

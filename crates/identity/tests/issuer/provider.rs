@@ -1,9 +1,8 @@
 //! A real identity provider on this machine's loopback: `oidc-provider` on Node.js.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
 const FILES: &[(&str, &str)] = &[
@@ -17,8 +16,6 @@ const LOCK: &str = FILES[2].1;
 /// Ends when it is dropped, and also when the process that started it ends.
 pub struct Provider {
     child: Child,
-    /// Open, as it says more while it runs.
-    _said: BufReader<ChildStdout>,
     pub url: String,
 }
 
@@ -54,16 +51,11 @@ impl Provider {
             .stderr(Stdio::null())
             .spawn()
             .expect("Node.js is installed");
-        let mut url = String::new();
-        let mut said = BufReader::new(child.stdout.take().expect("it is piped"));
-        said.read_line(&mut url).expect("it speaks");
+        let mut said = deadlines::lines(child.stdout.take().expect("it is piped"));
+        let url = said.next().unwrap_or_default();
         assert!(url.contains("://127.0.0.1:"), "the provider did not start");
         let url = url.trim().to_owned();
-        Self {
-            child,
-            _said: said,
-            url,
-        }
+        Self { child, url }
     }
 }
 

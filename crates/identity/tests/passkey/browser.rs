@@ -1,9 +1,9 @@
 //! A real browser whose authenticator is software: Chromium without a window. Other crates' tests use it, too.
 
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use tempfile::TempDir;
 
 /// Debian's package and its program.
@@ -13,7 +13,7 @@ const CHROMIUM: &str = "chromium-headless-shell";
 pub struct Browser {
     child: Child,
     asked: Option<ChildStdin>,
-    said: Lines<BufReader<ChildStdout>>,
+    said: deadlines::Lines,
     _profile: TempDir,
 }
 
@@ -30,7 +30,7 @@ impl Browser {
             .spawn()
             .expect("Node.js is installed");
         Self {
-            said: BufReader::new(child.stdout.take().expect("it is piped")).lines(),
+            said: deadlines::lines(child.stdout.take().expect("it is piped")),
             asked: child.stdin.take(),
             child,
             _profile: profile,
@@ -54,11 +54,7 @@ impl Browser {
     pub fn ask(&mut self, method: &str, params: &Value) -> Value {
         let asked = self.asked.as_mut().expect("it is open until the end");
         writeln!(asked, "{}", json!({ "method": method, "params": params })).expect("it listens");
-        let answer = self
-            .said
-            .next()
-            .expect("the browser runs")
-            .expect("it writes text");
+        let answer = self.said.next().expect("the browser runs");
         let answer: Value = serde_json::from_str(&answer).expect("it writes JSON");
         assert!(answer.get("error").is_none(), "{method}: {answer}");
         answer
@@ -69,7 +65,7 @@ impl Drop for Browser {
     fn drop(&mut self) {
         // It ends the browser when it is asked nothing more.
         drop(self.asked.take());
-        let _ = self.child.wait();
+        deadlines::wait(&mut self.child);
     }
 }
 

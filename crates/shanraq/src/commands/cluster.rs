@@ -10,15 +10,14 @@ use crate::commands::cluster_nodes::{self, NodesArgs};
 use crate::commands::cluster_place::{self, PlaceArgs};
 use crate::commands::cluster_report::{self, ReportArgs};
 use crate::commands::cluster_restore::{self, ClusterRestoreArgs};
-use crate::commands::cluster_up::{self, ClusterFolder, UpArgs};
+use crate::commands::cluster_up::{self, ClusterFolder, Progress, UpArgs};
 use crate::commands::cluster_upgrade::{self, UpgradeArgs};
 use crate::commands::pooler_metrics::{self, PoolerMetricsArgs};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressStyle};
-use laboratory::{Impairment, Local, Order, Target, Verb};
+use laboratory::{FirewallState, Impairment, Local, Order, Target, Verb};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 use topology::{HostName, Machine, PackedHost, Secrets, TlsMode, Topology};
 
 /// Describe, render, run and disturb a cluster: PostgreSQL under Patroni, etcd, HAProxy, PgBouncer.
@@ -43,7 +42,8 @@ enum Action {
     Status {
         #[command(flatten)]
         place: ClusterFolder,
-        /// The topology of a cluster on hosts of its own, `cluster.toml`, with `secrets` beside it. Its programs are asked over the network.
+        /// The topology of a cluster on hosts of its own, `cluster.toml`, with `secrets` beside it. Its programs are asked over the network;
+        /// the firewalls of `[network]` are checked by `ssh` as root.
         #[arg(long, conflicts_with = "dir")]
         topology: Option<PathBuf>,
         /// Print one JSON object.
@@ -338,12 +338,9 @@ fn render(args: &RenderArgs) -> Result<()> {
 }
 
 fn down(place: &ClusterFolder) -> Result<()> {
-    let bar =
-        ProgressBar::new_spinner().with_style(ProgressStyle::with_template("{spinner} {elapsed} ending")?);
-    bar.enable_steady_tick(Duration::from_millis(100));
-    laboratory::down(&place.dir)?;
-    bar.finish_and_clear();
-    Ok(())
+    let mut progress = Progress::new();
+    progress.step("stopping the cluster");
+    Ok(laboratory::down(&place.dir)?)
 }
 
 fn order(disturb: &Disturb, verb: Verb) -> Result<()> {
@@ -403,7 +400,9 @@ fn cut(args: &CutArgs) -> Result<()> {
 }
 
 fn status_afar(file: &Path, json: bool) -> Result<bool> {
-    let seen = laboratory::look(&Topology::read(file)?, &Secrets::beside(file))?;
+    let topology = Topology::read(file)?;
+    let mut seen = laboratory::look(&topology, &Secrets::beside(file))?;
+    laboratory::check_firewalls(&topology, &mut seen);
     if json {
         println!("{}", serde_json::to_string(&seen)?);
         return Ok(seen.healthy);
@@ -415,9 +414,13 @@ fn status_afar(file: &Path, json: bool) -> Result<bool> {
     for problem in &seen.problems {
         println!("  ! {problem}");
     }
+    for warning in &seen.warnings {
+        println!("  ? {warning}");
+    }
     for host in &seen.hosts {
         let serving = host.processes.iter().filter(|it| it.serves == Some(true));
-        let serving: Vec<&str> = serving.map(|it| it.process.as_str()).collect();
+        let firewall = (host.firewall == Some(FirewallState::Active)).then_some("firewall");
+        let serving: Vec<&str> = serving.map(|it| it.process.as_str()).chain(firewall).collect();
         println!("{} {}: {}", host.name, host.address, serving.join(", "));
     }
     Ok(seen.healthy)

@@ -20,7 +20,7 @@ pub struct InstallArgs {
     /// Instead of both: what `shanraq cluster render --packed` made for this host.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topology", "host"])]
     files: Option<PathBuf>,
-    /// Then place the host's files, made from the secrets beside the topology, and start its programs. They wait for the other hosts, which
+    /// Then place the host's files, made from the secrets beside the topology, load the firewall of `[network]`, and start its programs. They wait for the other hosts, which
     /// may follow in any order.
     #[arg(long)]
     start: bool,
@@ -71,6 +71,10 @@ pub fn run(args: &InstallArgs) -> Result<()> {
     if let Some(file) = archive.and_then(|archive| archive.credentials_file.as_ref()) {
         // Nodes say it to their store.
         host::give(file, &host::user("postgres")?)?;
+    }
+    // Before any program listens.
+    if let Some(change) = laboratory::install_firewall(&topology, host)? {
+        println!("{change}");
     }
     let mut runs = topology.processes(host);
     runs.retain(|kind| !args.for_restore || RESTORED_INTO.contains(kind));

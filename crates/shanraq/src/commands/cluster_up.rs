@@ -1,21 +1,31 @@
-//! `shanraq cluster up`: from nothing to a healthy cluster on this machine, and the supervisor that keeps it. Owns: its command
-//! line, progress and output; the work is in the crate `laboratory`.
+//! `shanraq cluster up`: installs, starts and supervises a cluster on this machine. This is its command line, progress and
+//! output; the work is in the crate `laboratory`.
+//!
+//! With `--detach` the same code runs in a process of its own, whose log this one follows until the cluster is healthy.
 
 use crate::commands::serve::{at_stop, runtime};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use laboratory::{ClusterError, HostMode, Local, Status, Supervisor};
 use std::fs::File;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
-use topology::{HostName, Role, TlsMode, at};
+use topology::{HostName, TlsMode};
+
+/// Begins the report of a healthy cluster, which an empty line ends.
+const HEALTHY: &str = "healthy after ";
+/// Between two looks at a cluster that starts, and at one that has missed its time limit.
+const PAUSE: Duration = Duration::from_millis(200);
+const LATE_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub struct ClusterFolder {
@@ -40,7 +50,7 @@ pub struct UpArgs {
     /// End everything when standard input ends: a pipe that closes when whoever holds it dies, however that comes.
     #[arg(long, conflicts_with = "detach")]
     while_stdin: bool,
-    /// How long to wait until it is healthy, in seconds.
+    /// After how many seconds to report that it is not healthy yet. With `--detach` the command then fails; the cluster keeps trying.
     #[arg(long, default_value_t = 300)]
     within_seconds: u64,
 }
@@ -65,85 +75,105 @@ pub fn run(args: &UpArgs) -> Result<()> {
     if args.tls {
         local = local.encrypted()?;
     }
-    let bar =
-        ProgressBar::new_spinner().with_style(ProgressStyle::with_template("{spinner} {elapsed} {msg}")?);
-    bar.enable_steady_tick(Duration::from_millis(100));
+    let mut progress = Progress::new();
     laboratory::install(local.topology(), &mut |what| {
-        bar.println(format!("setup: {what}"));
-        bar.set_message(what.to_owned());
+        progress.step(&format!("setup: {what}"))
     })?;
+    if local.topology().network.is_some() {
+        progress.step("warning: [network] has no effect on a cluster on one machine: no firewall is loaded");
+    }
+    let within = Duration::from_secs(args.within_seconds);
+    match args.detach {
+        true => detach(&local, &program, progress, within),
+        false => supervise(&local, progress, began, within, args.while_stdin),
+    }
+}
+
+/// What `up --detach` runs. Its time limit is the concern of that command.
+pub fn supervise_until_stopped(directory: &Path) -> Result<()> {
+    supervise(
+        &Local::open(directory)?,
+        Progress::new(),
+        Instant::now(),
+        Duration::MAX,
+        false,
+    )
+}
+
+/// Runs the supervisor until it is told to stop, and reports the cluster when it is healthy, however late that is.
+fn supervise(
+    local: &Local,
+    mut progress: Progress,
+    began: Instant,
+    within: Duration,
+    while_stdin: bool,
+) -> Result<()> {
     let runtime = runtime()?;
     let stop = stop_flag(&runtime)?;
-    if args.while_stdin {
+    if while_stdin {
         stop_with_stdin(&stop);
     }
-    let mut keeper = if args.detach {
-        detach(&local, &program)?
-    } else {
-        Keeper::thread(&local, &stop)
-    };
-    let within = Duration::from_secs(args.within_seconds);
-    let done = become_healthy(&local, &bar, within, &mut keeper, &stop);
-    bar.finish_and_clear();
-    match (done, keeper) {
-        (Ok(()), Keeper::Process(..)) => print_addresses(&local, began),
-        (Err(error), Keeper::Process(..)) => Err(error),
-        (done, Keeper::Thread(thread)) => {
-            if !thread.is_finished() && !stop.load(Ordering::Acquire) {
-                match done {
-                    Ok(()) => print_addresses(&local, began)?,
-                    Err(error) => {
-                        eprintln!("shanraq: {error:#}; it goes on trying: `shanraq cluster status`")
-                    }
-                }
-            }
-            thread.join().expect("the supervisor does not panic")
-        }
-    }
-}
-
-/// Who keeps the processes while we wait.
-enum Keeper {
-    /// A thread of ours: in the foreground.
-    Thread(JoinHandle<Result<()>>),
-    /// A process of its own, and where it complains.
-    Process(Child, PathBuf),
-}
-
-impl Keeper {
-    fn thread(local: &Local, stop: &Arc<AtomicBool>) -> Self {
-        let (directory, stop) = (local.directory().to_owned(), stop.clone());
-        Self::Thread(std::thread::spawn(move || supervise(&directory, &stop)))
-    }
-
-    fn check(&mut self) -> Result<()> {
-        match self {
-            Self::Thread(thread) => ensure!(!thread.is_finished(), "the supervisor ended"),
-            Self::Process(child, log) => {
-                if let Some(status) = child.try_wait()? {
-                    let text = std::fs::read_to_string(log).unwrap_or_default();
-                    bail!("the supervisor ended ({status}): {}", text.trim());
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// What `up --detach` runs.
-pub fn supervise_until_stopped(directory: &Path) -> Result<()> {
-    let runtime = runtime()?;
-    supervise(directory, &*stop_flag(&runtime)?)
-}
-
-/// The supervisor: from making the networks to the end of every process.
-fn supervise(directory: &Path, stop: &AtomicBool) -> Result<()> {
-    let local = Local::open(directory)?;
     let supervisor = Supervisor::new(local.clone())?;
-    local.write_files()?;
-    local.make_networks()?;
-    supervisor.run(stop)?;
-    Ok(())
+    if supervisor.resumes() {
+        progress.step("resuming supervision of the processes that still run");
+    } else {
+        progress.step("starting the cluster");
+        local.write_files()?;
+        local.make_networks()?;
+    }
+    let public_url = forward_localhost(&runtime, local, &mut progress);
+    std::thread::scope(|scope| {
+        let supervising = scope.spawn(|| supervisor.run(&stop));
+        let is_ending = || stop.load(Ordering::Acquire) || supervising.is_finished();
+        let is_healthy = become_healthy(local, &mut progress, within, is_ending);
+        drop(progress);
+        if is_healthy {
+            // A closed terminal must not end the cluster.
+            let _ = std::io::stdout().write_all(report(local, began, public_url).as_bytes());
+        }
+        Ok(supervising.join().expect("the supervisor does not panic")?)
+    })
+}
+
+/// A spinner on a terminal, and lines on standard error without one.
+pub struct Progress {
+    bar: ProgressBar,
+    /// The last line that was written, and when.
+    last: (String, Instant),
+}
+
+impl Progress {
+    pub fn new() -> Self {
+        let style = ProgressStyle::with_template("{spinner} {elapsed} {wide_msg}");
+        let bar = ProgressBar::new_spinner().with_style(style.expect("the template is valid"));
+        bar.enable_steady_tick(Duration::from_millis(100));
+        let last = (String::new(), Instant::now());
+        Self { bar, last }
+    }
+
+    /// Writes a line that stays.
+    pub fn step(&mut self, text: &str) {
+        self.bar.set_message(text.to_owned());
+        // A closed terminal must not end the cluster.
+        let _ = self.bar.suspend(|| writeln!(std::io::stderr(), "{text}"));
+        self.last = (text.to_owned(), Instant::now());
+    }
+
+    /// Shows the current state. Without a terminal a change is written after 2 s, and an unchanged state after 30 s.
+    fn state(&mut self, text: &str) {
+        let pause_s = if text == self.last.0 { 30 } else { 2 };
+        if !self.bar.is_hidden() {
+            self.bar.set_message(text.to_owned());
+        } else if self.last.1.elapsed().as_secs() >= pause_s {
+            self.step(text);
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
 }
 
 /// Set at SIGINT and SIGTERM while the runtime is there. SIGHUP is taken and does nothing: the supervisor outlives the terminal.
@@ -166,7 +196,35 @@ fn stop_with_stdin(stop: &Arc<AtomicBool>) {
     });
 }
 
-fn detach(local: &Local, program: &Path) -> Result<Keeper> {
+/// Serves `public_url` where it names `localhost`, by forwarding connections to a balancer. Returns that URL.
+fn forward_localhost<'a>(runtime: &Runtime, local: &'a Local, progress: &mut Progress) -> Option<&'a str> {
+    let address = laboratory::localhost_address(local)?;
+    let listener = runtime.block_on(TcpListener::bind(address)).inspect_err(|error| {
+        progress.step(&format!(
+            "warning: passkeys do not work: cannot listen on {address}, which public_url names: {error}"
+        ));
+    });
+    let listener = listener.ok()?;
+    let balancers: Arc<[SocketAddr]> = laboratory::api_addresses(local).into();
+    runtime.spawn(async move {
+        loop {
+            let Ok((mut client, _)) = listener.accept().await else {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            };
+            let balancers = balancers.clone();
+            tokio::spawn(async move {
+                let mut balancer = TcpStream::connect(&*balancers).await?;
+                client.set_nodelay(true).and(balancer.set_nodelay(true))?;
+                tokio::io::copy_bidirectional(&mut client, &mut balancer).await
+            });
+        }
+    });
+    local.topology().public_url.as_deref()
+}
+
+/// Starts the supervisor in a process of its own, and follows its log up to the report of a healthy cluster.
+fn detach(local: &Local, program: &Path, mut progress: Progress, within: Duration) -> Result<()> {
     let path = local.directory().join("run").join("supervisor.log");
     let log = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
     let mut command = Command::new(program);
@@ -179,68 +237,91 @@ fn detach(local: &Local, program: &Path) -> Result<Keeper> {
         .current_dir("/");
     // A group of its own, so that Ctrl-C in this terminal does not reach it.
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    Ok(Keeper::Process(command.spawn()?, path))
-}
-
-fn become_healthy(
-    local: &Local,
-    bar: &ProgressBar,
-    within: Duration,
-    keeper: &mut Keeper,
-    stop: &AtomicBool,
-) -> Result<()> {
-    let deadline = Instant::now() + within;
+    let (mut child, began) = (command.spawn()?, Instant::now());
+    let (mut log, mut line) = (BufReader::new(File::open(&path)?), String::new());
     loop {
-        keeper.check()?;
-        ensure!(!stop.load(Ordering::Acquire), "stopped");
-        // Directories appear as the supervisor makes them.
-        if let Ok(status) = laboratory::observe(local) {
-            if let (true, Some(primary)) = (status.healthy, &status.primary) {
-                let guarded = laboratory::guard_etcd(local.topology(), &local.directory().join("secrets"));
-                let ready = guarded
-                    .map_err(Into::into)
-                    .and_then(|()| prime(local, primary, bar));
-                match ready {
-                    Ok(()) => return Ok(()),
-                    // Somebody was not well after all: a busy machine may lose its first primary meanwhile.
-                    Err(error) if Instant::now() >= deadline => return Err(error),
-                    Err(error) => bar.set_message(error.to_string()),
-                }
-                continue;
-            }
-            bar.set_message(summary(&status));
-            if Instant::now() >= deadline {
-                return Err(ClusterError::Timeout {
-                    seconds: within.as_secs(),
-                    problems: status.problems.join("; "),
-                }
-                .into());
+        let ended = child.try_wait()?;
+        while log.read_line(&mut line)? > 0 && line.ends_with('\n') {
+            if !line.starts_with(HEALTHY) {
+                progress.step(std::mem::take(&mut line).trim_end());
+            } else if line.ends_with("\n\n") {
+                drop(progress);
+                print!("{line}");
+                return Ok(());
             }
         }
-        ensure!(
-            Instant::now() < deadline,
-            "nothing could be seen within {} s",
-            within.as_secs()
-        );
-        std::thread::sleep(Duration::from_millis(200));
+        if let Some(status) = ended {
+            bail!("the supervisor ended ({status}); its log is {}", path.display());
+        }
+        if began.elapsed() >= within {
+            let problems = laboratory::observe(local)?.problems;
+            let problems = match problems.is_empty() {
+                true => progress.last.0.clone(),
+                false => problems.join("; "),
+            };
+            let error = timeout(within, problems);
+            bail!("{error}; it keeps trying, and reports to {}", path.display());
+        }
+        std::thread::sleep(PAUSE);
     }
 }
 
-fn prime(local: &Local, primary: &HostName, bar: &ProgressBar) -> Result<()> {
+fn timeout(within: Duration, problems: String) -> ClusterError {
+    let seconds = within.as_secs();
+    ClusterError::Timeout { seconds, problems }
+}
+
+/// Waits until the cluster is ready for use, and says once if that takes longer than `within`. False if it ends before.
+fn become_healthy(
+    local: &Local,
+    progress: &mut Progress,
+    within: Duration,
+    is_ending: impl Fn() -> bool,
+) -> bool {
+    let (began, mut is_late) = (Instant::now(), false);
+    while !is_ending() {
+        let Err(problems) = make_ready(local, progress) else {
+            return true;
+        };
+        if !is_late && began.elapsed() >= within {
+            is_late = true;
+            let error = timeout(within, format!("{problems:#}"));
+            progress.step(&format!(
+                "shanraq: {error}; it keeps trying: `shanraq cluster status`"
+            ));
+        }
+        std::thread::sleep(if is_late { LATE_PAUSE } else { PAUSE });
+    }
+    false
+}
+
+/// One attempt to finish the start. Any step may fail and be repeated: a busy machine may lose its first primary meanwhile.
+fn make_ready(local: &Local, progress: &mut Progress) -> Result<()> {
+    let status = laboratory::observe(local)?;
+    let (true, Some(primary)) = (status.healthy, &status.primary) else {
+        progress.state(&summary(&status));
+        bail!(status.problems.join("; "));
+    };
+    let finished = finish_start(local, primary, progress);
+    finished.inspect_err(|error| progress.state(&format!("{error:#}")))
+}
+
+fn finish_start(local: &Local, primary: &HostName, progress: &mut Progress) -> Result<()> {
+    laboratory::guard_etcd(local.topology(), &local.secrets())?;
     let primed = laboratory::prime(local, primary, &mut |done, all| {
-        bar.set_message(format!(
-            "filling the log with segments to recycle: {done} of {all}"
-        ));
+        progress.state(&format!("preallocating WAL segments: {done} of {all}"));
     })?;
     if let Some(primed) = primed {
-        let counts: Vec<String> = primed
+        let counts = primed
             .segments
             .iter()
-            .map(|(host, n)| format!("{host} {n}"))
-            .collect();
-        bar.println(format!("log segments: {}", counts.join(", ")));
+            .map(|(host, count)| format!("{host} {count}"));
+        progress.step(&format!(
+            "WAL segments: {}",
+            counts.collect::<Vec<_>>().join(", ")
+        ));
     }
-    Ok(())
+    laboratory::silent_page(local).map_or(Ok(()), |problem| bail!(problem))
 }
 
 fn summary(status: &Status) -> String {
@@ -261,67 +342,23 @@ fn summary(status: &Status) -> String {
     )
 }
 
-fn print_addresses(local: &Local, began: Instant) -> Result<()> {
-    let topology = local.topology();
-    let ports = topology.ports;
-    println!(
-        "healthy after {:.1} s; {}",
-        began.elapsed().as_secs_f64(),
-        local.directory().display()
-    );
-    let is_encrypted = topology.tls == Some(TlsMode::On);
-    let (api, web) = if is_encrypted {
-        ("https://", "https")
-    } else {
-        ("", "http")
-    };
-    let watching = topology.monitor().ports;
-    for host in topology.hosts_with(Role::Monitor) {
-        println!(
-            "{:<8} alerts      {web}://{}",
-            host.name,
-            at(host, watching.alertmanager)
-        );
-        println!(
-            "{:<8} Prometheus  {web}://{}",
-            host.name,
-            at(host, watching.prometheus)
+fn report(local: &Local, began: Instant, public_url: Option<&str>) -> String {
+    let (seconds, directory) = (began.elapsed().as_secs_f64(), local.directory().display());
+    let mut lines = vec![format!("{HEALTHY}{seconds:.1} s; {directory}")];
+    let login = public_url.map(|url| ("shared".to_owned(), "login", format!("{url}/login")));
+    for (host, purpose, address) in laboratory::addresses(local).into_iter().chain(login) {
+        lines.push(format!("{host:<8} {purpose:<12} {address}"));
+    }
+    if local.topology().tls == Some(TlsMode::On) {
+        let files = local.operator_files();
+        let files = files.display();
+        lines.push(format!(
+            "Clients must trust {files}/authorities.pem (SHANRAQ_AUTHORITIES)."
+        ));
+        lines.push(
+            "The alerts, Prometheus and metrics pages also need certificate.pem and key.pem from there."
+                .to_owned(),
         );
     }
-    for host in topology.hosts_with(Role::Balancer) {
-        let at = |port| at(host, port);
-        if topology.nodes {
-            println!("{:<8} API         {api}{}", host.name, at(ports.balancer_api));
-        }
-        println!("{:<8} primary     {}", host.name, at(ports.balancer_primary));
-        println!("{:<8} replicas    {}", host.name, at(ports.balancer_replicas));
-        println!(
-            "{:<8} pooled reads {} (user shanraq_reader, database shanraq, password in {})",
-            host.name,
-            at(ports.pooler),
-            local.directory().join("secrets/reader").display()
-        );
-        println!(
-            "{:<8} metrics     {web}://{}/metrics",
-            host.name,
-            at(ports.balancer_health)
-        );
-    }
-    if let Some(shared) = &topology.shared_address {
-        if topology.nodes {
-            println!(
-                "shared   API         {api}{}:{}",
-                shared.address, ports.balancer_api
-            );
-        }
-        println!(
-            "shared   primary     {}:{}",
-            shared.address, ports.balancer_primary
-        );
-    }
-    if is_encrypted {
-        let authorities = local.operator_files().join("authorities.pem");
-        println!("believe  {} (SHANRAQ_AUTHORITIES)", authorities.display());
-    }
-    Ok(())
+    lines.join("\n") + "\n\n"
 }

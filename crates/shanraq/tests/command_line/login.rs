@@ -3,9 +3,10 @@
 use crate::support::{Node, Said, shanraq};
 use aws_lc_rs::hmac;
 use data_encoding::BASE32_NOPAD;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use deadlines::Lines;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{ChildStderr, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub const PASSWORD: &str = "nine herons over Tengiz";
@@ -57,30 +58,28 @@ impl Person {
         node: &Node,
         line: &str,
         answers: &[&str],
-        then: impl FnOnce(&mut BufReader<ChildStderr>) -> Option<String>,
+        then: impl FnOnce(&mut Lines) -> Option<String>,
     ) -> String {
         let mut command = self.command(node, line);
         let piped = command.stdin(Stdio::piped()).stderr(Stdio::piped());
         let mut child = piped.spawn().expect("the program starts");
         let mut input = child.stdin.take().expect("it is piped");
-        let mut said = BufReader::new(child.stderr.take().expect("it is piped"));
+        let mut said = deadlines::lines(child.stderr.take().expect("it is piped"));
         writeln!(input, "{}", answers.join("\n")).expect("it listens");
         if let Some(answer) = then(&mut said) {
             writeln!(input, "{answer}").expect("it listens");
         }
         drop(input);
-        let mut rest = String::new();
-        said.read_to_string(&mut rest).expect("it is text");
-        let status = child.wait().expect("it ends");
+        let rest: String = said.map(|line| line + "\n").collect();
+        let status = deadlines::wait(&mut child);
         assert!(status.success(), "{line}: {rest}");
         rest
     }
 }
 
 /// The secret that the command line shows for an app.
-fn shown_secret(said: &mut BufReader<ChildStderr>) -> String {
-    let lines = said.lines().map(|line| line.expect("it is text"));
-    let mut secrets = lines.filter_map(|line| Some(line.split_once("or type ")?.1.to_owned()));
+fn shown_secret(said: &mut Lines) -> String {
+    let mut secrets = said.filter_map(|line| Some(line.split_once("or type ")?.1.to_owned()));
     secrets.next().expect("it shows one")
 }
 

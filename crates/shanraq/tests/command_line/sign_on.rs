@@ -3,7 +3,6 @@
 use crate::browser::Browser;
 use crate::provider::Provider;
 use crate::support::{Node, Said, shanraq};
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -59,10 +58,8 @@ fn people_log_in_through_the_provider_that_an_administrator_has_named() {
     let anna = folder.path().join("anna");
     let mut login = command(&node, &anna, &["login", "--issuer", "bank"]);
     let mut login = login.stderr(Stdio::piped()).spawn().expect("the program starts");
-    let said = BufReader::new(login.stderr.take().expect("it is piped")).lines();
-    let mut links = said
-        .map_while(Result::ok)
-        .filter(|line| line.contains("/login/bank?"));
+    let said = deadlines::lines(login.stderr.take().expect("it is piped"));
+    let mut links = said.filter(|line| line.contains("/login/bank?"));
     let link = links.next().expect("it prints one");
     let port = link
         .split_once("port=")
@@ -70,7 +67,7 @@ fn people_log_in_through_the_provider_that_an_administrator_has_named() {
     let back = format!("http://127.0.0.1:{}/", port.expect("it names its port").0);
     let ticket = Browser::new().log_in(link.trim(), "anna", &back);
     ureq::get(format!("{back}?{ticket}")).call().expect("it listens");
-    assert!(login.wait().expect("it ends").success());
+    assert!(deadlines::wait(&mut login).success());
     let me = does(&anna, &["access", "show", "--json"]).json();
     assert!(me.to_string().contains("anna@bank"), "{me}");
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -93,9 +93,8 @@ impl Node {
     fn of(command: &mut Command, log: Stdio) -> Self {
         let spawned = command.stdout(Stdio::piped()).stderr(log).spawn();
         let mut child = spawned.expect("the program starts");
-        let mut line = String::new();
         let output = child.stdout.take().expect("its output is piped");
-        BufReader::new(output).read_line(&mut line).expect("a line");
+        let line = deadlines::lines(output).next().unwrap_or_default();
         let said: Value = serde_json::from_str(&line).expect("it serves");
         Self {
             child,

@@ -1,6 +1,7 @@
 //! A ledger goes from a directory into PostgreSQL and back; a node serves from each, and nothing is filled twice.
 
 use crate::support::{DATABASE, Node, World, all, run, shanraq, stdout, wait_for};
+use deadlines::OutputInTime as _;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -39,7 +40,7 @@ fn report(command: &mut Command) -> Value {
 }
 
 fn refusal(command: &mut Command) -> String {
-    let output = command.output().unwrap();
+    let output = command.output_in_time();
     assert!(!output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }

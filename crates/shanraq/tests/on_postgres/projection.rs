@@ -2,7 +2,7 @@
 
 use crate::support::{DATABASE, World, all, run, shanraq, stdout};
 use serde_json::Value;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
@@ -63,8 +63,7 @@ fn the_tables_follow_a_node_through_kills_and_are_made_anew_by_one_command() {
             .unwrap();
         let output = child.stdout.take().unwrap();
         let child = Killed(child);
-        let mut line = String::new();
-        BufReader::new(output).read_line(&mut line).unwrap();
+        let line = deadlines::lines(output).next().unwrap_or_default();
         let running: Value = serde_json::from_str(&line).unwrap();
         assert!(all(&node.pay(5_000 + round..5_001 + round), "created"));
         // The very last transfer, with nothing behind it.

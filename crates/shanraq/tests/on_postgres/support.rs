@@ -1,8 +1,9 @@
 //! The real binary on a real PostgreSQL, and what tests ask of it over REST.
 
+use deadlines::OutputInTime as _;
 use postgres_servers::{Options, SUPERUSER, Servers};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -181,9 +182,8 @@ impl Drop for Node {
 impl Node {
     pub fn start(command: &mut Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut line = String::new();
         let output = child.stdout.take().unwrap();
-        BufReader::new(output).read_line(&mut line).unwrap();
+        let line = deadlines::lines(output).next().unwrap_or_default();
         let listening: Value = serde_json::from_str(&line).expect("the node serves");
         let address = listening["address"].as_str().unwrap().to_owned();
         Self { child, address }
@@ -285,7 +285,7 @@ pub fn shanraq() -> Command {
 }
 
 pub fn run(command: &mut Command) -> Output {
-    let output = command.output().unwrap();
+    let output = command.output_in_time();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{errors}");
     output

@@ -6,19 +6,19 @@ pub mod told;
 
 use connect::Tls;
 use connect::tls::{Credentials, KeyPairPaths, TlsPaths};
+use deadlines::OutputInTime as _;
 use etcd::EtcdError;
 use etcd::proto::TxnRequest;
 use serde_json::Value;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// Generous: the machine is shared.
-pub const WITHIN: Duration = Duration::from_secs(600);
+pub use deadlines::WITHIN;
 
 /// A cluster's ports, in the order in which they follow one another from [`Cluster::first_port`] on.
 const PORTS: [(&str, Speaks); 21] = [
@@ -108,16 +108,14 @@ impl Cluster {
     }
 
     fn wait_until_up(&mut self) {
-        let output = BufReader::new(self.process.stdout.take().unwrap());
-        let mut lines = output.lines().map_while(Result::ok);
+        let mut lines = deadlines::lines(self.process.stdout.take().unwrap());
         let is_up = lines.any(|line| line.starts_with("healthy "));
         assert!(is_up, "{}", self.logs());
-        std::thread::spawn(move || lines.for_each(drop));
     }
 
     fn end(&mut self) {
         drop(self.process.stdin.take());
-        let _ = self.process.wait();
+        deadlines::wait(&mut self.process);
         let _ = self.shanraq(&["cluster", "down", "--dir", self.path()]);
     }
 
@@ -201,14 +199,14 @@ impl Cluster {
     }
 
     pub fn shanraq(&self, words: &[&str]) -> Output {
-        self.command(words).output().unwrap()
+        self.command(words).output_in_time()
     }
 
     /// What a command says once it goes well, or finds done what it did before its answer was lost.
     pub fn until_done(&self, command: &mut Command) -> String {
         let began = Instant::now();
         loop {
-            let output = command.output().unwrap();
+            let output = command.output_in_time();
             if output.status.success() || String::from_utf8_lossy(&output.stderr).contains("already") {
                 return String::from_utf8(output.stdout).unwrap();
             }
@@ -270,8 +268,7 @@ impl Cluster {
         let output = Command::new("openssl")
             .args(words)
             .stdin(Stdio::null())
-            .output()
-            .unwrap();
+            .output_in_time();
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     }
 
@@ -285,7 +282,7 @@ impl Cluster {
             curl.args(["--cert", &self.operator("certificate.pem")]);
             curl.args(["--key", &self.operator("key.pem")]);
             let at = self.at(1, "monitor.prometheus");
-            let answer = curl.arg(format!("https://{at}/api/v1/targets")).output().unwrap();
+            let answer = curl.arg(format!("https://{at}/api/v1/targets")).output_in_time();
             let answer: Value = serde_json::from_slice(&answer.stdout).unwrap_or_default();
             answer["data"]["activeTargets"]
                 .as_array()
@@ -322,8 +319,7 @@ impl Cluster {
         let output = Command::new("openssl")
             .args(["x509", "-noout", "-serial", "-in"])
             .arg(file)
-            .output()
-            .unwrap();
+            .output_in_time();
         let text = String::from_utf8_lossy(&output.stdout);
         text.trim().trim_start_matches("serial=").to_lowercase()
     }
@@ -424,7 +420,7 @@ fn topology(directory: &Path, first_port: u16, tls: &str) -> String {
 
 /// What a port says to somebody who speaks in clear, up to the end of the connection.
 fn said_in_clear(address: &str, speaks: Speaks) -> Vec<u8> {
-    let mut stream = TcpStream::connect(address).unwrap();
+    let mut stream = TcpStream::connect_timeout(&address.parse().unwrap(), WITHIN).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     let words: &[u8] = match speaks {
         Speaks::Tls => b"GET /metrics HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n",

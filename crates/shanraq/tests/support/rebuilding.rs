@@ -2,6 +2,7 @@
 
 use crate::encrypted::told::Told;
 use crate::encrypted::{Cluster, WITHIN};
+use deadlines::OutputInTime as _;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -101,8 +102,7 @@ fn etcd_id(cluster: &Cluster) -> Value {
             "https://{}/v3/cluster/member/list",
             cluster.at(1, "etcd_client")
         ))
-        .output()
-        .unwrap();
+        .output_in_time();
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {output:?}"));
     answer["header"]["cluster_id"].clone()
 }
@@ -165,8 +165,7 @@ impl Runbook<'_> {
             .args(["-c", &line])
             .current_dir(&self.place)
             .env("PATH", path)
-            .output()
-            .unwrap();
+            .output_in_time();
         assert!(output.status.success(), "{line}: {output:?}{}", cluster.logs());
         String::from_utf8(output.stdout).unwrap()
     }

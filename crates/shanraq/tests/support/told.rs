@@ -1,6 +1,7 @@
 //! What a command comes to in a cluster on a busy machine, where nobody may write for a while and answers get lost.
 #![allow(dead_code, reason = "not every test needs all of it")]
 
+use deadlines::OutputInTime as _;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -31,7 +32,7 @@ impl Told {
         let began = Instant::now();
         let mut was_doubtful = false;
         loop {
-            let output = command.output().unwrap();
+            let output = command.output_in_time();
             let said = String::from_utf8_lossy(&output.stderr);
             let is_doubtful = said.contains(DOUBT);
             if !is_doubtful && !UNDECIDED.iter().any(|words| said.contains(words)) {

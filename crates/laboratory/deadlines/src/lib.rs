@@ -1,0 +1,118 @@
+//! Waits for child processes in tests, with a deadline. A process that hangs fails its test instead of holding the whole run.
+
+use std::io::{BufRead as _, BufReader, Read};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Generous, because a whole cluster may have to start on a busy machine.
+pub const WITHIN: Duration = Duration::from_secs(600);
+
+/// The lines of a pipe, until it closes. Panics when the next line does not come within [`WITHIN`].
+///
+/// The pipe is drained even after this is dropped, so the process never blocks on it or finds it closed.
+pub struct Lines(Mutex<Receiver<String>>, Duration);
+
+/// Reads the lines of a pipe.
+pub fn lines(pipe: impl Read + Send + 'static) -> Lines {
+    let (sender, receiver) = channel();
+    thread::spawn(move || {
+        for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
+            let _ = sender.send(String::from_utf8_lossy(&line).into_owned());
+        }
+    });
+    Lines(Mutex::new(receiver), WITHIN)
+}
+
+impl Iterator for Lines {
+    type Item = String;
+
+    fn next(&mut self) -> Option<String> {
+        let receiver = self.0.get_mut().expect("it is never locked");
+        let line = receiver.recv_timeout(self.1);
+        assert_ne!(
+            line,
+            Err(RecvTimeoutError::Timeout),
+            "no line within {:?}",
+            self.1
+        );
+        line.ok()
+    }
+}
+
+/// Waits for a process to end, and kills it after [`WITHIN`]. The status then shows the signal, so this is safe in a `drop`.
+pub fn wait(child: &mut Child) -> ExitStatus {
+    wait_within(child, WITHIN)
+}
+
+fn wait_within(child: &mut Child, within: Duration) -> ExitStatus {
+    let began = Instant::now();
+    loop {
+        if let Some(status) = child.try_wait().expect("it is our child") {
+            return status;
+        }
+        if began.elapsed() > within {
+            eprintln!(
+                "process {} has not ended within {within:?} and is killed",
+                child.id()
+            );
+            let _ = child.kill();
+        }
+        thread::sleep((began.elapsed() / 8).clamp(Duration::from_micros(200), Duration::from_millis(50)));
+    }
+}
+
+/// [`Command::output`] with a deadline.
+pub trait OutputInTime {
+    /// Runs the command without input, and kills it after [`WITHIN`].
+    fn output_in_time(&mut self) -> Output;
+}
+
+impl OutputInTime for Command {
+    fn output_in_time(&mut self) -> Output {
+        let piped = self
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut child = piped.spawn().unwrap_or_else(|error| panic!("{piped:?}: {error}"));
+        let stdout = read_all(child.stdout.take().expect("it is piped"));
+        let stderr = read_all(child.stderr.take().expect("it is piped"));
+        let status = wait(&mut child);
+        // Its own children may keep a pipe open.
+        let [stdout, stderr] = [stdout, stderr].map(|bytes| bytes.recv_timeout(WITHIN).unwrap_or_default());
+        Output {
+            status,
+            stdout,
+            stderr,
+        }
+    }
+}
+
+fn read_all(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
+    let (sender, receiver) = channel();
+    thread::spawn(move || {
+        let mut bytes = Vec::new();
+        let _ = pipe.read_to_end(&mut bytes);
+        let _ = sender.send(bytes);
+    });
+    receiver
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    #[test]
+    fn a_process_that_stays_silent_fails_the_read_and_is_killed_by_the_wait() {
+        let mut cat = Command::new("cat");
+        let mut child = cat.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = lines(child.stdout.take().unwrap());
+        lines.1 = Duration::ZERO;
+        assert!(catch_unwind(AssertUnwindSafe(|| lines.next())).is_err());
+        assert_eq!(wait_within(&mut child, Duration::ZERO).signal(), Some(9));
+    }
+}

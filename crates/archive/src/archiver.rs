@@ -251,13 +251,37 @@ impl Archiver {
         Ok(match end {
             None => Position::at(Some(line), start),
             Some(end) if holds(blocks, &end)? => Position::at(Some(line), end),
-            Some(_) => Position::at(None, self.shared(&line, blocks)?.unwrap_or(start)),
+            Some(_) => {
+                let catalog = Catalog::of_line(&self.store, &line)?;
+                let shared = self.shared(&catalog, &line, blocks)?.unwrap_or(start);
+                let is_damage = self.ends_with_foreign_object(&catalog, &shared)?;
+                Position::at(is_damage.then_some(line), shared)
+            }
         })
     }
 
+    /// Whether only one object follows `shared`, and it does not link to that block. After a real fork, the other branch does link to it.
+    fn ends_with_foreign_object(&self, catalog: &Catalog, shared: &Head) -> Result<bool, ArchiveError> {
+        let Some(last) = catalog
+            .plan()
+            .last()
+            .filter(|last| last.first.0 == shared.height.0 + 1)
+        else {
+            return Ok(false);
+        };
+        Ok(self
+            .store
+            .first_header(last)?
+            .is_some_and(|header| header.previous != shared.hash))
+    }
+
     /// The last readable block of a timeline that this journal also has.
-    fn shared(&self, line: &Line, blocks: &dyn BlockReader) -> Result<Option<Head>, ArchiveError> {
-        let catalog = Catalog::of_line(&self.store, line)?;
+    fn shared(
+        &self,
+        catalog: &Catalog,
+        line: &Line,
+        blocks: &dyn BlockReader,
+    ) -> Result<Option<Head>, ArchiveError> {
         let (plan, mut shared) = (catalog.plan(), None);
         let (mut low, mut high) = (plan.partition_point(|piece| piece.last < line.first), plan.len());
         while low < high {

@@ -25,6 +25,7 @@ pub(crate) struct Piece {
     pub(crate) bytes: u64,
     /// When a merged object or repair copy was written. `None` for a small object.
     pub(crate) copied: Option<Timestamp>,
+    pub(crate) is_repair: bool,
 }
 
 /// A timeline, and the last of its blocks that belongs to a chain.
@@ -35,7 +36,7 @@ pub(crate) struct Part {
 }
 
 pub(crate) struct Catalog {
-    /// The chain's own timeline, then its ancestors.
+    /// The chain's own timeline, then its ancestors, then branches that hold repair copies of shared blocks.
     parts: Vec<Part>,
     /// Ordered by first block.
     plan: Vec<Piece>,
@@ -70,6 +71,7 @@ impl Line {
             until: Height(u64::MAX),
             bytes,
             copied: None,
+            is_repair: false,
         }
     }
 }
@@ -140,11 +142,23 @@ impl Catalog {
 
     /// The error for a block that no object holds.
     pub(crate) fn missing(&self, store: &Store, height: Height) -> ArchiveError {
-        let owner = self.parts.iter().find(|part| part.line.first <= height);
-        let folder = owner.map_or_else(|| self.parts[0].line.ledger.clone(), |part| part.line.folder());
-        ArchiveError::Missing {
-            height,
-            line: store.url(&folder),
+        match self.parts.iter().find(|part| part.line.first <= height) {
+            Some(owner) => ArchiveError::Missing {
+                height,
+                line: store.url(&owner.line.folder()),
+            },
+            None => {
+                let oldest = self
+                    .parts
+                    .iter()
+                    .map(|part| &part.line)
+                    .min()
+                    .expect("a chain has a timeline");
+                ArchiveError::Orphaned {
+                    line: store.url(&oldest.folder()),
+                    first: oldest.first,
+                }
+            }
         }
     }
 }
@@ -203,6 +217,7 @@ impl Store {
             let piece = Piece {
                 object: format!("{folder}/{}", listed.name),
                 copied: Some(listed.written),
+                is_repair: repaired > 0,
                 ..line.piece(first, last, listed.bytes)
             };
             (first <= last).then_some((repaired, piece))

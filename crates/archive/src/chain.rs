@@ -270,6 +270,25 @@ impl Store {
         while let Some(parent) = self.parent(&parts, lines)? {
             parts.push(parent);
         }
+        // The writer of a branch repairs the blocks that it shares with this chain, too.
+        let ancestry = parts.clone();
+        for branch in lines
+            .iter()
+            .filter(|line| ancestry.iter().all(|part| part.line != **line))
+        {
+            if !self.copies(branch)?.iter().any(|copy| copy.first < branch.first) {
+                continue;
+            }
+            let parent = self.parent(&[Part::whole(branch)], lines)?;
+            let shared = parent.and_then(|parent| {
+                let part = ancestry.iter().find(|part| part.line == parent.line)?;
+                Some(part.until.min(parent.until))
+            });
+            parts.extend(shared.map(|until| Part {
+                line: branch.clone(),
+                until,
+            }));
+        }
         Catalog::of(self, parts)
     }
 

@@ -45,6 +45,17 @@ pub enum ArchiveError {
         /// Where they belong.
         line: String,
     },
+    /// The blocks before a timeline's first one cannot be attributed to it.
+    #[error(
+        "ARC-0004: the parent of timeline {line} is unknown, because its first block ({first}) or the block before is missing or damaged; \
+         another timeline may have the earlier blocks"
+    )]
+    Orphaned {
+        /// The timeline's URL.
+        line: String,
+        /// The height of its first block.
+        first: Height,
+    },
     /// Nothing was archived there.
     #[error("ARC-0005: there is no ledger in {place}")]
     Empty {
@@ -115,7 +126,11 @@ impl ArchiveError {
     pub fn is_damage(&self) -> bool {
         matches!(
             self,
-            Self::Damaged { .. } | Self::Missing { .. } | Self::Point { .. } | Self::Differs { .. }
+            Self::Damaged { .. }
+                | Self::Missing { .. }
+                | Self::Orphaned { .. }
+                | Self::Point { .. }
+                | Self::Differs { .. }
         )
     }
 

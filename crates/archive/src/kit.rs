@@ -182,17 +182,18 @@ impl Store {
             .ok()
             .and_then(|ms| Timestamp::from_millisecond(ms).ok());
         let index = self.get_if_present(&format!("{}-index/{moment:020}", folder(ledger)))?;
-        let Some(index) = index.and_then(|index| serde_json::from_slice::<Index>(&index).ok()) else {
+        let index = index.and_then(|index| serde_json::from_slice::<Index>(&index).ok());
+        let object = format!("{}/{moment:020}", folder(ledger));
+        let is_sound = |bundle: bytes::Bytes| match &index {
+            Some(index) => sha256(&bundle) == index.sha256,
+            None => bundle.starts_with(MAGIC) && bundle.len() > MAGIC.len() + SALT_BYTES + TAG_BYTES,
+        };
+        if !self.get_if_present(&object)?.is_some_and(is_sound) {
+            state.damaged = Some(self.url(&object));
+        }
+        let Some(index) = index.filter(|_| state.damaged.is_none()) else {
             return Ok(state);
         };
-        let object = format!("{}/{moment:020}", folder(ledger));
-        if self
-            .get_if_present(&object)?
-            .is_none_or(|bundle| sha256(&bundle) != index.sha256)
-        {
-            state.damaged = Some(self.url(&object));
-            return Ok(state);
-        }
         let missing = all_keys(keys).filter(|key| !index.keys.contains(&fingerprint(key)));
         state.missing_keys = missing.map(DataKey::id).collect();
         Ok(state)

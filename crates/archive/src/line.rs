@@ -77,6 +77,8 @@ pub struct Extent {
     pub height: Height,
     /// The newest completeness record. Archives written by earlier releases have none.
     pub complete: Option<Completeness>,
+    /// Whether a later record than that is damaged.
+    pub has_damaged_record: bool,
 }
 
 impl Extent {
@@ -170,7 +172,24 @@ impl Store {
     /// [`ArchiveError::OtherLedger`], [`ArchiveError::Store`].
     pub fn require_no_other_ledger(&self, own: Option<&str>) -> Result<(), ArchiveError> {
         let ledgers = self.ledgers()?;
-        if ledgers.is_empty() || ledgers.iter().any(|ledger| Some(ledger.as_str()) == own) {
+        match ledgers.iter().any(|ledger| Some(ledger.as_str()) == own) {
+            true => Ok(()),
+            false => self.refuse_ledgers(&ledgers),
+        }
+    }
+
+    /// Fails if the archive holds any ledger besides `own`.
+    ///
+    /// # Errors
+    /// [`ArchiveError::OtherLedger`], [`ArchiveError::Store`].
+    pub fn require_only_ledger(&self, own: &str) -> Result<(), ArchiveError> {
+        let mut ledgers = self.ledgers()?;
+        ledgers.retain(|ledger| ledger != own);
+        self.refuse_ledgers(&ledgers)
+    }
+
+    fn refuse_ledgers(&self, ledgers: &[String]) -> Result<(), ArchiveError> {
+        if ledgers.is_empty() {
             return Ok(());
         }
         Err(ArchiveError::OtherLedger {
@@ -185,15 +204,25 @@ impl Store {
     /// [`ArchiveError::Store`].
     pub fn extent(&self, line: &Line) -> Result<Extent, ArchiveError> {
         // The record is read first, because a running node may add blocks and a later record meanwhile.
+        let newest = self.records(line, 1)?.pop().map(|(_, record)| record);
         let complete = self.completeness(line)?;
         let copy = self
             .copies(line)?
             .into_iter()
             .min_by_key(|copy| std::cmp::Reverse(copy.last));
         let copied = copy.as_ref().map_or(Height(0), |copy| copy.last);
-        let mut height = copied.max(complete.map_or(Height(0), |record| record.height));
+        // Even a damaged record shows by its name how far the timeline once reached.
+        let recorded = newest.iter().chain(&complete).map(|record| record.height);
+        let mut height = recorded.fold(copied, Height::max);
         let mut end: Option<Head> = None;
-        if let Some((first, bytes)) = self.last_height(&line.folder())? {
+        let is_replaced = |first| {
+            copy.as_ref()
+                .is_some_and(|copy| copy.is_repair && first <= copy.last)
+        };
+        if let Some((first, bytes)) = self
+            .last_height(&line.folder())?
+            .filter(|(first, _)| !is_replaced(*first))
+        {
             let (content, damage) = self.load(&line.piece(first, Height(u64::MAX), bytes))?;
             end = content.last().map(Header::as_head);
             if first > copied {
@@ -221,6 +250,7 @@ impl Store {
             end,
             height,
             complete,
+            has_damaged_record: newest.map(|record| record.until) > complete.map(|record| record.until),
         })
     }
 }

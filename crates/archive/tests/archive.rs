@@ -2,10 +2,11 @@
 
 mod support;
 
-use archive::{ArchiveError, ArchivePlace, Archiver, Chain, Store};
+use archive::{ArchiveError, ArchivePlace, Archiver, Chain, ScrubEvent, Scrubber, Store};
 use journal::{BlockReader, Journal, LocalJournal};
 use ledger::{Height, TimestampNs};
 use std::fs;
+use std::ops::ControlFlow;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -341,4 +342,64 @@ fn what_root_writes_into_a_directory_goes_to_its_owner() {
     for path in ledger.objects()[0].ancestors().take(3) {
         assert_eq!(fs::metadata(path).unwrap().uid(), NOBODY, "{}", path.display());
     }
+}
+
+#[test]
+fn a_foreign_last_object_is_damage_and_not_a_fork() {
+    let (ledger, other) = (archived(), archived());
+    fs::copy(&other.objects()[2], &ledger.objects()[2]).unwrap();
+    Archiver::new(ledger.store())
+        .upload(&*ledger.journal.reader())
+        .unwrap();
+    let store = ledger.store();
+    assert_eq!(store.lines(&store.ledger(None).unwrap()).unwrap().len(), 1);
+    let chain = ledger.archived();
+    assert_eq!(hashes(&chain), hashes(&*ledger.journal.reader()));
+    assert_eq!(chain.extent().end.unwrap().hash, ledger.journal.head().hash);
+}
+
+#[test]
+fn a_damaged_record_still_shows_that_blocks_are_missing() {
+    let ledger = archived();
+    let mut archiver = Archiver::new(ledger.store());
+    archiver.upload(&*ledger.journal.reader()).unwrap();
+    archiver.record_completeness(TimestampNs(100)).unwrap();
+    let objects = ledger.objects();
+    fs::write(&objects[3], b"damaged").unwrap();
+    fs::remove_file(&objects[2]).unwrap();
+    let extent = ledger.archived().extent();
+    assert!(
+        extent.has_damaged_record && extent.height == Height(6),
+        "{extent:?}"
+    );
+}
+
+#[test]
+fn a_timeline_uses_the_repairs_that_its_branch_made_to_shared_blocks() {
+    let mut ledger = archived();
+    let mut branch = ledger.copy();
+    write(&mut ledger.journal, 1);
+    write(&mut branch, 1);
+    let (store, mut archiver) = (ledger.store(), Archiver::new(ledger.store()));
+    Archiver::new(store.clone())
+        .upload(&*ledger.journal.reader())
+        .unwrap();
+    archiver.upload(&*branch.reader()).unwrap();
+    fs::remove_file(&ledger.objects()[1]).unwrap();
+    let (line, blocks) = (archiver.line().unwrap(), &*branch.reader());
+    let observer = &mut |_: ScrubEvent<'_>| ControlFlow::Continue(());
+    Scrubber {
+        store: &store,
+        line,
+        blocks,
+        keys: &keys(),
+        observer,
+    }
+    .run(Height(7))
+    .unwrap();
+    let parent = store.lines(&line.ledger).unwrap().swap_remove(0);
+    assert_eq!(
+        hashes(&Chain::open(store, keys(), &parent).unwrap()),
+        hashes(&*ledger.journal.reader())
+    );
 }

@@ -65,7 +65,12 @@ fn readable(store: &Arc<Store>, line: &Line, blocks: &dyn BlockReader) -> u64 {
             Ok(block) => assert_eq!(block, blocks.read(Height(count + 1)).unwrap()),
             Err(error) => {
                 assert!(
-                    matches!(error, ArchiveError::Missing { .. } | ArchiveError::Damaged { .. }),
+                    matches!(
+                        error,
+                        ArchiveError::Missing { .. }
+                            | ArchiveError::Orphaned { .. }
+                            | ArchiveError::Damaged { .. }
+                    ),
                     "{error}"
                 );
                 break;

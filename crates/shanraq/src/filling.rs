@@ -224,7 +224,8 @@ impl TargetDirectory {
 /// Refuses a directory that holds anything but what an interrupted command may have left.
 fn require_empty(directory: &Path, layout: &Layout) -> Result<()> {
     let (lock, partial_keys) = (directory.join("lock"), layout.keys.with_extension("tmp"));
-    let ours = [&layout.unfinished, &layout.keys, &partial_keys, &lock];
+    let marker = directory.join(crate::archiving::TEST_RESTORE_MARKER);
+    let ours = [&layout.unfinished, &layout.keys, &partial_keys, &lock, &marker];
     if let Some(other) = entries(directory)?.iter().find(|path| !ours.contains(path)) {
         bail!(
             "{} is not empty: it holds {}",

@@ -17,7 +17,7 @@ use std::fmt::Display;
 use wire::v1 as proto;
 use wire::{convert, flags};
 
-/// A request, without what was refused in it. Of the lists one has something.
+/// The effects of one journal entry.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LeftOut {
@@ -29,6 +29,9 @@ pub struct LeftOut {
     pub accounts: Vec<AccountLine>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<TransferLine>,
+    /// Transfers that were refused in a way that used up their ids.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<String>,
     /// Scheduled transfers that were taken off the schedule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cancelled: Vec<String>,
@@ -163,6 +166,13 @@ impl LeftOut {
                     .collect::<Result<_>>()?;
             }
             (Some(CommandBody::CreateTransfers(events)), Results::Transfers(results)) => {
+                let failed = events
+                    .events
+                    .iter()
+                    .zip(results)
+                    .filter(|(_, result)| result.burns_id());
+                let failed = failed.filter(|_| !node::burns_marks(&entry.command));
+                left.failed = failed.map(|(transfer, _)| transfer.id.0.to_string()).collect();
                 let made = done(events, results, CreateTransferResult::Created);
                 left.transfers = made
                     .map(|(transfer, sealed)| TransferLine::of(transfer, opened(sealer, sealed)?))
@@ -198,7 +208,7 @@ impl LeftOut {
             _ => {}
         }
         let created = left.ledgers.len() + left.accounts.len() + left.transfers.len();
-        let ended = left.cancelled.len() + left.executed.len() + left.expired.len();
+        let ended = left.failed.len() + left.cancelled.len() + left.executed.len() + left.expired.len();
         Ok((created + ended > 0).then_some(left))
     }
 }

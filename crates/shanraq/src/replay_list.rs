@@ -16,6 +16,7 @@ pub struct Request {
     pub ledgers: Vec<proto::LedgerDescription>,
     pub accounts: Vec<proto::Account>,
     pub transfers: Vec<proto::Transfer>,
+    pub failed: Vec<u128>,
     pub cancelled: Vec<u128>,
     /// Scheduled transfers that became due, each with its result.
     pub executed: Vec<(u128, String)>,
@@ -62,6 +63,11 @@ impl Request {
                 .cancelled
                 .iter()
                 .map(|it| id("cancelled", it))
+                .collect::<Result<_>>()?,
+            failed: line
+                .failed
+                .iter()
+                .map(|it| id("failed", it))
                 .collect::<Result<_>>()?,
             executed: executed.collect::<Result<_>>()?,
             expired: line

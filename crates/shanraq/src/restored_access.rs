@@ -1,11 +1,15 @@
 //! Keeps revoked credentials revoked in a restored ledger, by appending one change of access to its journal.
 
+use crate::archive_line::timelines;
 use crate::copying::{Cut, progress};
-use access::{Access, ChangeResult};
+use access::{Access, Change, ChangeResult};
 use anyhow::{Context, Result, anyhow};
-use archive::Chain;
+use archive::{ArchiveError, Chain, Store};
 use journal::{BlockReader as _, Command, Draft, Entry, Import, Results, Term};
 use ledger::{Height, TimestampNs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use storage::KeyRing;
 
 /// Applies an entry if it is a change of access that succeeded.
 pub fn replay(access: &mut Access, entry: &Entry) {
@@ -16,12 +20,15 @@ pub fn replay(access: &mut Access, entry: &Entry) {
     if access.apply(entry.timestamp, command) == ChangeResult::Done {
         return;
     }
-    // After a gap in the archive, the author or a part of the command may be unknown. The rest still counts.
-    for change in &command.changes {
+    // After a gap, or in another timeline, the author or a part of the command may not fit. The rest still counts.
+    for mut change in command.changes.iter().cloned() {
+        if let Change::ChangeActor { revision, .. } | Change::SetCredential { revision, .. } = &mut change {
+            *revision = None;
+        }
         let manager = access
             .actors()
             .find(|user| user.is_administrator() && !user.is_disabled);
-        let (actor, changes) = (manager.map_or(0, |user| user.number), vec![change.clone()]);
+        let (actor, changes) = (manager.map_or(0, |user| user.number), vec![change]);
         access.apply(entry.timestamp, &access::Command { actor, changes });
     }
 }
@@ -35,30 +42,80 @@ pub fn resume(journal: &dyn Import) -> Result<Access> {
     Ok(access)
 }
 
-/// Reads the archive after the cut, and returns the state of access at its end. Unreadable blocks cause a warning.
-pub fn latest(restored: &Access, chain: &Chain, cut: &Cut) -> Result<Access> {
-    let (mut latest, mut has_warned) = (restored.clone(), false);
-    let bar = progress("checking", chain.head());
-    for block in chain.blocks_skipping_damage(cut.height) {
-        match block {
-            Ok(block) => {
-                cut.behind_it(&block)
-                    .iter()
-                    .for_each(|entry| replay(&mut latest, entry));
-                bar.set_position(block.height.0);
-            }
-            Err(error) if !error.is_damage() => return Err(error).context("--from"),
-            Err(_) if has_warned || !restored.is_closed() => {}
-            Err(error) => {
-                has_warned = true;
-                eprintln!(
-                    "warning: credentials that were revoked in unreadable blocks are valid again: {error}"
-                );
+/// The state of access after all changes that any timeline made later than the cut, in the order of their times.
+pub fn latest(
+    restored: &Access,
+    store: &Arc<Store>,
+    keys: &KeyRing,
+    chain: &Chain,
+    cut: &Cut,
+) -> Result<Access> {
+    let last = chain.block(cut.height)?;
+    let target = cut
+        .before(&last)
+        .last()
+        .map_or(last.timestamp, Entry::last_event_timestamp);
+    let mut later = LaterChanges {
+        target,
+        ..LaterChanges::default()
+    };
+    later.read(chain, cut.height)?;
+    for (line, extent) in timelines(store, &chain.line().ledger)? {
+        if line == *chain.line()
+            || !restored.is_closed()
+            || extent.end.is_some_and(|end| end.timestamp < target)
+        {
+            continue;
+        }
+        let other = Chain::open(store.clone(), keys.clone(), &line)?;
+        let at_target = other.block_at(target).ok().and_then(|found| found.block);
+        later.read(
+            &other,
+            at_target.map_or(line.first, |block| block.height.max(line.first)),
+        )?;
+    }
+    if let Some(error) = later.damage.filter(|_| restored.is_closed()) {
+        eprintln!("warning: credentials that were revoked in unreadable blocks are valid again: {error}");
+    }
+    let mut latest = restored.clone();
+    later
+        .entries
+        .values()
+        .for_each(|entry| replay(&mut latest, entry));
+    Ok(latest)
+}
+
+/// The changes of access after a time.
+#[derive(Default)]
+struct LaterChanges {
+    target: TimestampNs,
+    /// By time, so an entry that two timelines share counts once.
+    entries: BTreeMap<TimestampNs, Entry>,
+    /// The first damage that was skipped.
+    damage: Option<ArchiveError>,
+}
+
+impl LaterChanges {
+    fn read(&mut self, chain: &Chain, from: Height) -> Result<()> {
+        let bar = progress("checking", chain.head());
+        for block in chain.blocks_skipping_damage(from) {
+            match block {
+                Ok(block) => {
+                    bar.set_position(block.height.0);
+                    let is_later = |entry: &Entry| {
+                        matches!(entry.command, Command::Access(_)) && entry.timestamp > self.target
+                    };
+                    let later: Vec<Entry> = block.entries.into_iter().filter(is_later).collect();
+                    self.entries
+                        .extend(later.into_iter().map(|entry| (entry.timestamp, entry)));
+                }
+                Err(error) if error.is_damage() => self.damage = self.damage.take().or(Some(error)),
+                Err(error) => return Err(error).context("--from"),
             }
         }
+        bar.finish_and_clear();
+        Ok(())
     }
-    bar.finish_and_clear();
-    Ok(latest)
 }
 
 /// Appends the revocations after the epoch block of the new timeline. Returns how many changes they are.

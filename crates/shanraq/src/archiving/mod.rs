@@ -13,6 +13,7 @@ use anyhow::{Context, Result, bail};
 use archive::{ArchiveError, ArchivePlace, Line, Store};
 use ledger::{Height, TimestampNs};
 use node::{Clock as _, Members, Node};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, mpsc};
 use std::thread::JoinHandle;
@@ -135,26 +136,35 @@ fn spawn(
 
 /// Refuses to start a node that would put a wrong ledger into its archive: a test restore, or an empty ledger beside an existing one.
 ///
-/// If the store is unreachable the node starts, and the uploader makes the same check later.
+/// An empty ledger also does not start while the store is unreachable, because it would accept bookings that belong to the archived one.
 pub fn require_own_archive(config: &Config, is_empty: impl Fn() -> Result<bool>) -> Result<()> {
     let Some(archive) = &config.archive else {
         return Ok(());
     };
-    let marker = config.node.directory.join(TEST_RESTORE_MARKER);
-    if marker.exists() {
-        bail!(
-            "archive: this ledger is a test restore. Start it without [archive], or remove {} to archive it",
-            marker.display()
-        );
-    }
+    require_no_test_restore(&config.node.directory).context("archive")?;
     if archive.allow_other_ledgers || !is_empty()? {
         return Ok(());
     }
     match check_is_unused(&archive.place) {
         // Another member may have started the ledger meanwhile.
-        Err(error @ ArchiveError::OtherLedger { .. }) if is_empty()? => Err(error).context("archive"),
-        _ => Ok(()),
+        Err(_) if !is_empty()? => Ok(()),
+        Err(error @ ArchiveError::OtherLedger { .. }) => Err(error).context("archive"),
+        checked => checked.context(
+            "archive: the ledger is empty, and the node cannot check that the archive holds none; archive.allow_other_ledgers = true skips this check",
+        ),
     }
+}
+
+/// Fails if `restore --test` made this data directory.
+pub fn require_no_test_restore(directory: &Path) -> Result<()> {
+    let marker = directory.join(TEST_RESTORE_MARKER);
+    if marker.exists() {
+        bail!(
+            "this ledger is a test restore and is not archived; remove {} if it has become the real one",
+            marker.display()
+        );
+    }
+    Ok(())
 }
 
 fn check_is_unused(place: &ArchivePlace) -> Result<(), ArchiveError> {

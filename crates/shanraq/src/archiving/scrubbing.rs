@@ -52,12 +52,24 @@ pub fn run(shared: &Shared) {
 
 fn pass(shared: &Shared, line: &Line, until: Height) -> Result<(), ArchiveError> {
     let (store, blocks) = (shared.store()?, shared.node.blocks());
+    let mut refusal = None;
+    let observer = &mut |event: ScrubEvent<'_>| {
+        observe(shared, &event)?;
+        // A disk that was mounted after the node started may hold the real ledger.
+        if matches!(event, ScrubEvent::Gap(Height(1))) && !shared.config.allow_other_ledgers {
+            refusal = store.require_only_ledger(&line.ledger).err();
+        }
+        match refusal {
+            Some(_) => ControlFlow::Break(()),
+            None => ControlFlow::Continue(()),
+        }
+    };
     let mut scrubber = Scrubber {
         store: &store,
         line,
         blocks: &*blocks,
         keys: shared.node.keys(),
-        observer: &mut |event| observe(shared, &event),
+        observer,
     };
     if scrubber.run(until)? {
         *lock(&shared.progress.gap) = None;
@@ -66,7 +78,7 @@ fn pass(shared: &Shared, line: &Line, until: Height) -> Result<(), ArchiveError>
             .scrubbed_at
             .store(Timestamp::now().as_second(), Relaxed);
     }
-    Ok(())
+    refusal.map_or(Ok(()), Err)
 }
 
 fn observe(shared: &Shared, event: &ScrubEvent<'_>) -> ControlFlow<()> {

@@ -36,6 +36,11 @@ pub fn run(shared: &Shared, merges: &Sender<Merge>) {
                     + uploaded
                         .as_ref()
                         .map_or(PAUSE_AFTER_FAILURE, |()| shared.config.interval);
+                if uploaded.is_err() {
+                    // The next attempt then has to reach the store, even if there is no new block.
+                    archiver = None;
+                    lock(&progress.behind_since).get_or_insert_with(Instant::now);
+                }
                 report(shared, uploaded, &mut last_code);
             }
         }
@@ -63,17 +68,21 @@ fn upload(
     progress.height.store(done.height.0, Relaxed);
     progress.objects.fetch_add(done.objects, Relaxed);
     progress.bytes.fetch_add(done.bytes, Relaxed);
-    progress.uploaded_at.store(began.as_second(), Relaxed);
-    *lock(&progress.behind_since) = None;
     *lock(&shared.uploaded) = archiver.line().map(|line| (line.clone(), done.height));
     for merge in archiver.take_merges() {
         let _ = merges.send(merge);
     }
-    if let Some(until) = settled.filter(|_| done.height >= durable)
+    let settled = settled.filter(|_| done.height >= durable);
+    if let Some(until) = settled
         && !archiver.record_completeness(until)?
     {
         shared.needs_scrub.store(true, Relaxed);
     }
+    // Only a response of the store shows that it is still there.
+    if settled.is_some() || done.objects > 0 {
+        progress.uploaded_at.store(began.as_second(), Relaxed);
+    }
+    *lock(&progress.behind_since) = None;
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use super::backup_points::{self, PointAction};
 use super::backup_verify;
 use crate::archive_line::{LineArgs, timelines};
 use crate::archive_store::StoreArgs;
-use crate::archiving::points;
+use crate::archiving::{points, require_no_test_restore};
 use crate::commands::verify::hex;
 use crate::data_directory::require_ledger;
 use crate::filling::{lock, open_local, read_keys};
@@ -96,11 +96,19 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
 
 fn create(args: &BackupArgs, directory: PathBuf, key_file: Option<PathBuf>, to: &str) -> Result<()> {
     require_ledger(&directory)?;
+    require_no_test_restore(&directory).context("--dir")?;
     let _lock = lock(&directory)?;
     let keys = key_file.unwrap_or_else(|| Layout::new(&NodeOptions::new(&directory)).keys);
     let keys = read_keys(&keys)?;
     let blocks = open_local(&directory, &keys)?.reader();
     let store = args.store.open(to).context("--to")?;
+    if let Err(ArchiveError::OtherLedger { found, .. }) =
+        store.require_no_other_ledger(Some(&ledger_name(&*blocks)?))
+    {
+        eprintln!(
+            "warning: the archive already holds another ledger ({found}), so commands will need --ledger from now on"
+        );
+    }
     let mut archiver = Archiver::new(store.clone());
     let mut done = archiver.archive(&*blocks)?;
     let repaired_blocks = fill_gaps(&store, &*blocks, &keys, &mut done)?;

@@ -44,6 +44,12 @@ pub fn run(store: &Arc<Store>, line: &Line, keys: &KeyRing, json: bool) -> Resul
             eprintln!("warning: {damage}. Another object has the same blocks");
         }
     }
+    if chain.extent().has_damaged_record {
+        eprintln!(
+            "warning: the newest record in {}/complete/{} is damaged, so an earlier one counts",
+            line.ledger, line.name
+        );
+    }
     problems.extend(damaged.iter().map(ToString::to_string));
     problems.extend(check_points(store, &chain, keys, &points)?);
     let bundle = store.bundle_state(&line.ledger, keys)?;

@@ -249,18 +249,22 @@ fn make(
     let last = copy(chain, cut, journal, |entry| {
         restored_access::replay(&mut access, entry)
     })?;
-    let latest = restored_access::latest(&access, chain, cut)?;
+    let latest = restored_access::latest(&access, &store, keys, chain, cut)?;
     let term = journal
         .begin_term(fresh()?, SystemClock::wall())
         .context("--to")?;
     let revocations = restored_access::append_revocations(&access, &latest, journal, term)?;
+    // The marker precedes the journal, so that no interruption leaves a test restore without it.
+    if let JournalPlace::Directory(directory) = place {
+        let marker = directory.join(TEST_RESTORE_MARKER);
+        match args.test {
+            true => FileSystem.replace(&marker, b"").context("--test")?,
+            false if marker.exists() => FileSystem.remove(&marker).context("--to")?,
+            false => {}
+        }
+    }
     let (blocks, _lock) = target.finish(keys)?;
     if args.test {
-        if let JournalPlace::Directory(directory) = place {
-            FileSystem
-                .replace(&directory.join(TEST_RESTORE_MARKER), b"")
-                .context("--test")?;
-        }
         return Ok((last, revocations));
     }
     // A block that was cut has another hash, so it starts the new timeline.

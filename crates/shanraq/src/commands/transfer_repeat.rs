@@ -8,8 +8,8 @@ use crate::remote::Remote;
 use crate::replay_list::{ReplayList, Request, id_of};
 use anyhow::{Context, Result};
 use ledger::{
-    ActorId, CancelTransferResult, CreateTransferResult, DescribeLedgerResult, Transfer, TransferFlags,
-    TransferId, TransferReply,
+    AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
+    Transfer, TransferFlags, TransferId, TransferReply,
 };
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
@@ -55,8 +55,9 @@ pub fn run(remote: &mut Remote, path: &Path, json: bool) -> Result<bool> {
     let mut repeated = Repeated::default();
     list.for_each(|request| repeated.send(remote, request, &list))?;
     for id in &list.uncertain {
+        repeated.differences += 1;
         eprintln!(
-            "warning: transfer {id} has a balancing amount, which may differ because earlier holds or scheduled transfers ended before it"
+            "shanraq: transfer {id}: its balancing amount may differ, because a hold or scheduled transfer ended before it this time"
         );
     }
     let report = json!({
@@ -79,6 +80,7 @@ impl Repeated {
         }
         let transfers = self.defer_scheduled(request.transfers, list);
         self.create_transfers(remote, transfers)?;
+        self.fail(remote, &request.failed)?;
         if !request.cancelled.is_empty() {
             self.cancel(remote, &request.cancelled)?;
         }
@@ -107,6 +109,38 @@ impl Repeated {
             ends_chain = is_linked;
         }
         now
+    }
+
+    /// Uses up the ids of refused transfers, so that a late retry cannot book what its client was told had failed.
+    fn fail(&mut self, remote: &mut Remote, ids: &[u128]) -> Result<()> {
+        let nobody = |index| {
+            AccountId(wire::derive_id(
+                ActorId(0),
+                b"an account that does not exist",
+                index,
+            ))
+        };
+        let failing = |id: &u128| {
+            convert::event_to_wire(&Transfer {
+                id: TransferId(*id),
+                debit_account_id: nobody(0),
+                credit_account_id: nobody(1),
+                ledger: LedgerId(1),
+                code: Code(1),
+                ..Transfer::default()
+            })
+        };
+        for (id, reply) in ids.iter().zip(submit(remote, ids.iter().map(failing).collect())?) {
+            match reply.result {
+                CreateTransferResult::IdAlreadyFailed => self.there_before += 1,
+                result if result.burns_id() => self.done += 1,
+                _ => {
+                    self.differences += 1;
+                    eprintln!("shanraq: transfer {id}: it was refused, and now exists");
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Lets scheduled transfers run, and compares their results with the original ones.

@@ -338,7 +338,13 @@ fn a_test_restore_never_reaches_the_archive_and_neither_does_an_empty_ledger() {
     };
     serve("test").refuses(1, &["test restore"]);
     serve("unmounted").refuses(1, &["ARC-0012"]);
+    fs::rename(bank.path("archive"), bank.path("away")).expect("the store is down");
+    serve("unmounted").refuses(1, &["cannot check", "ARC-0001"]);
+    fs::rename(bank.path("away"), bank.path("archive")).expect("the store is back");
     assert!(!bank.path("unmounted").exists());
+    let test = bank.path("test").display().to_string();
+    bank.backup(&["create", "--dir", &test, "--to", &bank.url()])
+        .refuses(1, &["test restore"]);
     let node = Node::at(&bank.path("test"));
     assert_eq!(node.get("/v1/accounts/2")["credits_posted"], "111");
     assert!(crate::damage::snapshot(&bank.path("archive")) == before);
@@ -402,4 +408,28 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
         .0
     };
     assert_eq!((status(&kept), status(&leaked)), (200, 401));
+
+    // A revocation in the new timeline also counts when the old one is restored again.
+    let mut end = shanraq();
+    end.args(["key", "end", "--json", kept["id"].as_str().expect("an id")])
+        .env("SHANRAQ_ADDRESS", &node.address);
+    Said::of(end.env("SHANRAQ_KEY_FILE", bank.path("key"))).json();
+    drop(node);
+    let data = bank.path("new").display().to_string();
+    bank.backup(&["create", "--json", "--dir", &data, "--to", &bank.url()])
+        .json();
+    let lines = bank.backup(&["list", "--json", "--from", &bank.url()]).json();
+    bank.restore("again", &["--line", lines[0]["line"].as_str().expect("a name")])
+        .json();
+    let node = bank.serve("again");
+    assert_eq!(
+        node.request(
+            kept["key"].as_str().expect("a key"),
+            "GET",
+            "/v1/ledgers",
+            &Value::Null
+        )
+        .0,
+        401
+    );
 }

@@ -105,6 +105,7 @@ fn what_a_restore_left_out_is_booked_again_and_once() {
         "{done}"
     );
     assert_eq!(seen(&node), before);
+    assert_eq!(state(&node, "10"), "failed", "a refused transfer stays refused");
     let again = repeat().json();
     assert_eq!(
         (&again[0]["done"], &again[0]["refused"]),

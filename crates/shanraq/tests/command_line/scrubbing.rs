@@ -91,3 +91,21 @@ fn the_node_reports_keys_that_the_newest_bundle_lacks() {
     fs::write(newest.expect("a bundle"), b"damaged").expect("it can be written");
     missing_keys(2.0);
 }
+
+#[test]
+fn an_idle_node_reports_lag_while_its_store_is_gone_and_adds_nothing_to_another_ledgers() {
+    let (bank, other) = (bank(), Bank::lost());
+    let node = bank.serve("data");
+    eventually(|| metric(&node, "scrub_timestamp_seconds") > 0.0);
+    fs::rename(bank.path("archive"), bank.path("away")).expect("it can be moved");
+    eventually(|| metric(&node, "lag_seconds") > 2.0);
+
+    fs::rename(other.path("archive"), bank.path("archive")).expect("it can be moved");
+    eventually(|| {
+        fs::read_to_string(bank.path("log"))
+            .expect("a log")
+            .contains("ARC-0012")
+    });
+    assert!(metric(&node, "lag_seconds") > 2.0);
+    assert_eq!(fs::read_dir(bank.path("archive")).expect("an archive").count(), 1);
+}

@@ -142,14 +142,7 @@ fn what_keeps_a_drill_from_being_made_is_said_and_remembered() {
     assert!(!scratch(&bank));
 
     fs::write(&file, config).expect("a file");
-    let mut found = vec![bank.path("archive")];
-    let object = loop {
-        let path = found.pop().expect("there is an object");
-        match fs::read_dir(&path) {
-            Ok(entries) => found.extend(entries.map(|it| it.expect("an entry").path())),
-            Err(_) => break path,
-        }
-    };
+    let object = crate::damage::files(&bank.path("archive")).swap_remove(0);
     let mut bytes = fs::read(&object).expect("it can be read");
     *bytes.last_mut().expect("it has bytes") ^= 1;
     fs::write(&object, bytes).expect("it can be written");

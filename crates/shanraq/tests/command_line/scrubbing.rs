@@ -63,10 +63,11 @@ fn a_gap_that_cannot_be_repaired_counts_as_lag() {
 
 #[test]
 fn the_node_reports_keys_that_the_newest_bundle_lacks() {
-    let bank = bank();
+    let bank = Bank::new();
     let keys = bank.path("data/keys").display().to_string();
     let missing_keys = |expected: f64| {
         let node = bank.serve("data");
+        bank.wait_for_archive(&node);
         eventually(|| (metric(&node, "bundle_missing_keys") - expected).abs() < 0.5);
     };
     let keep = || {

@@ -324,7 +324,32 @@ fn copies(topology: &Topology) -> Vec<Alert> {
                 Ticket,
                 "5m",
                 "max(shanraq_archive_lag_seconds) > 900",
-                "For a quarter of an hour blocks have not reached the archive: they would be lost with the cluster",
+                "The archive lacks blocks that are over 15 minutes old. They would be lost with the cluster",
+                "archive",
+            ),
+            alert(
+                "ArchiveWasRepaired",
+                Ticket,
+                "0s",
+                // A repair right after a start can precede the first scrape.
+                "sum(increase(shanraq_archive_repaired_blocks_total[1h]) > 0 or (shanraq_archive_repaired_blocks_total > 0 unless shanraq_archive_repaired_blocks_total offset 1h))",
+                "Blocks were missing or damaged in the archive, and the writer has stored them again. Find out what damaged the store",
+                "archive",
+            ),
+            alert(
+                "ArchiveKeepsFailing",
+                Ticket,
+                "2h",
+                "sum(increase(shanraq_archive_failures_total[30m])) > 0 unless max(shanraq_archive_lag_seconds) > 900",
+                "Requests to the archive have kept failing for two hours, so it may not be checked or merged",
+                "archive",
+            ),
+            alert(
+                "RecoveryBundleIsOutdated",
+                Ticket,
+                "1h",
+                "max(shanraq_archive_bundle_missing_keys) > 0",
+                "The archive has no recovery bundle with all data keys in use. Without the key file, it could not be restored",
                 "archive",
             ),
             alert(

@@ -309,9 +309,42 @@ groups:
         keep_firing_for: 20s
         labels: { severity: ticket }
         annotations:
-          summary: 'For a quarter of an hour blocks have not reached the archive: they would be lost with the cluster'
+          summary: 'The archive lacks blocks that are over 15 minutes old. They would be lost with the cluster'
           runbook_url: "docs/runbooks/archive.md"
           cause_url: 'http://192.0.2.1:7482/alerts/ArchiveBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: ArchiveWasRepaired
+        expr: |-
+          (sum(increase(shanraq_archive_repaired_blocks_total[1h]) > 0 or (shanraq_archive_repaired_blocks_total > 0 unless shanraq_archive_repaired_blocks_total offset 1h)))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveWasRepaired", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Blocks were missing or damaged in the archive, and the writer has stored them again. Find out what damaged the store'
+          runbook_url: "docs/runbooks/archive.md"
+          cause_url: 'http://192.0.2.1:7482/alerts/ArchiveWasRepaired?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: ArchiveKeepsFailing
+        expr: |-
+          (sum(increase(shanraq_archive_failures_total[30m])) > 0 unless max(shanraq_archive_lag_seconds) > 900)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveKeepsFailing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+        for: 2h
+        keep_firing_for: 20s
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Requests to the archive have kept failing for two hours, so it may not be checked or merged'
+          runbook_url: "docs/runbooks/archive.md"
+          cause_url: 'http://192.0.2.1:7482/alerts/ArchiveKeepsFailing?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: RecoveryBundleIsOutdated
+        expr: |-
+          (max(shanraq_archive_bundle_missing_keys) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RecoveryBundleIsOutdated", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+        for: 1h
+        keep_firing_for: 20s
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The archive has no recovery bundle with all data keys in use. Without the key file, it could not be restored'
+          runbook_url: "docs/runbooks/archive.md"
+          cause_url: 'http://192.0.2.1:7482/alerts/RecoveryBundleIsOutdated?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: BackupIsOld
         expr: |-
           (time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800)

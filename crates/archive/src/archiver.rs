@@ -193,7 +193,7 @@ impl Archiver {
     /// the last upload started. Returns false if the previous record has vanished, which suggests that the archive was wiped or replaced.
     ///
     /// # Errors
-    /// [`ArchiveError::Store`].
+    /// [`ArchiveError::Store`], or [`ArchiveError::OtherLedger`] if the archive was replaced by another ledger's.
     pub fn record_completeness(&mut self, until: TimestampNs) -> Result<bool, ArchiveError> {
         let Some(Position {
             line: Some(line),
@@ -207,6 +207,9 @@ impl Archiver {
             Some(previous) => self.store.get_if_present(previous)?.is_some(),
             None => true,
         };
+        if !is_intact && self.refuses_other_ledgers {
+            self.store.require_no_other_ledger(Some(&line.ledger))?;
+        }
         self.record = Some(self.store.record_completeness(line, before, until)?);
         Ok(is_intact)
     }

@@ -340,7 +340,12 @@ impl Node {
     #[must_use]
     pub fn sealed_feed(&self, from: Height) -> SealedFeed {
         let shared = &self.inner.shared;
-        SealedFeed::new(shared.recent.clone(), shared.durable.subscribe(), from)
+        SealedFeed::new(
+            shared.recent.clone(),
+            self.blocks(),
+            shared.durable.subscribe(),
+            from,
+        )
     }
 
     /// Waits until every block up to that one is applied here. Cancel safe.

@@ -1,7 +1,7 @@
 //! The last blocks that became final here, in memory: as they were sealed, for those who follow this writer, and as they were
 //! supplied, for a follower's own feed. Owns: how many are kept, and the wait for the next one. Every block here is final.
 
-use journal::{Block, Entry};
+use journal::{Block, BlockReader, Entry};
 use ledger::{Account, CommandBody, EventMetadata, Height, Transfer};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -11,6 +11,8 @@ use tokio::sync::watch;
 const BYTES_MAX: usize = 32 << 20;
 /// The same as a number of blocks, since a small one costs more than its bytes.
 const BLOCKS_MAX: usize = 4_096;
+/// At the start of its term, a writer reads up to this many earlier blocks from the journal for a follower.
+const EARLIER_BLOCKS_MAX: u64 = 1_024;
 
 pub struct Recent<B> {
     kept: Mutex<Kept<B>>,
@@ -91,6 +93,7 @@ pub fn memory_bytes(block: &Block) -> usize {
 /// Sealed blocks in order, waiting for new ones.
 pub struct SealedFeed {
     recent: Arc<Recent<Arc<[u8]>>>,
+    journal: Arc<dyn BlockReader>,
     durable: watch::Receiver<Height>,
     next: Height,
 }
@@ -98,11 +101,13 @@ pub struct SealedFeed {
 impl SealedFeed {
     pub(crate) fn new(
         recent: Arc<Recent<Arc<[u8]>>>,
+        journal: Arc<dyn BlockReader>,
         durable: watch::Receiver<Height>,
         from: Height,
     ) -> Self {
         Self {
             recent,
+            journal,
             durable,
             next: Height(from.0.max(1)),
         }
@@ -113,9 +118,24 @@ impl SealedFeed {
     pub async fn next(&mut self) -> Option<Arc<[u8]>> {
         let height = self.next;
         self.durable.wait_for(|durable| *durable >= height).await.ok()?;
-        let block = self.recent.get(height)?;
+        let block = match self.recent.get(height) {
+            Some(block) => block,
+            None => self.read_earlier(height).await?,
+        };
         self.next = Height(height.0 + 1);
         Some(block)
+    }
+
+    /// The journal proves a block final only when some later term, or its own, has two blocks. Until this writer's term has, followers can
+    /// get the last blocks of earlier terms from nobody else.
+    async fn read_earlier(&self, height: Height) -> Option<Arc<[u8]>> {
+        let behind = self.durable.borrow().0 - height.0;
+        if self.recent.lock().blocks.len() > 1 || behind > EARLIER_BLOCKS_MAX {
+            return None;
+        }
+        let journal = self.journal.clone();
+        let read = tokio::task::spawn_blocking(move || journal.scan_sealed(height).next());
+        Some(read.await.ok()??.ok()?.bytes.into())
     }
 }
 

@@ -422,3 +422,17 @@ fn a_writer_whose_disk_is_full_leaves_writing_to_a_member_that_has_room() {
     pay_until_done(&other, 105..120);
     assert_eq!(other.credits_of_2(), "100");
 }
+
+#[test]
+fn a_follower_of_an_idle_writer_gets_the_last_blocks_of_earlier_terms() {
+    let (world, etcd) = (World::start(0), Servers::start(1));
+    world.serve("earlier").open_accounts();
+    drop(world.serve("earlier"));
+    let writer = world.serve_member_with_long_lease("a", &etcd.endpoints());
+    wait_for("it writes", || is_writer(&writer).then_some(()));
+    let follower = world.serve_member("b", &etcd.endpoints());
+    let height = |node: &Node| Some(status(node)?["height"].clone());
+    wait_for("the follower has every block", || {
+        (height(&follower)? == height(&writer)?).then_some(())
+    });
+}

@@ -51,7 +51,13 @@ async fn what_the_balancer_answers_itself_has_the_headers_of_a_nodes_answer() {
     };
     assert_eq!(headers, expected);
     let grpc = "content-type: application/grpc\r\n";
-    let (_, mut headers) = ask(scene.api, "/shanraq.v1.Ledger/Status", grpc).await;
+    // Until the health checks fail, HAProxy still tries the node and answers with a plain 503.
+    let mut headers = loop {
+        let (status, headers) = ask(scene.api, "/shanraq.v1.Ledger/Status", grpc).await;
+        if !status.contains(" 503 ") || Instant::now() > deadline {
+            break headers;
+        }
+    };
     assert_eq!(headers.remove("grpc-status").as_deref(), Some("14"));
     headers.retain(|name, _| expected.contains_key(name));
     assert_eq!(headers, expected);

@@ -274,7 +274,7 @@ fn normalized(text: &str) -> String {
     let lines = text
         .trim_start_matches('\u{feff}')
         .split(['\r', '\n'])
-        .map(str::trim);
+        .map(|line| line.trim_matches([' ', '\t']));
     lines
         .filter(|line| !line.is_empty())
         .flat_map(|line| [line, "\n"])
@@ -425,7 +425,8 @@ mod tests {
                 );
             }
         }
-        for length in 0..sound.len() {
+        // The last byte is a line ending, which may be missing.
+        for length in 0..sound.len() - 1 {
             FileSystem.replace(&path, &sound[..length]).unwrap();
             assert!(
                 KeyRing::from_file(&FileSystem, &path).is_err(),

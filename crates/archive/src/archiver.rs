@@ -39,6 +39,9 @@ struct Position {
     before: Head,
     /// `None` until it has been looked up.
     unmerged: Option<Unmerged>,
+    /// The blocks up to here were archived once and are lost. They are written as repair copies, because a small object could end up
+    /// behind the name of a damaged one.
+    lost_until: Height,
 }
 
 /// The result of an upload.
@@ -58,6 +61,7 @@ impl Position {
             line,
             before,
             unmerged: None,
+            lost_until: Height(0),
         }
     }
 }
@@ -162,7 +166,7 @@ impl Archiver {
                 .map_or_else(|| begin_line(blocks, &pack), Ok)?;
             let mut object = line.object(pack.first.height);
             // The name is taken, yet the archive still ends before it: that object is damaged.
-            if taken.take().is_some_and(|taken| taken == object) {
+            if taken.take().is_some_and(|taken| taken == object) || pack.first.height <= position.lost_until {
                 object = line.repair_object(pack.first.height, pack.last.height);
             }
             let bytes = pack.bytes.len() as u64;
@@ -181,6 +185,7 @@ impl Archiver {
                 unmerged: Some(self.count(&line, unmerged, bytes, pack.last.height)),
                 line: Some(line),
                 before: pack.last.as_head(),
+                lost_until: position.lost_until,
             };
         }
         let height = position.before.height;
@@ -246,14 +251,18 @@ impl Archiver {
             return Ok(nowhere);
         };
         let start = head_at(blocks, Height(line.first.0 - 1))?;
-        let end = self
-            .store
-            .extent(&line)?
-            .end
-            .filter(|end| end.height >= line.first);
+        let extent = self.store.extent(&line)?;
+        let end = extent.end.filter(|end| end.height >= line.first);
+        let lost_until = extent.height.min(blocks.head());
         Ok(match end {
-            None => Position::at(Some(line), start),
-            Some(end) if holds(blocks, &end)? => Position::at(Some(line), end),
+            None => Position {
+                lost_until,
+                ..Position::at(Some(line), start)
+            },
+            Some(end) if holds(blocks, &end)? => Position {
+                lost_until,
+                ..Position::at(Some(line), end)
+            },
             Some(_) => {
                 let catalog = Catalog::of_line(&self.store, &line)?;
                 let shared = self.shared(&catalog, &line, blocks)?.unwrap_or(start);

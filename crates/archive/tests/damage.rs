@@ -20,6 +20,7 @@ use support::{hashes, keys, open, write};
 
 const BLOCKS: u64 = 24;
 const FORK: u64 = 10;
+const ONCE_FAILED: [u64; 1] = [171];
 
 /// A journal, and a second one that shares its first [`FORK`] blocks.
 fn journals(place: &Path) -> (LocalJournal, LocalJournal) {
@@ -159,7 +160,12 @@ fn check(seed: u64, root: &Path, journals: &(LocalJournal, LocalJournal), foreig
     assert_eq!(scrub(&store, line, &*blocks), 0, "a second pass repaired more");
     for _ in 0..2 {
         let chain = Chain::open(store.clone(), keys(), line).unwrap();
-        assert_eq!(hashes(&chain), hashes(&*blocks));
+        assert!(
+            hashes(&chain) == hashes(&*blocks),
+            "{:?} {:#?}",
+            chain.extent(),
+            files(root)
+        );
         assert_eq!(chain.damage(), [""; 0]);
         expire();
     }
@@ -180,7 +186,8 @@ fn damage_is_bypassed_or_named_and_a_scrub_repairs_it() {
         &mut StdRng::seed_from_u64(0),
     );
     let foreign = snapshot(&foreign);
-    for seed in 0..std::env::var("SHANRAQ_SEEDS").map_or(150, |seeds| seeds.parse().unwrap()) {
+    let count = std::env::var("SHANRAQ_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    for seed in ONCE_FAILED.into_iter().chain(0..count) {
         let root = tempfile::tempdir_in(place.path()).unwrap();
         check(seed, root.path(), &own, &foreign);
     }

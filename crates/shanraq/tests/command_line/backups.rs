@@ -278,8 +278,11 @@ fn a_bundle_is_refused_unless_its_keys_open_the_whole_archive() {
         format!("{first}\n{}\n", key(2)),
         format!("{first}\n{}\n{}\n", key(2), key(3)),
     ] {
+        let account = 100 + keys.len();
         fs::write(bank.path("data/keys"), keys).expect("a rotated key file");
-        drop(bank.serve("data"));
+        // Only an acknowledged write makes sure that a block is sealed with the new key.
+        bank.serve("data")
+            .does(&format!("account create --id {account} --ledger 1 --code 1"));
     }
     let data = bank.path("data").display().to_string();
     bank.backup(&["create", "--json", "--dir", &data, "--to", &bank.url()])

@@ -122,6 +122,15 @@ impl PostgresReader {
         Ok(self.final_head.height())
     }
 
+    /// Whether the journal has no block at all. The head does not tell: it stays 0 until a term has two blocks.
+    ///
+    /// # Errors
+    /// [`PostgresError`].
+    pub fn is_empty(&self) -> Result<bool, PostgresError> {
+        let has_final_block = self.final_head.height() > Height(0);
+        Ok(!has_final_block && self.with_link(|link| visible(link, self.shard))?.is_none())
+    }
+
     /// Looks at the next server from now on: this one shows nothing new, which may be its own fault.
     pub fn look_elsewhere(&self) {
         self.left.fetch_add(1, Ordering::Relaxed);

@@ -10,8 +10,6 @@ use crate::surroundings::Surroundings;
 use anyhow::{Context, Result};
 use api::Listeners;
 use connect::{Secret, Token};
-use journal::BlockReader as _;
-use ledger::Height;
 use member::{Ended, Member, MemberOptions};
 use node::{Layout, STEPPED_DOWN_EXIT_CODE};
 use sentinel::{Appends, Sentinel, Unfit};
@@ -31,9 +29,7 @@ pub fn run(config: &Config, cluster: &ClusterConfig, log: LogLevel, json: bool) 
     let keys = serve::keys(&Layout::new(&node).keys, |any| {
         Ok(member::open_reader(&postgres, &any))
     })?;
-    require_own_archive(config, || {
-        Ok(member::open_reader(&postgres, &keys).head() == Height(0))
-    })?;
+    require_own_archive(config, || Ok(member::open_reader(&postgres, &keys).is_empty()?))?;
     let mut election = cluster.election()?;
     election.token = Token::Member(Secret::new(storage::member_proofs(&keys).swap_remove(0)));
     let options = MemberOptions {

@@ -148,7 +148,7 @@ fn is_empty(config: &Config) -> Result<bool> {
         return Ok(!data_directory::holds_ledger(&config.node.directory)?);
     };
     let options = postgres.options()?;
-    Ok(PostgresReader::open(options.connect, options.shard, placeholder_keys())?.head() == Height(0))
+    Ok(PostgresReader::open(options.connect, options.shard, placeholder_keys())?.is_empty()?)
 }
 
 /// Keys for a reader that only asks how far a journal goes, and so decrypts nothing.

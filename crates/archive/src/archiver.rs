@@ -253,22 +253,17 @@ impl Archiver {
         let start = head_at(blocks, Height(line.first.0 - 1))?;
         let extent = self.store.extent(&line)?;
         let end = extent.end.filter(|end| end.height >= line.first);
-        let lost_until = extent.height.min(blocks.head());
-        Ok(match end {
-            None => Position {
-                lost_until,
-                ..Position::at(Some(line), start)
-            },
-            Some(end) if holds(blocks, &end)? => Position {
-                lost_until,
-                ..Position::at(Some(line), end)
-            },
-            Some(_) => {
-                let catalog = Catalog::of_line(&self.store, &line)?;
-                let shared = self.shared(&catalog, &line, blocks)?.unwrap_or(start);
-                let is_damage = self.ends_with_foreign_object(&catalog, &shared)?;
-                Position::at(is_damage.then_some(line), shared)
-            }
+        if let Some(end) = end
+            && !holds(blocks, &end)?
+        {
+            let catalog = Catalog::of_line(&self.store, &line)?;
+            let shared = self.shared(&catalog, &line, blocks)?.unwrap_or(start);
+            let is_damage = self.ends_with_foreign_object(&catalog, &shared)?;
+            return Ok(Position::at(is_damage.then_some(line), shared));
+        }
+        Ok(Position {
+            lost_until: extent.height.min(blocks.head()),
+            ..Position::at(Some(line), end.unwrap_or(start))
         })
     }
 

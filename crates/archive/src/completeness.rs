@@ -75,10 +75,6 @@ impl Store {
         Ok(None)
     }
 
-    pub(crate) fn has_completeness_records(&self, line: &Line) -> Result<bool, ArchiveError> {
-        Ok(!self.records(line, 1)?.is_empty())
-    }
-
     /// Up to `limit` records with their object names, newest first. Their content is not checked.
     pub(crate) fn records(
         &self,

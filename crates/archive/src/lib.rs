@@ -14,6 +14,7 @@ mod error;
 mod expiry;
 mod kit;
 mod line;
+mod lineage;
 mod merged;
 mod overlay;
 mod pace;

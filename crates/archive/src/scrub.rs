@@ -74,20 +74,17 @@ impl Scrubber<'_> {
     }
 
     fn pass(&mut self, until: Height) -> Result<(), Interrupted> {
-        let catalog = self
-            .store
-            .lineage(self.line, &self.store.lines(&self.line.ledger)?)?;
-        let plan = &catalog.plan()[..catalog.plan().partition_point(|piece| piece.first <= until)];
+        let (store, line) = (self.store, self.line);
+        let list = || store.lineage(line, &store.lines(&line.ledger)?);
+        let mut catalog = list()?;
         // Gaps that the names alone show come first, because reading everything can take hours.
-        let mut next = Height(1);
-        for piece in plan {
-            self.repair(next, Height(piece.first.0 - 1))?;
-            next = next.max(Height(piece.last.0.saturating_add(1)));
+        let gaps = visible_gaps(catalog.plan(), until);
+        for (first, last) in &gaps {
+            self.repair(*first, *last)?;
         }
-        self.repair(next, until)?;
-        let catalog = self
-            .store
-            .lineage(self.line, &self.store.lines(&self.line.ledger)?)?;
+        if !gaps.is_empty() {
+            catalog = list()?;
+        }
         self.read_all(catalog.plan(), until)
     }
 
@@ -181,4 +178,16 @@ impl Scrubber<'_> {
             ControlFlow::Break(()) => Err(Interrupted::Stopped),
         }
     }
+}
+
+/// The first and last block of each range up to `until` that no object's name accounts for.
+fn visible_gaps(plan: &[Piece], until: Height) -> Vec<(Height, Height)> {
+    let (mut gaps, mut next) = (Vec::new(), Height(1));
+    for piece in plan.iter().take_while(|piece| piece.first <= until) {
+        gaps.push((next, Height(piece.first.0 - 1)));
+        next = next.max(Height(piece.last.0.saturating_add(1)));
+    }
+    gaps.push((next, until));
+    gaps.retain(|(first, last)| first <= last);
+    gaps
 }

@@ -86,7 +86,7 @@ pub fn addresses(local: &Local) -> Vec<(String, &'static str, String)> {
 }
 
 /// The address that `public_url` names at `localhost`, if it does and no program of the cluster listens there. Browsers
-/// accept passkeys only under a name, so whoever runs the cluster forwards this address to the [`api_addresses`].
+/// accept passkeys only under a name, so the supervisor forwards this address to the [`api_addresses`].
 pub fn localhost_address(local: &Local) -> Option<SocketAddr> {
     let topology = local.topology();
     let (_, port) = topology.public_url.as_ref()?.split_once("://localhost:")?;

@@ -188,6 +188,17 @@ impl Remote {
         })?;
         Ok(page.transfers)
     }
+
+    /// What became of each transfer id, in order.
+    pub fn transfer_states(&mut self, ids: &[u128]) -> Result<Vec<proto::TransferState>> {
+        let request = proto::LookupRequest {
+            ids: ids.iter().map(|id| (*id).into()).collect(),
+        };
+        let reply = self.call(request, async |client, request| {
+            client.transfer_states(request).await
+        })?;
+        Ok(reply.states)
+    }
 }
 
 #[cfg(test)]

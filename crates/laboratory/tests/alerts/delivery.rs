@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use topology::processes::{Manager, spec};
 use topology::{Host, ProcessKind, Receiver, Role, Secrets, Severity, TlsMode, Topology, at, render};
 
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 struct Running(Child);
 
@@ -73,9 +73,9 @@ fn receive(webhook: &TcpListener) -> Option<String> {
 }
 
 fn wait(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !is_so() {
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        assert!(Instant::now() < deadline, "not within {TIMEOUT:?}: {what}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -107,7 +107,7 @@ fn two_monitors_notify_once_and_only_its_own_receiver_gets_the_heartbeat() {
                 .unwrap()
                 .unwrap(),
         ),
-        ..Options::new(PATIENCE)
+        ..Options::new(TIMEOUT)
     };
     let call = |host: &Host, path: &str, question: Question<'_>| {
         let answer = ask(

@@ -172,17 +172,15 @@ fn wire_ids(ids: &[u128]) -> Vec<proto::Uint128> {
     ids.iter().map(|id| (*id).into()).collect()
 }
 
-fn result_name(code: i32) -> Option<&'static str> {
+/// The name of a result code on the wire, if this version knows it.
+pub fn result_name(code: i32) -> Option<&'static str> {
     let code = u16::try_from(code).ok()?;
     CreateTransferResult::from_code(code).map(CreateTransferResult::name)
 }
 
 /// Says what became of each id; whether all of them were used.
 fn states(remote: &mut Remote, ids: &[u128], json: bool) -> Result<bool> {
-    let request = proto::LookupRequest { ids: wire_ids(ids) };
-    let reply = remote.call(request, async |client, request| {
-        client.transfer_states(request).await
-    })?;
+    let states = remote.transfer_states(ids)?;
     let value = |wire: &proto::TransferState| {
         let mut value = json!({ "id": convert::number(wire.id).to_string() });
         value["state"] = json!(match wire.state() {
@@ -201,7 +199,7 @@ fn states(remote: &mut Remote, ids: &[u128], json: bool) -> Result<bool> {
         }
         value
     };
-    let values: Vec<Value> = reply.states.iter().map(value).collect();
+    let values: Vec<Value> = states.iter().map(value).collect();
     output::print(&values, json)?;
     Ok(values.iter().all(|value| value["state"] != "unused"))
 }

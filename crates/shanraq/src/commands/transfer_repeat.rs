@@ -3,6 +3,7 @@
 //! The replay runs later than the original, so it cannot rely on the clock. It sends a scheduled transfer at the place in the list where it
 //! was executed, and voids a hold where it expired.
 
+use super::transfer::result_name;
 use crate::output;
 use crate::remote::Remote;
 use crate::replay_list::{ReplayList, Request, id_of};
@@ -150,7 +151,7 @@ impl Repeated {
         }
         let ids: Vec<u128> = executed.iter().map(|(id, _)| *id).collect();
         let deferred: Vec<_> = ids.iter().filter_map(|id| self.deferred.remove(id)).collect();
-        let before = states(remote, &ids)?;
+        let before = remote.transfer_states(&ids)?;
         let used: HashSet<u128> = ids
             .iter()
             .zip(&before)
@@ -161,21 +162,18 @@ impl Repeated {
         self.there_before += known.len() as u64;
         self.create_transfers(remote, new)?;
         let deadline = Instant::now() + EXECUTION_TIMEOUT;
-        let mut after = states(remote, &ids)?;
+        let mut after = remote.transfer_states(&ids)?;
         while after.iter().any(|it| it.state() == State::Scheduled) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(10));
-            after = states(remote, &ids)?;
+            after = remote.transfer_states(&ids)?;
         }
         for ((id, original), state) in executed.iter().zip(&after) {
-            let reason = u16::try_from(state.reason)
-                .ok()
-                .and_then(CreateTransferResult::from_code);
             let result = match state.state() {
                 // Its line was deleted from the list, or its refusal has been reported.
                 State::Unspecified => continue,
                 State::Scheduled => "still scheduled",
                 State::Applied => CREATED,
-                State::Failed => reason.map_or("failed", CreateTransferResult::name),
+                State::Failed => result_name(state.reason).unwrap_or("failed"),
             };
             if (result == CREATED) != (original == CREATED) || state.state() == State::Scheduled {
                 self.differences += 1;
@@ -193,7 +191,7 @@ impl Repeated {
         if holds.is_empty() {
             return Ok(());
         }
-        let states = states(remote, holds)?;
+        let states = remote.transfer_states(holds)?;
         let placed = holds
             .iter()
             .zip(&states)
@@ -334,16 +332,6 @@ fn submit(remote: &mut Remote, transfers: Vec<proto::Transfer>) -> Result<Vec<Tr
         .iter()
         .map(|result| Ok(convert::result_from_wire(result)?))
         .collect()
-}
-
-fn states(remote: &mut Remote, ids: &[u128]) -> Result<Vec<proto::TransferState>> {
-    let request = proto::LookupRequest {
-        ids: ids.iter().map(|id| (*id).into()).collect(),
-    };
-    let reply = remote.call(request, async |client, request| {
-        client.transfer_states(request).await
-    })?;
-    Ok(reply.states)
 }
 
 const CREATED: &str = CreateTransferResult::Created.name();

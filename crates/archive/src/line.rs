@@ -215,6 +215,7 @@ impl Store {
         let recorded = newest.iter().chain(&complete).map(|record| record.height);
         let mut height = recorded.fold(copied, Height::max);
         let mut end: Option<Head> = None;
+        let mut is_covered = false;
         let is_replaced = |first| {
             copy.as_ref()
                 .is_some_and(|copy| copy.is_repair && first <= copy.last)
@@ -225,7 +226,8 @@ impl Store {
         {
             let (content, damage) = self.load(&line.piece(first, Height(u64::MAX), bytes))?;
             end = content.last().map(Header::as_head);
-            if first > copied {
+            is_covered = first <= copied;
+            if !is_covered {
                 let damaged = damage.and_then(|damage| match damage {
                     ArchiveError::Damaged { height, .. } => Some(height),
                     _ => None,
@@ -233,8 +235,10 @@ impl Store {
                 height = height.max(damaged.unwrap_or(first));
             }
         }
-        if let Some(copy) = copy.filter(|copy| end.is_none_or(|end| end.height < copy.last)) {
+        if let Some(copy) = copy.filter(|copy| is_covered || end.is_none_or(|end| end.height < copy.last)) {
             let last = self.load(&copy)?.0.last().map(Header::as_head);
+            // Readers prefer a whole copy to the small objects that it covers, so it also decides where the timeline ends.
+            end = end.filter(|_| last.is_none_or(|last| last.height < copy.last));
             end = end.into_iter().chain(last).max_by_key(|end| end.height);
         }
         if end.is_none() && height > Height(0) {

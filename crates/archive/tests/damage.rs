@@ -20,7 +20,7 @@ use support::{hashes, keys, open, write};
 
 const BLOCKS: u64 = 24;
 const FORK: u64 = 10;
-const ONCE_FAILED: [u64; 1] = [171];
+const ONCE_FAILED: [u64; 2] = [171, 601];
 
 /// A journal, and a second one that shares its first [`FORK`] blocks.
 fn journals(place: &Path) -> (LocalJournal, LocalJournal) {

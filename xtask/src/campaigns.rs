@@ -239,7 +239,6 @@ pub fn campaign(options: &CampaignOptions) -> Result<()> {
         println!("kernel    {}", kernel.shown());
     }
     run(&mut command)
-        .context("this check makes networks and gives files to other users, so it must be run by root")
 }
 
 /// Makes every fault on a cluster, and looks whether its alert comes in time and goes again.
@@ -266,7 +265,6 @@ pub fn alerts(options: &AlertsOptions) -> Result<()> {
     }
     let _kernel = Kernel::tune()?;
     run(&mut command)
-        .context("this check makes networks and gives files to other users, so it must be run by root")
 }
 
 /// Memory that the fuzzers may address; a reader that takes more dies, and its input is left behind.

@@ -81,6 +81,15 @@ pub enum ApiError {
     /// What a path names by its id does not exist.
     #[error("the {0} does not exist")]
     NotFound(&'static str),
+    /// The transfer is on the schedule, so it cannot be read as an applied one yet.
+    #[error("the transfer is scheduled and has not been applied yet; do not send it again under a new id")]
+    Scheduled {
+        /// Its due time.
+        not_before: ledger::TimestampNs,
+    },
+    /// The holder that the request names has lost its import locks. Nothing was done.
+    #[error("the import lost its locks; nothing was done")]
+    LockLost,
     /// The postings make no transaction.
     #[error("{0}")]
     NoTransaction(String),
@@ -241,6 +250,8 @@ impl ApiError {
             Self::TooManyLogins { .. } => kind("API-0025", "too-many-logins", "Too many logins have failed", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
             Self::KeptOff { .. } => kind("API-0022", "kept-off", "Too much of this looked like guessing", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
             Self::WantsTls => kind("API-0020", "wants-tls", "This port speaks TLS only", S::BAD_REQUEST, Code::FailedPrecondition),
+            Self::LockLost => kind(wire::LOCK_LOST, "lock-lost", "The import lost its locks", S::CONFLICT, Code::Aborted),
+            Self::Scheduled { .. } => kind("API-0016", "not-found", "The transfer is scheduled", S::NOT_FOUND, Code::NotFound),
             Self::NotFound(_) => kind("API-0016", "not-found", "It does not exist", S::NOT_FOUND, Code::NotFound),
         }
     }
@@ -323,6 +334,10 @@ struct Problem<'a> {
     column: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after_ms: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_before: Option<String>,
     outcome: &'static str,
 }
 
@@ -340,6 +355,8 @@ impl ApiError {
             header: None,
             line: None,
             column: None,
+            state: None,
+            not_before: None,
             retry_after_ms: self.retry_after_ms(),
             outcome: if self.is_unknown() {
                 "unknown"
@@ -353,6 +370,10 @@ impl ApiError {
                 Place::Parameter(text) => problem.parameter = Some(text),
                 Place::Header(text) => problem.header = Some(text),
             },
+            Self::Scheduled { not_before } => {
+                problem.state = Some("scheduled");
+                problem.not_before = Some(not_before.0.to_string());
+            }
             Self::KeyTaken => problem.header = Some(IDEMPOTENCY_KEY),
             Self::Syntax { line, column, .. } => {
                 problem.line = Some(*line);
@@ -441,6 +462,7 @@ impl From<SubmitError> for ApiError {
                 retry_after: READ_RETRY,
             },
             SubmitError::KeyTaken => Self::KeyTaken,
+            SubmitError::LockLost => Self::LockLost,
             SubmitError::NotAdmitted => Self::Credentials("a key is needed, or yours has ended"),
             SubmitError::Invalid(detail) => Self::field(Place::Pointer(String::new()), detail),
         }
@@ -505,6 +527,7 @@ mod tests {
             ApiError::Lost,
             ApiError::Fault,
             ApiError::KeyTaken,
+            ApiError::LockLost,
             ApiError::NotFound("transfer"),
             ApiError::NotInForce,
             ApiError::Credentials("a key is needed"),
@@ -552,6 +575,7 @@ mod tests {
             "API-0013 504 DeadlineExceeded urn:shanraq:problem:outcome-unknown",
             "API-0014 500 Internal urn:shanraq:problem:fault",
             "API-0015 422 FailedPrecondition urn:shanraq:problem:idempotency-key-taken",
+            "API-0029 409 Aborted urn:shanraq:problem:lock-lost",
             "API-0016 404 NotFound urn:shanraq:problem:not-found",
             "API-0017 422 FailedPrecondition urn:shanraq:problem:not-in-force",
             "API-0018 401 Unauthenticated urn:shanraq:problem:unauthenticated",

@@ -236,7 +236,7 @@ const CONDITIONS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 61] = [
+pub(crate) static OPERATIONS: [Operation; 62] = [
     Operation::of(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state().audited()
         .rest(Rest::new("POST", "/v1/accounts", || post(handlers::create_accounts), Schema("AccountResults"))
@@ -252,6 +252,9 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
         .rest(Rest::new("POST", "/v1/transfers/cancel", || post(schedule::cancel), Schema("CancelResults"))
             .takes("Lookup"))
         .grpc("CancelTransfers"),
+    Operation::new(Writer, Post, "lockImports", "Take, renew or release the locks that keep two imports from paying the same payments.")
+        .on(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .grpc("LockImports"),
     Operation::new(Writer, Post, "createTransaction", "Move money between any number of accounts, all or nothing.")
         .on(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
         .rest(Rest::new("POST", "/v1/transactions", || post(handlers::create_transaction), Schema("TransactionResult"))
@@ -300,8 +303,7 @@ pub(crate) static OPERATIONS: [Operation; 61] = [
         .rest(Rest::new("POST", "/v1/transfers/states", || post(schedule::states), Schema("TransferStates"))
             .takes("Lookup"))
         .grpc("TransferStates"),
-    Operation::new(Reader, ReadBooks, "scheduledTransfers", "Transfers on the schedule, the first due first.")
-        .on(ACCOUNTS_AND_TRANSFERS)
+    Operation::of(Reader, action::SCHEDULED_TRANSFERS, "Transfers on the schedule, the first due first.")
         .rest(Rest::new("GET", "/v1/transfers/scheduled", || get(schedule::scheduled), Schema("ScheduledTransferPage"))
             .parameters(&["OfAccount", "Limit", "SchedulePage"]))
         .grpc("ScheduledTransfers"),

@@ -154,3 +154,6 @@ pub const LOOKUP_TRANSFERS: Action = Action::new(Permission::ReadBooks, "lookupT
 /// Its prohibitions also apply to any other query for the transfers of one account.
 pub const GET_ACCOUNT_TRANSFERS: Action =
     Action::new(Permission::ReadBooks, "getAccountTransfers").on(ACCOUNTS_AND_TRANSFERS);
+/// An import must be able to read the schedule, as well as the history.
+pub const SCHEDULED_TRANSFERS: Action =
+    Action::new(Permission::ReadBooks, "scheduledTransfers").on(ACCOUNTS_AND_TRANSFERS);

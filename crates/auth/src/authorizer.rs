@@ -12,7 +12,7 @@ use access::{Access, Actor, ActorKind, Key};
 use arc_swap::ArcSwapOption;
 use ledger::{ActorId, TimestampNs};
 use node::SystemClock;
-use policy::{Environment, Evaluator, Event, Policies, Target, Verdict};
+use policy::{Environment, Evaluator, Event, Known, Policies, Target, Verdict};
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
@@ -53,6 +53,14 @@ impl Permissions {
             Self::All => true,
             Self::Probe => event.ledger == PROBED_LEDGER.0,
             Self::Some(evaluator) => evaluator.allows(event),
+        }
+    }
+
+    /// See [`Evaluator::allows_all`].
+    pub(crate) fn allows_all(&self, event: &Event, known: Known) -> bool {
+        match self {
+            Self::Some(evaluator) => evaluator.allows_all(event, known),
+            _ => self.allows(event),
         }
     }
 

@@ -4,10 +4,12 @@ mod accounts;
 mod effects;
 mod feed;
 mod idempotency;
+mod imports;
 mod read_filter;
 mod reads;
-mod resealed;
 mod results;
+mod retried_chains;
+mod retried_metadata;
 mod schedule;
 mod writes;
 

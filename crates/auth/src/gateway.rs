@@ -164,6 +164,14 @@ impl Gateway {
         Ok(())
     }
 
+    /// The same, but a cluster carries on under its active version.
+    pub(crate) fn prefer_rules(&self, version: u32) -> Result<(), AuthError> {
+        match self.require_rules(version) {
+            Err(AuthError::NotInForce) => Ok(()),
+            other => other,
+        }
+    }
+
     /// Queues a request that has been authorized. The journal records `actor` as its sender.
     pub(crate) fn enqueue(
         &self,
@@ -178,7 +186,7 @@ impl Gateway {
             body,
             deadline: Some(request.deadline),
         };
-        let has_any = preconditions.marks.is_some() || preconditions.can_be_outdated();
+        let has_any = preconditions != Preconditions::default();
         Ok(self
             .node
             .submit_for(share, queued, has_any.then_some(preconditions))?)

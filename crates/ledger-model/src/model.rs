@@ -58,6 +58,8 @@ pub struct Model {
     pub burnt: HashMap<TransferId, Option<CreateTransferResult>>,
     /// Whether it follows rules version 2, which knows scheduled transfers.
     pub knows_schedules: bool,
+    /// Whether it follows rules version 4, which applies transfers with the same due time in the order accepted.
+    pub keeps_acceptance_order: bool,
     /// Transfers that wait for their moment, by it and by id.
     pub scheduled: BTreeMap<(TimestampNs, TransferId), ScheduledTransfer>,
     /// Ledgers that were described.
@@ -423,11 +425,14 @@ impl Model {
     #[must_use]
     pub fn due_transfers(&self, now: TimestampNs, limit: usize) -> Events<Transfer> {
         let mut due = Events::default();
-        let all = self
-            .scheduled
-            .values()
-            .take_while(|waiting| waiting.transfer.timestamp <= now);
-        for (index, waiting) in all.take(limit).enumerate() {
+        let all = self.scheduled.values();
+        let mut all: Vec<_> = all
+            .take_while(|waiting| waiting.transfer.timestamp <= now)
+            .collect();
+        if self.keeps_acceptance_order {
+            all.sort_by_key(|waiting| (waiting.transfer.timestamp, waiting.accepted));
+        }
+        for (index, waiting) in all.into_iter().take(limit).enumerate() {
             due.events.push(waiting.transfer);
             due.metadata
                 .extend(waiting.metadata.clone().map(|sealed| EventMetadata {

@@ -48,13 +48,16 @@ pub use types::*;
 pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest version of the rules. The one in force is written into every block, and old blocks replay under the old rules.
-pub const RULES_VERSION: u32 = 3;
+pub const RULES_VERSION: u32 = 4;
 
 /// The version that adds scheduled transfers, and why an id failed.
 pub const SCHEDULED_SINCE: u32 = 2;
 
 /// The version that adds entries for those who may use the ledger. The ledger itself has no new rule by it.
 pub const ACCESS_SINCE: u32 = 3;
+
+/// The version from which scheduled transfers with the same due time are applied in the order accepted, instead of by id.
+pub const ACCEPTANCE_ORDER_SINCE: u32 = 4;
 
 /// The most events that one request may hold.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;

@@ -1,6 +1,6 @@
 //! What waits for its time (pure): open pending transfers, and scheduled ones. Owns: which wait, by id and by when they are due.
 //!
-//! Must not: know rules. Invariant: slots are never visible, only ids and the order of (due, id) are.
+//! Must not: know rules. Invariant: slots are never visible, only ids and the order of (due, rank, id) are.
 
 use crate::cow::{CowChunks, SharedChunks};
 use crate::hash::IdHasher;
@@ -25,6 +25,11 @@ pub(crate) trait Timed: Clone + Default {
 
     /// When something is to be done with it; `None`: never.
     fn due(&self) -> Option<TimestampNs>;
+
+    /// Orders items with the same due time, once [`Waiting::order_by_rank`] was called.
+    fn rank(&self) -> u64 {
+        0
+    }
 }
 
 impl Timed for Open {
@@ -60,7 +65,8 @@ pub(crate) struct Waiting<T> {
     slots: CowChunks<T>,
     free: Vec<u32>,
     index: HashTable<u32>,
-    due: BTreeSet<(TimestampNs, TransferId)>,
+    due: BTreeSet<(TimestampNs, u64, TransferId)>,
+    is_ranked: bool,
     hasher: IdHasher,
 }
 
@@ -71,8 +77,22 @@ impl<T: Timed> Waiting<T> {
             free: Vec::new(),
             index: HashTable::new(),
             due: BTreeSet::new(),
+            is_ranked: false,
             hasher,
         }
+    }
+
+    /// From now on, items with the same due time are ordered by rank. This includes those that are already waiting.
+    pub(crate) fn order_by_rank(&mut self) {
+        if !std::mem::replace(&mut self.is_ranked, true) {
+            self.due = self.iter().filter_map(|item| self.due_key(item)).collect();
+        }
+    }
+
+    #[inline]
+    fn due_key(&self, item: &T) -> Option<(TimestampNs, u64, TransferId)> {
+        let rank = if self.is_ranked { item.rank() } else { 0 };
+        Some((item.due()?, rank, item.id()))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -93,7 +113,7 @@ impl<T: Timed> Waiting<T> {
 
     /// The id must not be in it yet.
     pub(crate) fn insert(&mut self, item: T) {
-        let (id, due) = (item.id(), item.due());
+        let (id, due) = (item.id(), self.due_key(&item));
         let slot = match self.free.pop() {
             Some(slot) => {
                 *self.slots.get_mut(slot as usize) = item;
@@ -106,7 +126,7 @@ impl<T: Timed> Waiting<T> {
             hasher.hash(slots.get(other as usize).id().0)
         });
         if let Some(due) = due {
-            self.due.insert((due, id));
+            self.due.insert(due);
         }
     }
 
@@ -121,31 +141,34 @@ impl<T: Timed> Waiting<T> {
         let (slot, _) = entry.remove();
         let item = std::mem::take(self.slots.get_mut(slot as usize));
         self.free.push(slot);
-        if let Some(due) = item.due() {
-            self.due.remove(&(due, id));
+        if let Some(due) = self.due_key(&item) {
+            self.due.remove(&due);
         }
         Some(item)
     }
 
     /// One of those that are ever due.
     pub(crate) fn any(&self) -> Option<TransferId> {
-        self.due.first().map(|&(_, id)| id)
+        self.due.first().map(|&(.., id)| id)
     }
 
     /// When the first is due.
     pub(crate) fn next_due(&self) -> Option<TimestampNs> {
-        self.due.first().map(|&(due, _)| due)
+        self.due.first().map(|&(due, ..)| due)
     }
 
     /// The one that has been due the longest at that time.
     pub(crate) fn first_due(&self, at: TimestampNs) -> Option<TransferId> {
-        self.due.first().filter(|&&(due, _)| due <= at).map(|&(_, id)| id)
+        self.due
+            .first()
+            .filter(|&&(due, ..)| due <= at)
+            .map(|&(.., id)| id)
     }
 
     /// Those that are due at that time, the longest first.
     pub(crate) fn all_due(&self, at: TimestampNs) -> impl Iterator<Item = &T> {
-        let due = self.due.range(..=(at, TransferId(u128::MAX)));
-        due.filter_map(|&(_, id)| self.get(id))
+        let due = self.due.range(..=(at, u64::MAX, TransferId(u128::MAX)));
+        due.filter_map(|&(.., id)| self.get(id))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {

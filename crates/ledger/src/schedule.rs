@@ -30,6 +30,10 @@ impl Timed for ScheduledTransfer {
     fn due(&self) -> Option<TimestampNs> {
         Some(self.transfer.timestamp)
     }
+
+    fn rank(&self) -> u64 {
+        self.accepted.0
+    }
 }
 
 impl Ledger {
@@ -160,7 +164,8 @@ impl Ledger {
         self.scheduled.next_due()
     }
 
-    /// What an `ApplyScheduled` at that time holds: what is due by moment and id, at most `limit`. Empty when nothing is.
+    /// What an `ApplyScheduled` at that time holds: at most `limit` due transfers, by due time and then in the order accepted
+    /// (by id before [`crate::ACCEPTANCE_ORDER_SINCE`]).
     #[must_use]
     pub fn due_transfers(&self, now: TimestampNs, limit: usize) -> Events<Transfer> {
         let mut due = Events::default();

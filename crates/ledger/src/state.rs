@@ -141,6 +141,9 @@ impl Ledger {
             self.rules
         );
         self.rules = version;
+        if version >= crate::ACCEPTANCE_ORDER_SINCE {
+            self.scheduled.order_by_rank();
+        }
     }
 
     /// Of the last event of any kind; 0 before the first.

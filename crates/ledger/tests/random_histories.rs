@@ -27,11 +27,13 @@ impl Run {
     fn new(seed: u64, shape: Shape) -> Self {
         // Half of them under the rules that know schedules.
         let knows_schedules = seed / 4 % 2 == 1;
+        let keeps_acceptance_order = knows_schedules && seed / 8 % 2 == 0;
         let mut run = Self {
             seed,
             generator: Generator::new(seed, shape),
             model: Model {
                 knows_schedules,
+                keeps_acceptance_order,
                 ..Model::default()
             },
             ledger: Ledger::with_hash_seed(seed),
@@ -43,7 +45,8 @@ impl Run {
         };
         run.ledger.set_generation_rows_min(3);
         if knows_schedules {
-            run.ledger.follow_rules(2);
+            run.ledger
+                .follow_rules(if keeps_acceptance_order { 4 } else { 2 });
         }
         run.take_checkpoint();
         run
@@ -133,6 +136,10 @@ impl Run {
         // Another secret for the tables: it may influence nothing.
         let secret = self.generator.below(u64::MAX);
         self.ledger = Ledger::restore_with_hash_seed(bytes, secret).expect("our own bytes are restored");
+        // The ledger's snapshot does not record rules after version 2; the state's snapshot around it does.
+        if self.model.keeps_acceptance_order {
+            self.ledger.follow_rules(4);
+        }
         self.ledger.set_generation_rows_min(3);
     }
 

@@ -34,6 +34,10 @@ pub enum RequestBody {
     ChangeAccess(Vec<Change>),
     /// Follow later rules; whoever asks knows that every program that reads the journal knows them.
     ActivateRules(u32),
+    /// Take or release import locks. The reply leaves once everything that earlier holders wrote is final.
+    LockImports(crate::LockRequest),
+    /// Tell the node that the holder of import locks is alive.
+    RenewImportLocks(u128),
 }
 
 impl RequestBody {
@@ -43,7 +47,10 @@ impl RequestBody {
         match self {
             Self::CreateAccounts(events) => events.events.len(),
             Self::CreateTransfers(events) => events.events.len(),
-            Self::DescribeLedger(_) | Self::ActivateRules(_) => 1,
+            Self::DescribeLedger(_)
+            | Self::ActivateRules(_)
+            | Self::LockImports(_)
+            | Self::RenewImportLocks(_) => 1,
             Self::CancelScheduled(ids) => ids.len(),
             Self::ChangeAccess(changes) => changes.len(),
         }
@@ -74,6 +81,8 @@ pub enum Reply {
     Access(ChangeResult),
     /// The version of the rules in force.
     Activated(u32),
+    /// Whether the holder has the import locks.
+    Locked(bool),
 }
 
 /// Why there is no answer.
@@ -109,6 +118,9 @@ pub enum SubmitError {
     /// The idempotency key stands for another request. Nothing was done.
     #[error("the idempotency key stands for another request; nothing was done")]
     KeyTaken,
+    /// The request's holder no longer has its import locks. Nothing was done.
+    #[error("the import lost its locks; nothing was done")]
+    LockLost,
     /// One of the request's [`crate::Preconditions`] no longer holds. Nothing was done.
     #[error("the state changed after the request was authorized; nothing was done")]
     Outdated,

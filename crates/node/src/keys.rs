@@ -49,7 +49,11 @@ pub fn is_known(reply: &Reply) -> bool {
             );
             is_stored || reply.result.burns_id()
         }),
-        Reply::Described(_) | Reply::Cancelled(_) | Reply::Access(_) | Reply::Activated(_) => true,
+        Reply::Described(_)
+        | Reply::Cancelled(_)
+        | Reply::Access(_)
+        | Reply::Activated(_)
+        | Reply::Locked(_) => true,
     }
 }
 

@@ -72,7 +72,8 @@ impl Metrics {
             crate::Reply::Described(_)
             | crate::Reply::Cancelled(_)
             | crate::Reply::Access(_)
-            | crate::Reply::Activated(_) => {}
+            | crate::Reply::Activated(_)
+            | crate::Reply::Locked(_) => {}
         }
     }
 

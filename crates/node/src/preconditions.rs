@@ -12,6 +12,8 @@ use state::State;
 pub struct Preconditions {
     /// The request's idempotency key must be unused, or stand for this very request.
     pub marks: Option<KeyMarks>,
+    /// This holder must still have its import locks.
+    pub import_lock: Option<u128>,
     /// Users, keys and policies must be at this revision.
     pub access_revision: Option<u64>,
     /// These accounts must not exist.

@@ -4,7 +4,7 @@ use crate::answer::ReplySender;
 use crate::{Reply, SubmitError};
 use ledger::{
     Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, Ledger, LedgerDescription, LedgerId,
-    Snapshot, TimestampNs, Transfer, TransferId,
+    ScheduledTransfer, Snapshot, TimestampNs, TransferId,
 };
 use tokio::sync::oneshot;
 
@@ -25,7 +25,7 @@ pub enum Read {
     Numbers(Vec<AccountNumber>, oneshot::Sender<Vec<FoundAccount>>),
     Whole(oneshot::Sender<WholeLedger>),
     /// Transfers on the schedule, in the order asked; `None` for those that are not on it.
-    Scheduled(Vec<TransferId>, oneshot::Sender<Vec<Option<Transfer>>>),
+    Scheduled(Vec<TransferId>, oneshot::Sender<Vec<Option<ScheduledTransfer>>>),
     /// Whether any of these ids of transfers was used.
     AnyUsed(Vec<TransferId>, oneshot::Sender<Result<bool, ArchiveFault>>),
 }
@@ -57,7 +57,10 @@ pub enum ReadAnswer {
     /// Of `Whole`.
     Whole(Box<WholeLedger>, oneshot::Sender<WholeLedger>),
     /// Of `Scheduled`.
-    Scheduled(Vec<Option<Transfer>>, oneshot::Sender<Vec<Option<Transfer>>>),
+    Scheduled(
+        Vec<Option<ScheduledTransfer>>,
+        oneshot::Sender<Vec<Option<ScheduledTransfer>>>,
+    ),
     /// Of `AnyUsed`.
     AnyUsed(
         Result<bool, ArchiveFault>,
@@ -116,7 +119,7 @@ impl Read {
                 return (ReadAnswer::Whole(Box::new(whole), sender), state);
             }
             Self::Scheduled(ids, sender) => {
-                let waiting = |id| ledger.scheduled(id).map(|waiting| waiting.transfer);
+                let waiting = |id| ledger.scheduled(id).cloned();
                 return (
                     ReadAnswer::Scheduled(ids.into_iter().map(waiting).collect(), sender),
                     state,

@@ -6,6 +6,7 @@
 
 use crate::answer::{BlockTimes, ReplySender};
 use crate::holds::Holds;
+use crate::import_locks::{ImportLocks, LockRequest};
 use crate::inbox::{READS_MAX, Write};
 use crate::keys::{self, KeyUse};
 use crate::reads::{Read, ReadAnswer};
@@ -88,6 +89,7 @@ pub struct Sequencer<A: Archive> {
     touched: Vec<Height>,
     spent: SpentOutcomes,
     holds: Holds,
+    import_locks: ImportLocks,
     rows_at_snapshot: RowNumber,
     /// By the ledger's time. One that an earlier process took counts as old.
     snapshot_is_old_from: TimestampNs,
@@ -124,6 +126,7 @@ impl<A: Archive> Sequencer<A> {
             touched,
             spent: SpentOutcomes::default(),
             holds,
+            import_locks: ImportLocks::default(),
             rows_at_snapshot: snapshot_rows,
             snapshot_is_old_from: TimestampNs(0),
             events_max: options.block_events_max,
@@ -168,7 +171,21 @@ impl<A: Archive> Sequencer<A> {
         let command = match command_of(request) {
             Asked::Command(command) => command,
             Asked::Rules(version) => return self.activate(now, version, reply),
+            Asked::Lock(request) => {
+                let is_held = self.import_locks.acquire(request, instant);
+                self.leave_when_durable(ReadAnswer::Reply(reply, Reply::Locked(is_held)));
+                return Ok(());
+            }
+            Asked::Renewal(holder) => {
+                reply.send(Ok(Reply::Locked(self.import_locks.renew(holder, instant))));
+                return Ok(());
+            }
         };
+        let holder = preconditions.as_ref().and_then(|it| it.import_lock);
+        if holder.is_some_and(|holder| !self.import_locks.renew(holder, instant)) {
+            reply.send(Err(SubmitError::LockLost));
+            return Ok(());
+        }
         if let Some(refusal) = self.refusal(&command) {
             reply.send(Err(refusal));
             return Ok(());
@@ -523,6 +540,8 @@ enum Asked {
     Command(Command),
     /// Later rules, which need a block of their own.
     Rules(u32),
+    Lock(LockRequest),
+    Renewal(u128),
 }
 
 fn command_of(request: Request) -> Asked {
@@ -533,6 +552,8 @@ fn command_of(request: Request) -> Asked {
         RequestBody::DescribeLedger(description) => CommandBody::DescribeLedger(description),
         RequestBody::CancelScheduled(ids) => CommandBody::CancelScheduled(ids),
         RequestBody::ActivateRules(version) => return Asked::Rules(version),
+        RequestBody::LockImports(request) => return Asked::Lock(request),
+        RequestBody::RenewImportLocks(holder) => return Asked::Renewal(holder),
         RequestBody::ChangeAccess(changes) => {
             // Whoever has a number beyond was never given one.
             let actor = u64::try_from(actor.0).unwrap_or(u64::MAX);

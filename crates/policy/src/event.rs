@@ -63,6 +63,34 @@ pub struct Environment {
     pub second_factor_age_s: Option<u64>,
 }
 
+/// Which part of an [`Event`] is known, for a decision about many records at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Known {
+    /// Everything but the amount, the code, the credited account and whether the transfer is scheduled.
+    DebitedAccount,
+    /// The same, but of the debited or read account only its id.
+    AccountId,
+}
+
+impl Known {
+    pub(crate) fn unknown_fields(self) -> Fields {
+        use Field as F;
+        let details: &[Field] = match self {
+            Self::DebitedAccount => &[],
+            Self::AccountId => &[F::DebitOwner, F::DebitCode, F::AccountOwner, F::AccountCode],
+        };
+        let of_transfer = [
+            F::Amount,
+            F::Code,
+            F::CreditId,
+            F::CreditOwner,
+            F::CreditCode,
+            F::Scheduled,
+        ];
+        of_transfer.iter().chain(details).copied().collect()
+    }
+}
+
 /// A scalar of an [`Event`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Field {

@@ -5,7 +5,7 @@
 
 use crate::cedar::Subject;
 use crate::condition::{Condition, Inputs};
-use crate::event::{Field, Fields};
+use crate::event::{Field, Fields, Known};
 use crate::policies::Rule;
 use crate::source::with_stack;
 use crate::{Action, Control, Environment, Event, Target};
@@ -96,14 +96,23 @@ impl Grant {
     }
 
     fn matches(&self, rule: &BoundRule, environment: &Environment, event: Option<&Event>) -> Option<bool> {
-        rule.condition.evaluate(&Inputs {
+        rule.condition.evaluate(&self.inputs_of(rule, environment, event))
+    }
+
+    fn inputs_of<'a>(
+        &'a self,
+        rule: &'a BoundRule,
+        environment: &'a Environment,
+        event: Option<&'a Event>,
+    ) -> Inputs<'a> {
+        Inputs {
             subject: Some(Subject {
                 user: &self.user,
                 action: &rule.action,
             }),
             environment: Some(environment),
             event,
-        })
+        }
     }
 
     /// Decides as much as the environment alone determines.
@@ -191,6 +200,32 @@ impl Evaluator {
         }
         let grant = &self.grant;
         let matches = |index: &usize| grant.matches(&grant.rules[*index], &self.environment, Some(event));
+        let is_permitted = |permits: &Vec<usize>| permits.iter().any(|rule| matches(rule) == Some(true));
+        self.permits.as_ref().is_none_or(is_permitted)
+            && self.forbids.iter().all(|rule| matches(rule) == Some(false))
+    }
+
+    /// Whether every record is allowed that agrees with the event in what is known. If that cannot be proved, the result is false.
+    #[must_use]
+    pub fn allows_all(&self, event: &Event, known: Known) -> bool {
+        if self.verdict != Verdict::Depends {
+            return self.verdict == Verdict::Always;
+        }
+        let unknown = known.unknown_fields();
+        let matches = |index: &usize| {
+            let rule = &self.grant.rules[*index];
+            let condition = rule
+                .condition
+                .map_leaves(&|leaf| match leaf.fields().intersects(unknown) {
+                    true => leaf.clone(),
+                    false => {
+                        let value =
+                            leaf.evaluate(&self.grant.inputs_of(rule, &self.environment, Some(event)));
+                        value.map_or_else(|| leaf.clone(), Condition::Constant)
+                    }
+                });
+            condition.evaluate(&self.grant.inputs_of(rule, &self.environment, None))
+        };
         let is_permitted = |permits: &Vec<usize>| permits.iter().any(|rule| matches(rule) == Some(true));
         self.permits.as_ref().is_none_or(is_permitted)
             && self.forbids.iter().all(|rule| matches(rule) == Some(false))

@@ -326,7 +326,7 @@ impl Clients {
             Ok(Reply::Transfers(replies)) => Answer::Transfers(replies),
             Ok(Reply::Described(result)) => Answer::Described(result),
             Ok(Reply::Cancelled(results)) => Answer::Cancelled(results),
-            Ok(reply @ (Reply::Activated(_) | Reply::Access(_))) => {
+            Ok(reply @ (Reply::Activated(_) | Reply::Access(_) | Reply::Locked(_))) => {
                 return Err(Broken(format!("request {request} is answered with {reply:?}")));
             }
             Err(error) => {
@@ -385,7 +385,10 @@ fn events_of(body: &RequestBody) -> usize {
     match body {
         RequestBody::CreateAccounts(events) => events.events.len(),
         RequestBody::CreateTransfers(events) => events.events.len(),
-        RequestBody::DescribeLedger(_) | RequestBody::ActivateRules(_) => 1,
+        RequestBody::DescribeLedger(_)
+        | RequestBody::ActivateRules(_)
+        | RequestBody::LockImports(_)
+        | RequestBody::RenewImportLocks(_) => 1,
         RequestBody::CancelScheduled(ids) => ids.len(),
         RequestBody::ChangeAccess(changes) => changes.len(),
     }

@@ -129,6 +129,7 @@ impl Truth {
             "block {height} does not lead on from the block before"
         );
         self.model.knows_schedules = block.rules_version >= 2;
+        self.model.keeps_acceptance_order = block.rules_version >= 4;
         let mut now = self.now();
         for (index, entry) in block.entries.iter().enumerate() {
             self.check_sender(height, index, entry)?;

@@ -42,6 +42,7 @@ fn history(seed: u64, commands: usize) -> (State, Log) {
         let (now, command) = if step == commands / 2 {
             state.follow_rules(RULES_VERSION);
             model.knows_schedules = true;
+            model.keeps_acceptance_order = true;
             (TimestampNs(state.last_timestamp().0 + 1), Command::BeginEpoch)
         } else {
             let (now, command) = generator.next_command(&model);

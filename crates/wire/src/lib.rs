@@ -22,6 +22,13 @@ pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// gRPC metadata and HTTP header of a read: how old its answer may be (`linearizable`, `bounded; max-age-ms=N`, `any`).
 pub const CONSISTENCY: &str = "shanraq-consistency";
+/// gRPC metadata of `CreateTransfers`: the holder, in decimal, that must still have its import locks.
+pub const IMPORT_LOCK: &str = "shanraq-import-lock";
+/// gRPC metadata of `QueryTransfers` for one account and ledger: refuse the query if the caller's policies could hide a payment from
+/// that account, booked or scheduled.
+pub const ALL_DEBITS: &str = "shanraq-all-debits";
+/// The code of a write that was refused because its holder lost its import locks.
+pub const LOCK_LOST: &str = "API-0029";
 /// gRPC trailer: milliseconds to wait before trying again.
 pub const RETRY_AFTER_MS: &str = "retry-after-ms";
 /// gRPC trailer: the stable code.

@@ -1,9 +1,10 @@
 //! Metadata as clients give it (pure). Owns: what is acceptable, and the one form in which it is kept.
 //!
 //! It is kept as given except for white space between tokens: numbers, escapes and the order of members are the
-//! client's, so that nothing is lost, and a repeat is compared byte by byte.
+//! client's, so that nothing is lost. A retry is compared in the [`canonical`] form.
 
 use serde_json::value::RawValue;
+use std::collections::BTreeMap;
 
 /// The most bytes that metadata may have once white space between tokens is gone.
 pub const METADATA_BYTES_MAX: usize = 4_096;
@@ -54,6 +55,31 @@ pub fn compact_valid(json: &str) -> Result<String, &'static str> {
     Ok(kept)
 }
 
+/// Compact metadata with the members of every object sorted by name. Numbers and strings stay as they were written.
+#[must_use]
+pub fn canonical(json: &[u8]) -> Vec<u8> {
+    let sorted = serde_json::from_slice(json).and_then(sort_members);
+    sorted.map_or_else(|_| json.to_vec(), |sorted| sorted.get().as_bytes().to_vec())
+}
+
+fn sort_members(value: &RawValue) -> serde_json::Result<Box<RawValue>> {
+    use serde_json::{from_str, value::to_raw_value};
+    match value.get().as_bytes().first() {
+        Some(b'{') => {
+            let members = from_str::<BTreeMap<String, &RawValue>>(value.get())?.into_iter();
+            let members = members.map(|(name, member)| Ok((name, sort_members(member)?)));
+            to_raw_value(&members.collect::<serde_json::Result<BTreeMap<_, _>>>()?)
+        }
+        Some(b'[') => {
+            let items = from_str::<Vec<&RawValue>>(value.get())?
+                .into_iter()
+                .map(sort_members);
+            to_raw_value(&items.collect::<serde_json::Result<Vec<_>>>()?)
+        }
+        _ => Ok(value.to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -62,6 +88,14 @@ mod tests {
     fn only_white_space_between_tokens_is_dropped() {
         let text = " {\n \"a b\" : [ 1.0e5 , \"x \\\" } \\\\\" ] ,\t\"é\":{} }\r\n";
         assert_eq!(compact(text).unwrap(), r#"{"a b":[1.0e5,"x \" } \\"],"é":{}}"#);
+    }
+
+    #[test]
+    fn the_canonical_form_sorts_members_at_every_depth_and_nothing_else() {
+        let given = br#"{"b":[2,1,{"y":1.0e5,"x":"\u00e9"}],"a":12345678901234567890123}"#;
+        let sorted = br#"{"a":12345678901234567890123,"b":[2,1,{"x":"\u00e9","y":1.0e5}]}"#;
+        assert_eq!(canonical(given), sorted);
+        assert_eq!(canonical(sorted), sorted);
     }
 
     #[test]

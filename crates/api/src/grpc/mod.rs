@@ -2,6 +2,7 @@
 
 mod feed;
 mod health;
+mod imports;
 mod members;
 mod reads;
 mod reflection;
@@ -120,7 +121,7 @@ impl Ledger for Service {
             let replies = self
                 .edge
                 .gateway
-                .create_transfers(call.request(), events, key.as_ref())
+                .create_transfers(call.request(), events, key.as_ref(), imports::holder(&metadata)?)
                 .await?;
             Ok(transfers_reply(&replies))
         })
@@ -159,6 +160,11 @@ impl Ledger for Service {
         request: Request<v1::CancelTransfersRequest>,
     ) -> Answer<v1::CancelTransfersReply> {
         self.answer(request, |call, request| self.cancel(call, request))
+            .await
+    }
+
+    async fn lock_imports(&self, request: Request<v1::LockImportsRequest>) -> Answer<v1::LockImportsReply> {
+        self.answer(request, |call, request| self.lock(call, request))
             .await
     }
 

@@ -62,6 +62,14 @@ impl Service {
             }),
             None => None,
         };
+        if request.metadata().contains_key(wire::ALL_DEBITS) {
+            let of = of.ok_or_else(|| field("of", format!("is required with {}", wire::ALL_DEBITS)))?;
+            let ledger = LedgerId(query.ledger);
+            self.edge
+                .gateway
+                .require_all_debits(call.request(), of.account, ledger)
+                .await?;
+        }
         transfer_page(
             self.edge
                 .gateway

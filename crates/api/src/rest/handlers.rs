@@ -18,6 +18,7 @@ use axum::response::Response;
 use ledger::{AccountId, LedgerId, TimestampNs, TransactionOutcome, TransferId};
 use node::{AccountEntries, WriterLocation};
 use serde::Serialize;
+use std::collections::HashSet;
 use wire::keys::RequestKind;
 
 pub(super) type Answer = Result<Response, ApiError>;
@@ -137,7 +138,7 @@ pub(crate) async fn create_transfers(State(edge): State<Edge>, call: Call, reque
     let events = edge.gateway.events(batch.events, batch.metadata);
     let replies = edge
         .gateway
-        .create_transfers(call.request(), events, key.as_ref())
+        .create_transfers(call.request(), events, key.as_ref(), None)
         .await?;
     let results = replies
         .iter()
@@ -187,9 +188,14 @@ pub(crate) async fn lookup_transfers(State(edge): State<Edge>, call: Call, reque
     let input = Input::read(&edge, &call, request).await?;
     let ids = requests::lookup(&input.body)?;
     let ids: Vec<_> = ids.into_iter().map(TransferId).collect();
-    json(&views::transfers(
-        edge.gateway.lookup_transfers(call.request(), ids).await?,
-    )?)
+    // The schedule is read first, so that a transfer that is applied meanwhile is not missed.
+    let scheduled = edge.gateway.due_times(call.request(), ids.clone()).await?;
+    let found = edge.gateway.lookup_transfers(call.request(), ids).await?;
+    let applied: HashSet<TransferId> = found.items.iter().map(|it| it.transfer.id).collect();
+    let mut page = views::transfers(found)?;
+    let scheduled = scheduled.iter().filter(|(id, _)| !applied.contains(id));
+    page.scheduled = scheduled.map(|(id, _)| views::Text(id.0)).collect();
+    json(&page)
 }
 
 pub(crate) async fn query_accounts(State(edge): State<Edge>, call: Call, request: Request) -> Answer {
@@ -234,13 +240,17 @@ pub(crate) async fn transfer(
 ) -> Answer {
     let id = TransferId(params::id(&id)?);
     params::query(query.as_deref(), &[])?;
+    let scheduled = edge.gateway.due_times(call.request(), vec![id]).await?;
     let found = edge
         .gateway
         .lookup_transfers(call.request(), vec![id])
         .await?
         .into_inner()
         .items;
-    let view = found.into_iter().next().ok_or(ApiError::NotFound("transfer"))?;
+    let view = found.into_iter().next().ok_or(match scheduled.first() {
+        Some(&(_, not_before)) => ApiError::Scheduled { not_before },
+        None => ApiError::NotFound("transfer"),
+    })?;
     json(&views::transfer(view)?)
 }
 

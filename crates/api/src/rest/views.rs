@@ -307,6 +307,8 @@ pub(crate) fn accounts(page: Filtered<Page<AccountView>>) -> Result<Accounts<imp
 #[derive(serde::Serialize)]
 pub(crate) struct Transfers<T> {
     transfers: Vec<T>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scheduled: Vec<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_page: Option<String>,
 }
@@ -319,6 +321,7 @@ pub(crate) fn transfers(
     let next_page = page.next.map(|after| page::token(Kind::Transfers, after));
     Ok(Transfers {
         transfers: page.items.into_iter().map(transfer).collect::<Result<_, _>>()?,
+        scheduled: Vec::new(),
         next_page,
     })
 }

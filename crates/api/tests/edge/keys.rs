@@ -350,3 +350,110 @@ async fn a_repeat_is_recognised_under_a_new_data_key() {
     );
     server.stop().await;
 }
+
+fn linked(mut event: Value) -> Value {
+    event["flags"] = json!(["linked"]);
+    event
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_chain_answers_exists_for_every_event() {
+    let server = with_accounts().await;
+    let account = json!({ "ledger": 7, "code": 1 });
+    let accounts = json!({ "accounts": [linked(account.clone()), account] }).to_string();
+    let chains = transfers(&[
+        linked(transfer(1)),
+        transfer(2),
+        transfer(4),
+        linked(transfer(8)),
+        linked(transfer(16)),
+        transfer(32),
+    ]);
+    for (target, body, events) in [("/v1/accounts", accounts, 2), ("/v1/transfers", chains, 6)] {
+        let first = send(&server, target, "order", &body).await.ok();
+        let again = send(&server, target, "order", &body).await.ok();
+        assert_eq!(
+            (results(&first), results(&again)),
+            (vec!["created"; events], vec!["exists"; events])
+        );
+        for index in 0..events {
+            assert_eq!(
+                again["results"][index]["timestamp"],
+                first["results"][index]["timestamp"]
+            );
+        }
+    }
+    assert_eq!(paid(&server).await, "63");
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_chain_that_was_refused_gives_its_first_reason() {
+    let server = with_accounts().await;
+    let limited = json!({ "accounts": [{ "id": 4, "ledger": 7, "code": 1, "flags": ["debits_must_not_exceed_credits"] }] });
+    server.post("/v1/accounts", &limited.to_string()).await.ok();
+    let between = |debit: u32, credit: u32| json!({ "debit_account_id": debit, "credit_account_id": credit, "amount": 5, "ledger": 7, "code": 1 });
+    send(&server, "/v1/transfers", "fund", &transfers(&[between(1, 4)]))
+        .await
+        .ok();
+    let chain = transfers(&[linked(between(4, 2)), between(1, 99)]);
+    let first = send(&server, "/v1/transfers", "order", &chain).await.ok();
+    assert_eq!(
+        results(&first),
+        ["linked_event_failed", "credit_account_not_found"]
+    );
+    // After the first retry the funds are gone, so the ledger refuses the chain's first transfer.
+    for _ in 0..3 {
+        let again = send(&server, "/v1/transfers", "order", &chain).await.ok();
+        assert_eq!(results(&again), ["linked_event_failed", "id_already_failed"]);
+        assert_eq!(again["results"][1]["reason"], "credit_account_not_found");
+        send(&server, "/v1/transfers", "spend", &transfers(&[between(4, 1)]))
+            .await
+            .ok();
+    }
+    server.stop().await;
+}
+
+/// A request body of one transfer with more members, which are kept in the order written.
+fn with_members(members: &str) -> String {
+    format!(
+        r#"{{"transfers":[{{"debit_account_id":1,"credit_account_id":2,"amount":5,"ledger":7,"code":1,{members}}}]}}"#
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_order_of_members_in_metadata_does_not_matter_to_a_retry() {
+    let server = with_accounts().await;
+    for (key, more) in [("now", ""), ("later", r#","not_before":"2096-12-31T09:00:00Z""#)] {
+        let body = |metadata: &str| with_members(&format!(r#""metadata":{metadata}{more}"#));
+        let first = send(
+            &server,
+            "/v1/transfers",
+            key,
+            &body(r#"{"b":{"y":1,"x":2},"a":[1,2]}"#),
+        )
+        .await
+        .ok();
+        assert_eq!(results(&first), ["created"]);
+        for same in [
+            r#"{"a":[1,2],"b":{"x":2,"y":1}}"#,
+            r#"{"b":{"x":2,"y":1},"a":[1,2]}"#,
+        ] {
+            assert_eq!(
+                results(&send(&server, "/v1/transfers", key, &body(same)).await.ok()),
+                ["exists"]
+            );
+        }
+        assert_taken(
+            &send(
+                &server,
+                "/v1/transfers",
+                key,
+                &body(r#"{"a":[2,1],"b":{"x":2,"y":1}}"#),
+            )
+            .await,
+        );
+    }
+    assert_eq!(paid(&server).await, "5");
+    server.stop().await;
+}

@@ -11,6 +11,7 @@ mod feed;
 mod grpc;
 mod headers;
 mod health;
+mod import_locks;
 mod keys;
 mod limits;
 mod login;

@@ -116,3 +116,47 @@ async fn a_moment_in_the_wrong_field_is_refused_by_name() {
     assert_eq!(refused.problem(400)["parameter"], "page");
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reading_a_scheduled_transfer_by_id_says_that_it_is_scheduled() {
+    let server = with_accounts().await;
+    results(
+        &server,
+        "/v1/transfers",
+        json!({ "transfers": [transfer(12, 1, "2096-12-31T09:00:00Z")] }),
+    )
+    .await;
+    let problem = server.get("/v1/transfers/12").await.problem(404);
+    assert_eq!(
+        (&problem["state"], &problem["not_before"]),
+        (&json!("scheduled"), &json!("4007782800000000000"))
+    );
+    assert!(server.get("/v1/transfers/13").await.problem(404)["state"].is_null());
+    let found = server
+        .post("/v1/transfers/lookup", r#"{"ids":[12,13]}"#)
+        .await
+        .ok();
+    assert_eq!(found, json!({ "transfers": [], "scheduled": ["12"] }));
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transfers_with_the_same_due_time_are_applied_in_the_order_accepted() {
+    let server = with_accounts().await;
+    // Account 3 has nothing until the transfer with the higher id covers it.
+    let due = "2020-01-01T00:00:00Z";
+    let mut cover = transfer(21, 1, due);
+    cover["credit_account_id"] = 3.into();
+    results(
+        &server,
+        "/v1/transfers",
+        json!({ "transfers": [cover, transfer(20, 3, due)] }),
+    )
+    .await;
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while states(&server, &[20]).await[0]["state"] == "scheduled" {
+        assert!(Instant::now() < deadline, "it was never applied");
+    }
+    assert_eq!(states(&server, &[20]).await[0]["state"], "applied");
+    server.stop().await;
+}

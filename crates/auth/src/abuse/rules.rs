@@ -70,6 +70,8 @@ pub(crate) struct LookUps {
     missed: u64,
     found: u64,
     written: u64,
+    /// Lookups before this time are not counted.
+    importing_until_s: u64,
 }
 
 impl LookUps {
@@ -82,6 +84,7 @@ impl LookUps {
         if is_past(self.since_s, at_s, Self::WITHIN_S) {
             *self = Self {
                 since_s: at_s,
+                importing_until_s: self.importing_until_s,
                 ..Self::default()
             };
         }
@@ -89,11 +92,18 @@ impl LookUps {
 
     /// Ids were looked up. True: they are being probed. Whoever brings new data asks whether it is there, and then books it.
     pub(crate) fn add(&mut self, at_s: u64, missed: u64, found: u64) -> bool {
+        if at_s < self.importing_until_s {
+            return false;
+        }
         self.begin(at_s);
         self.missed = self.missed.saturating_add(missed);
         self.found = self.found.saturating_add(found);
         let known = self.found.saturating_add(self.written);
         self.missed >= Self::MANY && known < self.missed / Self::HITS
+    }
+
+    pub(crate) fn is_importing(&mut self, at_s: u64) {
+        self.importing_until_s = at_s + Self::WITHIN_S;
     }
 
     /// Events were sent.

@@ -139,6 +139,14 @@ impl Watch {
         }
     }
 
+    pub(crate) fn is_importing(&self, account: u64) {
+        let at_s = self.now_s();
+        self.look_ups.notices(account, at_s, 0, |look_ups| {
+            look_ups.is_importing(at_s);
+            false
+        });
+    }
+
     /// Somebody books.
     pub(crate) fn wrote(&self, account: u64, events: usize) {
         let at_s = self.now_s();

@@ -6,8 +6,8 @@
 //! Anyone can compute these ids and book them, so the choice ignores everything that was booked after the first attempt with the key,
 //! or after authentication was enabled. A retry therefore always gets the ids of the first attempt.
 
-use crate::{AuthError, Gateway, Request};
-use ledger::{Account, AccountId, ActorId, Events, RowNumber, TimestampNs, Transfer, TransferId};
+use crate::{AuthError, Gateway, Request, Write};
+use ledger::{AccountId, ActorId, RowNumber, TimestampNs, Transfer, TransferId};
 use node::{KeyMarks, TransferRecord};
 use std::time::Instant;
 use wire::keys::{self, Marks, RequestKind};
@@ -29,17 +29,13 @@ impl RequestKey {
         derive_id(self.client, &self.spelling, index)
     }
 
-    pub(crate) fn marks_of_accounts(&self, request: &Events<Account>) -> KeyMarks {
-        to_node(keys::marks_of_accounts(self.client, &self.spelling, request))
-    }
-
-    pub(crate) fn marks_of_transfers(&self, kind: RequestKind, request: &Events<Transfer>) -> KeyMarks {
-        to_node(keys::marks_of_transfers(
-            self.client,
-            &self.spelling,
-            kind,
-            request,
-        ))
+    pub(super) fn marks(&self, kind: RequestKind, request: &Write) -> KeyMarks {
+        let (client, key) = (self.client, self.spelling.as_slice());
+        to_node(match request {
+            Write::Accounts(events) => keys::marks_of_accounts(client, key, events),
+            Write::Transfers(events) => keys::marks_of_transfers(client, key, kind, events),
+            Write::Ledger(_) => unreachable!("the description of a ledger takes no idempotency key"),
+        })
     }
 
     fn mark(&self, kind: RequestKind) -> TransferId {
@@ -194,24 +190,5 @@ impl Gateway {
             );
         }
         Ok(traces)
-    }
-
-    /// The marks to check and leave for a request. There are none without a key, or for a retry of a request whose metadata was
-    /// encrypted under an earlier data key.
-    pub(super) async fn marks<E: Clone>(
-        &self,
-        request: Request<'_>,
-        events: &Events<E>,
-        key: Option<&RequestKey>,
-        marks: impl Fn(&RequestKey, &Events<E>) -> KeyMarks,
-    ) -> Result<Option<KeyMarks>, AuthError> {
-        let Some(key) = key else { return Ok(None) };
-        let earlier = self.earlier_marks(events, |events| marks(key, events))?;
-        let ids: Vec<TransferId> = earlier.iter().map(|marks| marks.request).collect();
-        let is_retry = !ids.is_empty()
-            && self
-                .fetch(request.deadline, self.node.any_transfer_used(ids))
-                .await?;
-        Ok((!is_retry).then(|| marks(key, events)))
     }
 }

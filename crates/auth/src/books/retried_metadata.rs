@@ -1,156 +1,291 @@
-//! Repeats of requests that were sent before a new data key. Owns: that metadata is compared as the client gave it.
+//! Compares the metadata of a retry by its meaning.
 //!
-//! The ledger compares ciphertext, which is the same for the same metadata as long as the key is. Where there are other keys, a
-//! difference that it finds is looked at again in clear, and marks of idempotency keys are looked up as they were made then.
+//! The ledger compares ciphertext, which differs if the client ordered the JSON members differently or if the data key has changed.
+//! So a difference that the ledger reports is checked again in plaintext, and an idempotency key also matches the marks that the
+//! request would have left in those other forms.
 
 use super::Write;
 use crate::{AuthError, Gateway};
 use ledger::{
-    AccountId, AccountReply, CreateAccountResult, CreateTransferResult, EventMetadata, Events, Transfer,
-    TransferId, TransferReply,
+    Account, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, EventMetadata, Events,
+    Sealed, TimestampNs, Transfer, TransferId, TransferReply,
 };
-use node::{KeyMarks, Node, Reply};
+use node::{KeyMarks, Node, ReadError, Reply};
 use std::collections::HashMap;
+use std::time::Instant;
+use wire::metadata::canonical;
+
+/// What the ledger holds under the id of an event.
+pub(super) struct Stored {
+    /// When it was created, applied or scheduled.
+    pub timestamp: TimestampNs,
+    /// The debited and credited accounts of a transfer.
+    pub sides: [AccountId; 2],
+    pub metadata: Option<Vec<u8>>,
+}
+
+pub(super) async fn stored_accounts(node: &Node, ids: &[u128]) -> Result<HashMap<u128, Stored>, ReadError> {
+    let found = node
+        .accounts(ids.iter().copied().map(AccountId).collect())
+        .await?;
+    let stored = found.into_iter().map(|view| {
+        let Account { id, timestamp, .. } = view.account;
+        (
+            id.0,
+            Stored {
+                timestamp,
+                sides: [id; 2],
+                metadata: view.metadata,
+            },
+        )
+    });
+    Ok(stored.collect())
+}
+
+/// The schedule is read first, so that a transfer that is applied meanwhile is not missed.
+pub(super) async fn stored_transfers(node: &Node, ids: &[u128]) -> Result<HashMap<u128, Stored>, ReadError> {
+    let ids: Vec<TransferId> = ids.iter().copied().map(TransferId).collect();
+    let waiting = node.waiting_transfers(ids.clone()).await?.into_iter();
+    let waiting = waiting.map(|waiting| (waiting.transfer, waiting.accepted, waiting.metadata));
+    let applied = node.transfers(ids).await?.into_iter();
+    let applied = applied.map(|view| (view.row.transfer, view.row.transfer.timestamp, view.metadata));
+    let stored = waiting
+        .chain(applied)
+        .map(|(transfer, timestamp, metadata): (Transfer, _, _)| {
+            let sides = super::accounts::account_ids(&transfer);
+            (
+                transfer.id.0,
+                Stored {
+                    timestamp,
+                    sides,
+                    metadata,
+                },
+            )
+        });
+    Ok(stored.collect())
+}
+
+/// The replies to repeats of stored transfers: when each was stored, and the totals of its accounts now.
+pub(super) async fn repeat_replies(node: &Node, stored: &[&Stored]) -> Result<Vec<TransferReply>, AuthError> {
+    let mut ids: Vec<AccountId> = stored.iter().flat_map(|stored| stored.sides).collect();
+    ids.sort_unstable();
+    ids.dedup();
+    let mut balances = HashMap::with_capacity(ids.len());
+    for ids in ids.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
+        let views = node.accounts(ids.to_vec()).await?;
+        balances.extend(views.iter().map(|view| (view.account.id, view.account.balances)));
+    }
+    let of = |account| balances.get(&account).copied().ok_or(AuthError::Fault);
+    let replies = stored.iter().map(|stored| {
+        Ok(TransferReply {
+            result: CreateTransferResult::Exists,
+            timestamp: stored.timestamp,
+            debit: of(stored.sides[0])?,
+            credit: of(stored.sides[1])?,
+            reason: None,
+        })
+    });
+    replies.collect()
+}
+
+fn plaintext(node: &Node, sealed: &Sealed) -> Result<Vec<u8>, ReadError> {
+    Ok(node.open_metadata(Some(sealed.clone()))?.unwrap_or_default())
+}
 
 /// The metadata of a request, to be compared when the ledger finds a difference in it.
 pub(crate) struct Given {
     node: Node,
-    /// By the place of the event.
-    metadata: HashMap<usize, (u128, EventMetadata)>,
+    /// With the id of its event.
+    metadata: Vec<(u128, EventMetadata)>,
 }
 
 impl Given {
-    /// None where there is nothing that could have been sealed under another key.
+    /// `None` if the request has no metadata.
     pub(crate) fn of(node: &Node, body: &Write) -> Option<Box<Self>> {
-        if !node.has_other_keys() {
-            return None;
-        }
-        let metadata: HashMap<_, _> = match body {
-            Write::Accounts(events) => by_place(events, |account| account.id.0),
-            Write::Transfers(events) => by_place(events, |transfer| transfer.id.0),
+        let metadata = match body {
+            Write::Accounts(events) => with_ids(events, |account| account.id.0),
+            Write::Transfers(events) => with_ids(events, |transfer| transfer.id.0),
             Write::Ledger(_) => return None,
         };
-        let node = node.clone();
-        (!metadata.is_empty()).then(|| Box::new(Self { node, metadata }))
-    }
-
-    /// Makes a difference in metadata a repeat where there is none but the key.
-    pub(crate) async fn settle(&self, reply: Reply) -> Result<Reply, AuthError> {
-        Ok(match reply {
-            Reply::Accounts(replies) => Reply::Accounts(self.accounts(replies).await?),
-            Reply::Transfers(replies) => Reply::Transfers(self.transfers(replies).await?),
-            other => other,
+        (!metadata.is_empty()).then(|| {
+            Box::new(Self {
+                node: node.clone(),
+                metadata,
+            })
         })
     }
 
-    /// The places of events whose results leave it open, with their ids.
-    fn open<'a, R>(
-        &'a self,
-        replies: &'a [R],
-        differs: impl Fn(&R) -> bool + 'a,
-    ) -> impl Iterator<Item = (usize, u128)> + 'a {
-        let places = replies
+    /// Turns `exists_with_different_metadata` into `exists` where the metadata means the same.
+    pub(crate) async fn settle(&self, mut reply: Reply) -> Result<Reply, AuthError> {
+        let settled = match &mut reply {
+            Reply::Accounts(replies) => self.settle_accounts(replies).await,
+            Reply::Transfers(replies) => self.settle_transfers(replies).await,
+            _ => Ok(()),
+        };
+        // The write has happened, so a lookup that fails leaves the client without the outcome.
+        settled.map_err(|_| AuthError::Lost).map(|()| reply)
+    }
+
+    fn ids(&self, differs: impl Fn(usize) -> bool) -> Vec<u128> {
+        let differing = self
+            .metadata
             .iter()
-            .enumerate()
-            .filter(move |(_, reply)| differs(reply));
-        places.filter_map(|(place, _)| Some((place, self.metadata.get(&place)?.0)))
+            .filter(|(_, one)| differs(one.index as usize));
+        differing.map(|(id, _)| *id).collect()
     }
 
-    fn is_as_given(&self, place: usize, stored: Option<&[u8]>) -> Result<bool, AuthError> {
-        let (_, given) = &self.metadata[&place];
-        let given = self.node.open_metadata(Some(given.sealed.clone()))?;
-        Ok(given.as_deref() == stored)
-    }
-
-    async fn accounts(&self, mut replies: Vec<AccountReply>) -> Result<Vec<AccountReply>, AuthError> {
-        let differs = |reply: &AccountReply| reply.result == CreateAccountResult::ExistsWithDifferentMetadata;
-        let open: Vec<_> = self.open(&replies, differs).collect();
-        if open.is_empty() {
-            return Ok(replies);
+    /// The events whose stored metadata means the same as the given one, by their positions.
+    fn equal<'s>(&self, stored: &'s HashMap<u128, Stored>) -> Result<Vec<(usize, &'s Stored)>, ReadError> {
+        let mut equal = Vec::new();
+        for (id, given) in &self.metadata {
+            if let Some(
+                found @ Stored {
+                    metadata: Some(json), ..
+                },
+            ) = stored.get(id)
+                && canonical(json) == canonical(&plaintext(&self.node, &given.sealed)?)
+            {
+                equal.push((given.index as usize, found));
+            }
         }
-        let ids = open.iter().map(|(_, id)| AccountId(*id)).collect();
-        let found = self.node.accounts(ids).await.map_err(|_| AuthError::Lost)?;
-        let found: HashMap<_, _> = found.iter().map(|view| (view.account.id.0, view)).collect();
-        for (place, id) in open {
-            let Some(stored) = found.get(&id) else { continue };
-            if self.is_as_given(place, stored.metadata.as_deref())? {
-                replies[place] = AccountReply {
+        Ok(equal)
+    }
+
+    async fn settle_accounts(&self, replies: &mut [AccountReply]) -> Result<(), AuthError> {
+        let differs = |reply: &AccountReply| reply.result == CreateAccountResult::ExistsWithDifferentMetadata;
+        let ids = self.ids(|index| differs(&replies[index]));
+        if ids.is_empty() {
+            return Ok(());
+        }
+        for (index, stored) in self.equal(&stored_accounts(&self.node, &ids).await?)? {
+            if differs(&replies[index]) {
+                replies[index] = AccountReply {
                     result: CreateAccountResult::Exists,
-                    timestamp: stored.account.timestamp,
+                    timestamp: stored.timestamp,
                 };
             }
         }
-        Ok(replies)
+        Ok(())
     }
 
-    async fn transfers(&self, mut replies: Vec<TransferReply>) -> Result<Vec<TransferReply>, AuthError> {
+    async fn settle_transfers(&self, replies: &mut [TransferReply]) -> Result<(), AuthError> {
         let differs =
             |reply: &TransferReply| reply.result == CreateTransferResult::ExistsWithDifferentMetadata;
-        let open: Vec<_> = self.open(&replies, differs).collect();
-        if open.is_empty() {
-            return Ok(replies);
+        let ids = self.ids(|index| differs(&replies[index]));
+        if ids.is_empty() {
+            return Ok(());
         }
-        let ids = open.iter().map(|(_, id)| TransferId(*id)).collect();
-        let found = self.node.transfers(ids).await.map_err(|_| AuthError::Lost)?;
-        let found: HashMap<_, _> = found.iter().map(|view| (view.row.transfer.id.0, view)).collect();
-        for (place, id) in open {
-            let Some(stored) = found.get(&id) else { continue };
-            if self.is_as_given(place, stored.metadata.as_deref())? {
-                replies[place] = self.repeated(&stored.row.transfer).await?;
-            }
+        let stored = stored_transfers(&self.node, &ids).await?;
+        let equal = self.equal(&stored)?.into_iter();
+        let (indexes, stored): (Vec<_>, Vec<_>) =
+            equal.filter(|(index, _)| differs(&replies[*index])).unzip();
+        for (index, reply) in indexes
+            .into_iter()
+            .zip(repeat_replies(&self.node, &stored).await?)
+        {
+            replies[index] = reply;
         }
-        Ok(replies)
-    }
-
-    /// The answer to a repeat: when it was applied, and the balances now.
-    async fn repeated(&self, stored: &Transfer) -> Result<TransferReply, AuthError> {
-        let sides = [stored.debit_account_id, stored.credit_account_id];
-        let accounts = self.node.accounts(sides.to_vec()).await;
-        let accounts = accounts.map_err(|_| AuthError::Lost)?;
-        let [debit, credit] = sides.map(|side| {
-            let account = accounts.iter().find(|view| view.account.id == side);
-            account.map(|view| view.account.balances)
-        });
-        Ok(TransferReply {
-            result: CreateTransferResult::Exists,
-            timestamp: stored.timestamp,
-            debit: debit.ok_or(AuthError::Fault)?,
-            credit: credit.ok_or(AuthError::Fault)?,
-            reason: None,
-        })
+        Ok(())
     }
 }
 
-fn by_place<E>(events: &Events<E>, id: impl Fn(&E) -> u128) -> HashMap<usize, (u128, EventMetadata)> {
-    let metadata = events.metadata.iter().map(|one| {
-        let place = one.index as usize;
-        (place, (id(&events.events[place]), one.clone()))
-    });
-    metadata.collect()
+fn with_ids<E>(events: &Events<E>, id: impl Fn(&E) -> u128) -> Vec<(u128, EventMetadata)> {
+    let metadata = events.metadata.iter();
+    metadata
+        .map(|one| (id(&events.events[one.index as usize]), one.clone()))
+        .collect()
+}
+
+impl Write {
+    fn metadata(&self) -> &[EventMetadata] {
+        match self {
+            Self::Accounts(events) => &events.metadata,
+            Self::Transfers(events) => &events.metadata,
+            Self::Ledger(_) => &[],
+        }
+    }
+
+    pub(super) fn has_metadata(&self) -> bool {
+        !self.metadata().is_empty()
+    }
+
+    fn with_metadata(&self, sealed: impl IntoIterator<Item = Sealed>) -> Self {
+        let mut copy = self.clone();
+        if let Self::Accounts(Events { metadata, .. }) | Self::Transfers(Events { metadata, .. }) = &mut copy
+        {
+            metadata
+                .iter_mut()
+                .zip(sealed)
+                .for_each(|(one, sealed)| one.sealed = sealed);
+        }
+        copy
+    }
 }
 
 impl Gateway {
-    /// The marks that a request had when another data key sealed its metadata; none where there is no other key.
-    pub(crate) fn earlier_marks<E: Clone>(
+    fn plaintexts(&self, write: &Write) -> Result<Vec<Vec<u8>>, ReadError> {
+        write
+            .metadata()
+            .iter()
+            .map(|one| plaintext(&self.node, &one.sealed))
+            .collect()
+    }
+
+    /// The request with its metadata in the canonical form, from which its marks are computed.
+    pub(super) fn canonical_request(&self, write: &Write) -> Result<Write, AuthError> {
+        let plaintexts = self.plaintexts(write)?;
+        Ok(write.with_metadata(
+            plaintexts
+                .iter()
+                .map(|json| self.node.seal_metadata(&canonical(json))),
+        ))
+    }
+
+    /// Whether the request has left its marks in another form: under an earlier data key, or with the members in the order that was
+    /// sent first, as releases up to `3974bf1` did.
+    pub(super) async fn has_marks_in_another_form(
         &self,
-        events: &Events<E>,
-        marks: impl Fn(&Events<E>) -> KeyMarks,
-    ) -> Result<Vec<KeyMarks>, AuthError> {
-        if events.metadata.is_empty() || !self.node.has_other_keys() {
-            return Ok(Vec::new());
-        }
-        let mut earlier: Vec<Events<E>> = Vec::new();
-        for (at, one) in events.metadata.iter().enumerate() {
-            let json = self
-                .node
-                .open_metadata(Some(one.sealed.clone()))?
-                .unwrap_or_default();
-            let sealed = self.node.as_other_keys_seal(&json);
-            earlier.resize_with(sealed.len(), || events.clone());
-            for (events, sealed) in earlier.iter_mut().zip(sealed) {
-                events.metadata[at].sealed = sealed;
+        deadline: Instant,
+        write: &Write,
+        marks: impl Fn(&Write) -> KeyMarks,
+    ) -> Result<bool, AuthError> {
+        let Some(given) = Given::of(&self.node, write) else {
+            return Ok(false);
+        };
+        let ids = given.ids(|_| true);
+        let stored = match write {
+            Write::Accounts(_) => self.fetch(deadline, stored_accounts(&self.node, &ids)).await?,
+            _ => self.fetch(deadline, stored_transfers(&self.node, &ids)).await?,
+        };
+        let as_given = self.plaintexts(write)?;
+        let sorted: Vec<Vec<u8>> = as_given.iter().map(|json| canonical(json)).collect();
+        let as_stored = ids
+            .iter()
+            .zip(&as_given)
+            .zip(&sorted)
+            .map(|((id, given), sorted)| {
+                let stored = stored.get(id).and_then(|stored| stored.metadata.as_ref());
+                stored
+                    .filter(|stored| canonical(stored) == *sorted)
+                    .unwrap_or(given)
+                    .clone()
+            });
+        let as_stored: Vec<Vec<u8>> = as_stored.collect();
+        let mut candidates = Vec::new();
+        for form in [as_given, sorted, as_stored] {
+            let under_each_key = form.iter().map(|json| {
+                let mut sealed = self.node.as_other_keys_seal(json);
+                sealed.push(self.node.seal_metadata(json));
+                sealed
+            });
+            let sealed: Vec<Vec<Sealed>> = under_each_key.collect();
+            // A data key may be added meanwhile.
+            for key in 0..sealed.iter().map(Vec::len).min().unwrap_or(0) {
+                let sealed = sealed.iter().map(|under_each_key| under_each_key[key].clone());
+                candidates.push(marks(&write.with_metadata(sealed)).request);
             }
         }
-        Ok(earlier.iter().map(marks).collect())
+        self.fetch(deadline, self.node.any_transfer_used(candidates))
+            .await
     }
 }

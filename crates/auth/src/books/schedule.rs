@@ -55,6 +55,29 @@ impl Gateway {
         Ok(Filtered(states))
     }
 
+    /// Those of these transfers that are on the schedule and may be read, with their due times.
+    pub async fn due_times(
+        &self,
+        request: Request<'_>,
+        ids: Vec<TransferId>,
+    ) -> Result<Filtered<Vec<(TransferId, TimestampNs)>>, AuthError> {
+        if !self.node.has_scheduled() {
+            return Ok(Filtered(Vec::new()));
+        }
+        let filter = self.read_filter(request, None)?;
+        let waiting = self
+            .fetch(request.deadline, self.node.waiting_transfers(ids))
+            .await?;
+        let transfers: Vec<Transfer> = waiting.iter().map(|waiting| waiting.transfer).collect();
+        let shown = self.shows_attempts(request.deadline, &filter, &transfers).await?;
+        let shown = transfers.iter().zip(shown).filter(|(_, is_shown)| *is_shown);
+        Ok(Filtered(
+            shown
+                .map(|(transfer, _)| (transfer.id, transfer.timestamp))
+                .collect(),
+        ))
+    }
+
     /// Scheduled transfers, the first due first.
     pub async fn scheduled_transfers(
         &self,

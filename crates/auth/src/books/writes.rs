@@ -3,7 +3,7 @@
 use super::accounts::{ledger_event, new_account_event};
 use super::effects::Ruling;
 use super::read_filter::ReadFilter;
-use super::resealed::Given;
+use super::retried_metadata::Given;
 use super::{Filtered, RequestKey, TransferResults};
 use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
 use crate::authorizer::Permissions;
@@ -11,11 +11,11 @@ use crate::gateway::mismatch;
 use crate::probed::has_probed_ids;
 use crate::{Action, AuthError, Gateway, Request};
 use ledger::{
-    Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX,
+    ACCEPTANCE_ORDER_SINCE, Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult,
     EventMetadata, Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer,
     TransferFlags, TransferId, TransferReply,
 };
-use node::{KeyMarks, PendingReply, Preconditions, Reply, RequestBody, SubmitError};
+use node::{PendingReply, Preconditions, Reply, RequestBody, SubmitError};
 use std::collections::HashMap;
 use std::time::Instant;
 use wire::keys::RequestKind;
@@ -120,14 +120,15 @@ impl Gateway {
         write: Write,
         earlier: impl Future<Output = ()>,
     ) -> Result<Pending, AuthError> {
-        self.queue(request, write, None, Some(earlier)).await
+        self.queue(request, write, Preconditions::default(), Some(earlier))
+            .await
     }
 
     async fn queue(
         &self,
         request: Request<'_>,
         write: Write,
-        marks: Option<KeyMarks>,
+        required: Preconditions,
         mut earlier: Option<impl Future<Output = ()>>,
     ) -> Result<Pending, AuthError> {
         let (deadline, actor) = (request.deadline, request.caller.number());
@@ -157,6 +158,7 @@ impl Gateway {
                 .any(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
             {
                 self.require_rules(SCHEDULED_SINCE)?;
+                self.prefer_rules(ACCEPTANCE_ORDER_SINCE)?;
             }
             let (given, restriction) = (Given::of(&self.node, &write), self.restriction(request, &write));
             let pending = |progress| Pending {
@@ -166,7 +168,8 @@ impl Gateway {
                 restriction,
             };
             let preconditions = Preconditions {
-                marks,
+                marks: required.marks,
+                import_lock: required.import_lock,
                 ..preconditions
             };
             if !preconditions.can_be_outdated() {
@@ -224,6 +227,15 @@ impl Gateway {
     pub async fn result(&self, pending: Pending) -> Result<WriteResult, AuthError> {
         let deadline = pending.deadline;
         let (reply, restriction) = self.unfiltered_result(pending).await?;
+        self.filtered_result(deadline, reply, restriction).await
+    }
+
+    async fn filtered_result(
+        &self,
+        deadline: Instant,
+        reply: Reply,
+        restriction: Option<Box<Restriction>>,
+    ) -> Result<WriteResult, AuthError> {
         Ok(match reply {
             Reply::Accounts(mut replies) => {
                 if let Some(Restriction { filter, accounts, .. }) = restriction.as_deref() {
@@ -275,15 +287,60 @@ impl Gateway {
         Filtered(Box::pin(self.filter_transfer_results(deadline, &filter, transfers, replies)).await)
     }
 
-    /// Authorizes and queues a request that is not part of a stream.
-    async fn queue_single(
+    /// Authorizes a request that is not part of a stream, and waits for its unfiltered result.
+    async fn send(
         &self,
         request: Request<'_>,
         write: Write,
-        marks: Option<KeyMarks>,
-    ) -> Result<Pending, AuthError> {
-        self.queue(request, write, marks, None::<std::future::Ready<()>>)
-            .await
+        required: Preconditions,
+    ) -> Result<(Reply, Option<Box<Restriction>>), AuthError> {
+        let pending = self
+            .queue(request, write, required, None::<std::future::Ready<()>>)
+            .await?;
+        self.unfiltered_result(pending).await
+    }
+
+    /// The same for a request that may have an idempotency key.
+    async fn send_with_key(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        key: Option<(&RequestKey, RequestKind)>,
+        import_lock: Option<u128>,
+    ) -> Result<(Reply, Option<Box<Restriction>>), AuthError> {
+        let required = |marks| Preconditions {
+            marks,
+            import_lock,
+            ..Preconditions::default()
+        };
+        let Some((key, kind)) = key else {
+            return self.send(request, write, required(None)).await;
+        };
+        let marks = match write.has_metadata() {
+            true => key.marks(kind, &self.canonical_request(&write)?),
+            false => key.marks(kind, &write),
+        };
+        let is_retry =
+            || self.has_marks_in_another_form(request.deadline, &write, |write| key.marks(kind, write));
+        let (mut reply, restriction) = match self.send(request, write.clone(), required(Some(marks))).await {
+            Err(AuthError::Submit(SubmitError::KeyTaken)) if Box::pin(is_retry()).await? => {
+                Box::pin(self.send(request, write.clone(), required(None))).await?
+            }
+            sent => sent?,
+        };
+        let completed = async {
+            match &mut reply {
+                Reply::Accounts(replies) => self.complete_account_chains(write.accounts(), replies).await,
+                Reply::Transfers(replies) => self.complete_transfer_chains(write.transfers(), replies).await,
+                _ => Ok(()),
+            }
+        };
+        // The ledger has decided, so a lookup that fails leaves the client without the outcome.
+        let completed = tokio::time::timeout_at(request.deadline.into(), Box::pin(completed)).await;
+        completed
+            .map_err(|_| AuthError::Unknown)?
+            .map_err(|_| AuthError::Lost)?;
+        Ok((reply, restriction))
     }
 
     pub async fn create_accounts(
@@ -292,35 +349,33 @@ impl Gateway {
         events: Events<Account>,
         key: Option<&RequestKey>,
     ) -> Result<Filtered<Vec<AccountReply>>, AuthError> {
-        let marks = self
-            .marks(request, &events, key, RequestKey::marks_of_accounts)
+        let key = key.map(|key| (key, RequestKind::Accounts));
+        let (reply, restriction) = self
+            .send_with_key(request, Write::Accounts(events), key, None)
             .await?;
-        match self
-            .result(self.queue_single(request, Write::Accounts(events), marks).await?)
-            .await?
-        {
+        match self.filtered_result(request.deadline, reply, restriction).await? {
             WriteResult::Accounts(replies) => Ok(replies),
             _ => Err(AuthError::Fault),
         }
     }
 
+    /// With `import_lock`, the request is refused unless that holder still has its import locks.
     pub async fn create_transfers(
         &self,
         request: Request<'_>,
         events: Events<Transfer>,
         key: Option<&RequestKey>,
+        import_lock: Option<u128>,
     ) -> Result<Filtered<TransferResults>, AuthError> {
-        let marks = |key: &RequestKey, events: &_| key.marks_of_transfers(RequestKind::Transfers, events);
-        let marks = self.marks(request, &events, key, marks).await?;
+        let key = key.map(|key| (key, RequestKind::Transfers));
         match self
-            .result(
-                self.queue_single(request, Write::Transfers(events), marks)
-                    .await?,
-            )
+            .send_with_key(request, Write::Transfers(events), key, import_lock)
             .await?
         {
-            WriteResult::Transfers(results) => Ok(results),
-            _ => Err(AuthError::Fault),
+            (Reply::Transfers(replies), restriction) => {
+                Ok(self.filtered(request.deadline, restriction, replies).await)
+            }
+            (other, _) => Err(mismatch(&other)),
         }
     }
 
@@ -331,11 +386,14 @@ impl Gateway {
         legs: Events<Transfer>,
         key: Option<&RequestKey>,
     ) -> Result<TransactionResult, AuthError> {
-        let marks = |key: &RequestKey, events: &_| key.marks_of_transfers(RequestKind::Transaction, events);
-        let marks = self.marks(request, &legs, key, marks).await?;
-        let transfers = legs.events.clone();
-        let pending = self.queue_single(request, Write::Transfers(legs), marks).await?;
-        let (mut replies, restriction) = match self.unfiltered_result(pending).await? {
+        let (transfers, key) = (
+            legs.events.clone(),
+            key.map(|key| (key, RequestKind::Transaction)),
+        );
+        let (mut replies, restriction) = match self
+            .send_with_key(request, Write::Transfers(legs), key, None)
+            .await?
+        {
             (Reply::Transfers(replies), restriction) if replies.len() == transfers.len() => {
                 (replies, restriction)
             }
@@ -377,24 +435,9 @@ impl Gateway {
             replies[index].result = result;
             return Ok(TransactionOutcome::Refused { index, result });
         }
-        let mut accounts: Vec<AccountId> = stored.values().flat_map(super::accounts::account_ids).collect();
-        accounts.sort_unstable();
-        accounts.dedup();
-        let mut balances = HashMap::with_capacity(accounts.len());
-        for ids in accounts.chunks(EVENTS_PER_REQUEST_MAX) {
-            let views = self.fetch(deadline, self.node.accounts(ids.to_vec())).await?;
-            balances.extend(views.iter().map(|view| (view.account.id, view.account.balances)));
-        }
-        let of = |account: AccountId| balances.get(&account).copied().ok_or(AuthError::Fault);
-        for (reply, transfer) in replies.iter_mut().zip(transfers) {
-            *reply = TransferReply {
-                result: CreateTransferResult::Exists,
-                timestamp: stored[&transfer.id].timestamp,
-                debit: of(transfer.debit_account_id)?,
-                credit: of(transfer.credit_account_id)?,
-                reason: None,
-            };
-        }
+        let all = (0..transfers.len()).collect();
+        self.fetch(deadline, self.answer_as_repeats(transfers, all, replies))
+            .await?;
         Ok(TransactionOutcome::AlreadyCommitted)
     }
 
@@ -404,14 +447,11 @@ impl Gateway {
         description: LedgerDescription,
     ) -> Result<DescribeLedgerResult, AuthError> {
         match self
-            .result(
-                self.queue_single(request, Write::Ledger(description), None)
-                    .await?,
-            )
+            .send(request, Write::Ledger(description), Preconditions::default())
             .await?
         {
-            WriteResult::Ledger(result) => Ok(result),
-            _ => Err(AuthError::Fault),
+            (Reply::Described(result), _) => Ok(result),
+            (other, _) => Err(mismatch(&other)),
         }
     }
 

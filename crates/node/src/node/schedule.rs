@@ -21,7 +21,7 @@ impl Node {
         let waiting = self.ask(|sender| Read::Scheduled(asked, sender)).await?;
         let question = move |reader: &history::Reader| {
             let records = ids.into_iter().zip(waiting).map(|(id, waiting)| match waiting {
-                Some(transfer) => Ok(TransferRecord::Scheduled(transfer)),
+                Some(waiting) => Ok(TransferRecord::Scheduled(waiting.transfer)),
                 None => Ok(reader.row_of(id)?.map_or(TransferRecord::Unused, record)),
             });
             records.collect()
@@ -40,16 +40,43 @@ impl Node {
         blocking(move || node.page(&whole, &query)).await
     }
 
+    /// Whether any transfer was on the schedule when the sequencer last finished a turn. This does not wait for the sequencer.
+    #[must_use]
+    pub fn has_scheduled(&self) -> bool {
+        self.inner
+            .shared
+            .metrics
+            .scheduled
+            .load(std::sync::atomic::Ordering::Relaxed)
+            > 0
+    }
+
+    /// Those of these transfers that are on the schedule; at most 8,190.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn waiting_transfers(&self, ids: Vec<TransferId>) -> Result<Vec<WaitingTransfer>, ReadError> {
+        check_ids(ids.len())?;
+        let found = self.ask(|sender| Read::Scheduled(ids, sender)).await?;
+        found
+            .iter()
+            .flatten()
+            .map(|waiting| self.open_waiting(waiting))
+            .collect()
+    }
+
+    fn open_waiting(&self, waiting: &ScheduledTransfer) -> Result<WaitingTransfer, ReadError> {
+        Ok(WaitingTransfer {
+            transfer: waiting.transfer,
+            accepted: waiting.accepted,
+            metadata: self.open_metadata(waiting.metadata.clone())?,
+        })
+    }
+
     fn page(&self, whole: &WholeLedger, query: &ScheduledQuery) -> Result<ScheduledPage, ReadError> {
         let (found, more) = first_of(whole.snapshot.scheduled(), query);
         let next = found.last().map(place).filter(|_| more);
-        let items = found.into_iter().map(|waiting| {
-            Ok(WaitingTransfer {
-                transfer: waiting.transfer,
-                accepted: waiting.accepted,
-                metadata: self.open_metadata(waiting.metadata.clone())?,
-            })
-        });
+        let items = found.into_iter().map(|waiting| self.open_waiting(waiting));
         Ok(ScheduledPage {
             items: items.collect::<Result<_, ReadError>>()?,
             next,
@@ -87,6 +114,13 @@ fn first_of<'a>(
     let mut first = BTreeMap::new();
     let mut more = false;
     for waiting in all.filter(is_asked) {
+        if more
+            && first
+                .last_key_value()
+                .is_some_and(|(last, _)| *last < place(&waiting))
+        {
+            continue;
+        }
         first.insert(place(&waiting), waiting);
         if first.len() > query.limit {
             first.pop_last();

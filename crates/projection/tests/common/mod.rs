@@ -262,6 +262,7 @@ impl Chapters {
             books: Books {
                 model: Model {
                     knows_schedules: true,
+                    keeps_acceptance_order: true,
                     ..Model::default()
                 },
                 rows: Vec::new(),

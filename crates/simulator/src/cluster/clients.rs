@@ -442,7 +442,7 @@ impl World {
             Ok(Reply::Transfers(replies)) => Answer::Transfers(replies),
             Ok(Reply::Described(result)) => Answer::Described(result),
             Ok(Reply::Cancelled(results)) => Answer::Cancelled(results),
-            Ok(reply @ (Reply::Activated(_) | Reply::Access(_))) => {
+            Ok(reply @ (Reply::Activated(_) | Reply::Access(_) | Reply::Locked(_))) => {
                 return Err(Broken(format!("request {request} is answered with {reply:?}")));
             }
             Err(error) => return Err(Broken(format!("request {request} is answered with {error}"))),

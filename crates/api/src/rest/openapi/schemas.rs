@@ -252,6 +252,14 @@ fn next_page() -> Vec<Field> {
     )]
 }
 
+fn scheduled_ids() -> Vec<Field> {
+    let description = "In a lookup: the ids that are left out because they are still on the schedule.";
+    vec![(
+        "scheduled",
+        json!({ "type": "array", "items": { "type": "string" }, "description": description }),
+    )]
+}
+
 fn restricted(meaning: &str) -> Vec<Field> {
     vec![("restricted", super::access::yes_or_no(meaning))]
 }
@@ -407,7 +415,7 @@ fn transfers() -> Vec<Field> {
             answer(
                 "Transfers, and the way to more.",
                 vec![("transfers", list("StoredTransfer", "The transfers."))],
-                next_page(),
+                [next_page(), scheduled_ids()].concat(),
             ),
         ),
         (
@@ -828,6 +836,14 @@ fn problem() -> Value {
             ("pointer", text("The field at fault (RFC 6901).")),
             ("parameter", text("The parameter at fault.")),
             ("header", text("The header at fault.")),
+            (
+                "state",
+                choice(&["scheduled"], "The transfer exists, and waits on the schedule."),
+            ),
+            (
+                "not_before",
+                text("The due time of that transfer, in nanoseconds since 1970."),
+            ),
             ("line", number("Where the body is no JSON, from 1.")),
             ("column", number("Where the body is no JSON, from 1.")),
             (

@@ -353,6 +353,15 @@ impl Transcript<'_> {
             json!({ "ids": (100..110).chain(598..615).collect::<Vec<_>>() }),
         )
         .await;
+        let locks = v1::LockImportsRequest {
+            holder: Some(1.into()),
+            keys: vec![1],
+            renew: false,
+        };
+        self.grpc(
+            "lockImports",
+            client.lock_imports(with_key(self.key, locks)).await,
+        );
         let ids = (110..115).chain(615..700).map(v1::Uint128::from).collect();
         self.grpc(
             "cancelTransfers",
@@ -475,6 +484,19 @@ impl Transcript<'_> {
                     ))
                     .await,
             );
+            let mut all_debits = with_key(
+                self.key,
+                v1::QueryRequest {
+                    limit: 5,
+                    ledger: 978,
+                    of,
+                    ..Default::default()
+                },
+            );
+            all_debits
+                .metadata_mut()
+                .insert(wire::ALL_DEBITS, "1".parse().unwrap());
+            self.grpc("queryTransfers", client.query_transfers(all_debits).await);
             let request = v1::ScheduledTransfersRequest {
                 account_id,
                 limit: 2,

@@ -1,0 +1,53 @@
+//! Import locks: the call that takes them, and the metadata entry with which a write relies on them.
+
+use super::{Service, field};
+use crate::call::Call;
+use crate::error::{ApiError, Place};
+use ledger::EVENTS_PER_REQUEST_MAX;
+use node::LockRequest;
+use tonic::Request;
+use tonic::metadata::MetadataMap;
+use wire::{IMPORT_LOCK, convert, v1};
+
+/// The holder that a write names, if any.
+pub(super) fn holder(metadata: &MetadataMap) -> Result<Option<u128>, ApiError> {
+    let Some(value) = metadata.get(IMPORT_LOCK) else {
+        return Ok(None);
+    };
+    let holder = value.to_str().ok().and_then(|text| text.parse().ok());
+    holder
+        .map(Some)
+        .ok_or_else(|| ApiError::field(Place::Header(IMPORT_LOCK), "must be a decimal number"))
+}
+
+impl Service {
+    pub(super) async fn lock(
+        &self,
+        call: Call,
+        request: Request<v1::LockImportsRequest>,
+    ) -> Result<v1::LockImportsReply, ApiError> {
+        let (request, gateway) = (request.into_inner(), &self.edge.gateway);
+        let holder = convert::number(request.holder);
+        if holder == 0 {
+            return Err(field("holder", "must not be 0"));
+        }
+        if request.keys.len() > EVENTS_PER_REQUEST_MAX {
+            return Err(field("keys", "must have at most 8,190 items"));
+        }
+        let keys = request
+            .keys
+            .into_iter()
+            .map(u16::try_from)
+            .collect::<Result<_, _>>();
+        let keys = keys.map_err(|_| field("keys", "must each be below 65,536"))?;
+        let held = match request.renew {
+            true => gateway.renew_import_locks(call.request(), holder).await?,
+            false => {
+                gateway
+                    .lock_imports(call.request(), LockRequest { holder, keys })
+                    .await?
+            }
+        };
+        Ok(v1::LockImportsReply { held })
+    }
+}

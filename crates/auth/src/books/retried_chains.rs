@@ -1,0 +1,155 @@
+//! Completes the replies to linked events that are retried under an idempotency key.
+//!
+//! The ledger ends a chain at its first event that is not created. So the retry of a booked chain gets one `exists` followed by
+//! `linked_event_failed`, and the retry of a refused chain can fail at an earlier event than it first did.
+
+use super::retried_metadata::{repeat_replies, stored_transfers};
+use crate::{AuthError, Gateway};
+use ledger::{
+    Account, AccountFlags, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, Transfer,
+    TransferFlags, TransferReply,
+};
+use node::TransferRecord;
+use std::collections::HashMap;
+use std::ops::Range;
+
+/// The positions of each chain of two or more events.
+fn chains<E>(events: &[E], is_linked: impl Fn(&E) -> bool) -> Vec<Range<usize>> {
+    let mut start = 0;
+    let ranges = events.chunk_by(|event, _| is_linked(event)).map(|chain| {
+        start += chain.len();
+        start - chain.len()..start
+    });
+    ranges.filter(|range| range.len() > 1).collect()
+}
+
+impl Gateway {
+    /// Answers `exists` for every account of a chain that is stored as requested.
+    pub(super) async fn complete_account_chains(
+        &self,
+        accounts: &[Account],
+        replies: &mut [AccountReply],
+    ) -> Result<(), AuthError> {
+        let mut chains = chains(accounts, |account| account.flags.contains(AccountFlags::LINKED));
+        chains.retain(|chain| replies[chain.start].result == CreateAccountResult::Exists);
+        let ids: Vec<AccountId> = chains
+            .iter()
+            .cloned()
+            .flatten()
+            .map(|index| accounts[index].id)
+            .collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let found = self.node.accounts(ids).await?;
+        let stored: HashMap<_, _> = found
+            .iter()
+            .map(|view| (view.account.id, &view.account))
+            .collect();
+        let is_stored = |asked: &Account| {
+            stored
+                .get(&asked.id)
+                .is_some_and(|stored| ledger::first_account_difference(asked, stored).is_none())
+        };
+        for index in chains
+            .into_iter()
+            .filter(|chain| accounts[chain.clone()].iter().all(is_stored))
+            .flatten()
+        {
+            replies[index] = AccountReply {
+                result: CreateAccountResult::Exists,
+                timestamp: stored[&accounts[index].id].timestamp,
+            };
+        }
+        Ok(())
+    }
+
+    /// Answers `exists` for every transfer of a chain that is stored as requested, and gives a refused chain its first reason.
+    pub(super) async fn complete_transfer_chains(
+        &self,
+        transfers: &[Transfer],
+        replies: &mut [TransferReply],
+    ) -> Result<(), AuthError> {
+        let mut chains = chains(transfers, |transfer| {
+            transfer.flags.contains(TransferFlags::LINKED)
+        });
+        chains.retain(|chain| replies[chain.start].result != CreateTransferResult::Created);
+        let indexes: Vec<usize> = chains.iter().cloned().flatten().collect();
+        if indexes.is_empty() {
+            return Ok(());
+        }
+        let ids = indexes.iter().map(|index| transfers[*index].id).collect();
+        let records: HashMap<usize, TransferRecord> = indexes
+            .into_iter()
+            .zip(self.node.transfer_records(ids).await?)
+            .collect();
+        let is_stored = |index: usize| match &records[&index] {
+            TransferRecord::Applied(stored, _) => {
+                ledger::first_difference(&transfers[index], stored, None).is_none()
+            }
+            _ => false,
+        };
+        let mut booked = Vec::new();
+        for chain in chains {
+            if replies[chain.start].result == CreateTransferResult::Exists && chain.clone().all(is_stored) {
+                booked.extend(chain);
+            } else {
+                restore_first_refusal(chain, &records, replies);
+            }
+        }
+        self.answer_as_repeats(transfers, booked, replies).await
+    }
+
+    /// Sets the replies at these positions to `exists`. Their transfers must be stored.
+    pub(super) async fn answer_as_repeats(
+        &self,
+        transfers: &[Transfer],
+        indexes: Vec<usize>,
+        replies: &mut [TransferReply],
+    ) -> Result<(), AuthError> {
+        let ids: Vec<u128> = indexes.iter().map(|index| transfers[*index].id.0).collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let stored = stored_transfers(&self.node, &ids).await?;
+        let stored: Option<Vec<_>> = ids.iter().map(|id| stored.get(id)).collect();
+        let repeats = repeat_replies(&self.node, &stored.ok_or(AuthError::Fault)?).await?;
+        for (index, reply) in indexes.into_iter().zip(repeats) {
+            replies[index] = reply;
+        }
+        Ok(())
+    }
+}
+
+/// If a later transfer of the chain had failed before the one that fails now, the chain is refused for that earlier failure.
+fn restore_first_refusal(
+    chain: Range<usize>,
+    records: &HashMap<usize, TransferRecord>,
+    replies: &mut [TransferReply],
+) {
+    let failures = chain.clone().filter_map(|index| match records[&index] {
+        TransferRecord::Failed { reason, row, .. } => Some((row, index, reason)),
+        _ => None,
+    });
+    let Some((_, first, reason)) = failures.min_by_key(|(row, ..)| *row) else {
+        return;
+    };
+    let is_culprit = |index: &usize| replies[*index].result != CreateTransferResult::LinkedEventFailed;
+    let Some(culprit) = chain
+        .into_iter()
+        .find(is_culprit)
+        .filter(|culprit| *culprit != first)
+    else {
+        return;
+    };
+    replies[culprit] = TransferReply {
+        result: CreateTransferResult::LinkedEventFailed,
+        reason: None,
+        ..replies[culprit]
+    };
+    replies[first] = TransferReply {
+        result: CreateTransferResult::IdAlreadyFailed,
+        reason,
+        ..replies[first]
+    };
+}

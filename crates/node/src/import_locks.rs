@@ -1,0 +1,103 @@
+//! Advisory locks that keep two imports from planning and booking payments of the same debtor at once.
+//!
+//! The locks live in the sequencer's memory and are never journaled, so a new writer starts with none. That is safe because they
+//! fence: a write that names a holder is refused unless that holder still has all of its locks.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+/// A holder that has been silent for this long loses its locks to the next one that asks for them.
+const IDLE_MAX: Duration = Duration::from_secs(20);
+
+/// Asks for a set of locks, which replaces the holder's current set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockRequest {
+    /// A random number that identifies one attempt of one import.
+    pub holder: u128,
+    /// The locks to take. An empty list releases all of the holder's locks.
+    pub keys: Vec<u16>,
+}
+
+struct Lease {
+    keys: Vec<u16>,
+    used_at: Instant,
+}
+
+/// Every lease has at least one key of its own, so the table never holds more than 65,536 leases.
+#[derive(Default)]
+pub(crate) struct ImportLocks {
+    leases: HashMap<u128, Lease>,
+    holders: HashMap<u16, u128>,
+}
+
+impl ImportLocks {
+    /// Takes all of the locks or none. Returns whether they were taken.
+    pub(crate) fn acquire(&mut self, request: LockRequest, now: Instant) -> bool {
+        let LockRequest { holder, keys } = request;
+        let others = keys.iter().filter_map(|key| self.holders.get(key).copied());
+        let others: Vec<u128> = others.filter(|other| *other != holder).collect();
+        let is_active = |other| now.saturating_duration_since(self.leases[other].used_at) < IDLE_MAX;
+        if others.iter().any(is_active) {
+            return false;
+        }
+        for replaced in others.into_iter().chain([holder]) {
+            for key in self
+                .leases
+                .remove(&replaced)
+                .into_iter()
+                .flat_map(|lease| lease.keys)
+            {
+                self.holders.remove(&key);
+            }
+        }
+        if !keys.is_empty() {
+            self.holders.extend(keys.iter().map(|key| (*key, holder)));
+            self.leases.insert(holder, Lease { keys, used_at: now });
+        }
+        true
+    }
+
+    /// Records that the holder is alive. Returns whether it has held its locks without interruption.
+    pub(crate) fn renew(&mut self, holder: u128, now: Instant) -> bool {
+        self.leases
+            .get_mut(&holder)
+            .map(|lease| lease.used_at = now)
+            .is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(holder: u128, keys: &[u16]) -> LockRequest {
+        LockRequest {
+            holder,
+            keys: keys.to_vec(),
+        }
+    }
+
+    #[test]
+    fn a_request_gets_all_of_its_locks_or_none() {
+        let (mut locks, now) = (ImportLocks::default(), Instant::now());
+        assert!(locks.acquire(request(1, &[1, 2]), now));
+        assert!(locks.acquire(request(1, &[1, 2]), now), "a retry is granted too");
+        assert!(!locks.acquire(request(2, &[2, 3]), now));
+        assert!(!locks.renew(2, now));
+        assert!(locks.acquire(request(3, &[3]), now));
+        assert!(locks.acquire(request(1, &[]), now));
+        assert!(!locks.renew(1, now));
+        assert!(locks.acquire(request(2, &[1, 2]), now));
+    }
+
+    #[test]
+    fn a_silent_holder_is_fenced_only_when_another_one_needs_its_locks() {
+        let (mut locks, start) = (ImportLocks::default(), Instant::now());
+        assert!(locks.acquire(request(1, &[1, 2]), start));
+        assert!(locks.renew(1, start + 2 * IDLE_MAX));
+        assert!(!locks.acquire(request(2, &[2]), start + 2 * IDLE_MAX));
+        assert!(locks.acquire(request(2, &[2]), start + 3 * IDLE_MAX));
+        assert!(!locks.renew(1, start + 3 * IDLE_MAX));
+        assert!(locks.acquire(request(3, &[1]), start + 3 * IDLE_MAX));
+    }
+}

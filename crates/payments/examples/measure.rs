@@ -8,8 +8,8 @@ use ledger::{
     TransferReply,
 };
 use payments::{
-    BalanceReading, EntryPage, EntryRow, LedgerPort, Lookback, Mapping, NewAccount, NewTransfer, PortError,
-    StatementFormat, StatementPort, StatementRequest, StoredTransfer, demo, make_iban,
+    BalanceReading, EntryPage, EntryRow, HistoryQuery, IdState, LedgerPort, Mapping, NewAccount, NewTransfer,
+    PortError, StatementFormat, StatementPort, StatementRequest, StoredTransfer, demo, make_iban,
 };
 use std::fmt::Write as _;
 use std::time::Instant;
@@ -57,7 +57,33 @@ impl LedgerPort for Yes {
         Ok(Vec::new())
     }
 
-    fn booked(&mut self, _: &Lookback) -> Result<Vec<StoredTransfer>, PortError> {
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        Ok(vec![IdState::Unused; ids.len()])
+    }
+
+    fn history(&mut self, _: &HistoryQuery, _: &mut dyn FnMut(StoredTransfer)) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn scheduled(
+        &mut self,
+        _: Option<AccountId>,
+        _: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn latest_transfers(&mut self, _: AccountId, _: usize) -> Result<Vec<StoredTransfer>, PortError> {
+        Ok(Vec::new())
+    }
+
+    fn lock(&mut self, _: &[u16]) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn unlock(&mut self) {}
+
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
         Ok(Vec::new())
     }
 
@@ -161,7 +187,8 @@ fn main() -> Result<(), payments::PaymentsError> {
     let read = payments::read_pain001(xml.as_bytes(), &mut |_| ())?;
     let reading = start.elapsed().as_secs_f64();
     let start = Instant::now();
-    let report = payments::import_payments(&mapping, &read, &mut Yes, &mut |_| ())?;
+    let options = payments::ImportOptions::at(jiff::Timestamp::MAX);
+    let report = payments::import_collecting(&mapping, &options, &mut read.clone(), &mut Yes, &mut |_| ())?;
     let planning = start.elapsed().as_secs_f64();
     assert_eq!(report.totals().settled, count, "all are booked");
     let request = StatementRequest {
@@ -174,7 +201,7 @@ fn main() -> Result<(), payments::PaymentsError> {
         from: TimestampNs(1_000),
         to: TimestampNs(u64::MAX / 2),
         created: TimestampNs(1_000),
-        statement_id: "S".to_owned(),
+        message_id: "S".to_owned(),
         with_pending: false,
     };
     let per_second = |seconds: f64| (count as f64 / seconds) as u64;

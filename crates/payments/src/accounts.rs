@@ -143,18 +143,12 @@ impl Accounts {
         self.barred.get(&account.id()).map(String::as_str)
     }
 
-    /// Whether the account is there.
-    pub(crate) fn has(&self, id: AccountId) -> bool {
-        self.known.contains_key(&id)
-    }
-
-    /// Sets the amount aside on both accounts, or says why one of them does not take it.
-    pub(crate) fn take(
-        &mut self,
+    /// The debited and the credited account, or why one of them takes no payment at all.
+    pub(crate) fn both(
+        &self,
         debit: &MappedAccount,
         credit: &MappedAccount,
-        amount: Amount,
-    ) -> Result<(), Refusal> {
+    ) -> Result<[Account; 2], Refusal> {
         for account in [debit, credit] {
             if let Some(text) = self.bars(account) {
                 return Err((Reason::Narrative, text.to_owned()));
@@ -166,6 +160,17 @@ impl Accounts {
             Reason::InvalidCreditorAccount,
             Reason::ClosedCreditorAccount,
         )?;
+        Ok([payer, payee])
+    }
+
+    /// Sets the amount aside on both accounts, or says why one of them does not take it.
+    pub(crate) fn take(
+        &mut self,
+        debit: &MappedAccount,
+        credit: &MappedAccount,
+        amount: Amount,
+    ) -> Result<(), Refusal> {
+        let [payer, payee] = self.both(debit, credit)?;
         let spent = payer
             .balances
             .debits_posted

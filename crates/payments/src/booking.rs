@@ -1,40 +1,33 @@
-//! Sends transfers and reads the answers. Owns: what is done when an id turns out to be burnt: the ledger burns the id of
-//! a transfer that an account refuses, and never takes it again.
+//! Sends the transfers of one chunk, and handles the ledger's replies.
 //!
-//! Payments are sent only when their accounts can take them, so that this happens when somebody else used the money
-//! in the moment between. Then a mark is left, and a later import books the payment under another id. An id that was burnt
-//! without a mark was refused by version 0.1.0, which told people to send the payment under another name: it is paid only
-//! when somebody says so. A scheduled payment that failed at its moment has no mark either, but the ledger knows its reason.
+//! A row is sent only when its accounts can take it and its id was free, so a refusal means that somebody else came in between.
 
 use crate::PaymentsError;
+use crate::calendar::{as_number, in_ledger_time};
 use crate::identity::burnt_mark;
-use crate::import::{calls, same_count};
+use crate::import::{Context, calls, same_count};
+use crate::metadata::metadata;
 use crate::model::Reason;
+use crate::outline::Outline;
 use crate::port::{LedgerPort, NewTransfer};
 use crate::report::{Outcome, refusal};
-use crate::resolve::look_up;
-use crate::run::{Item, Open};
-use ledger::{Amount, CreateTransferResult, Transfer, TransferFlags, TransferId};
+use crate::resolve::{Candidate, FreeId, Resolution, resolve};
+use crate::rows::Row;
+use crate::run::settle_as_stored;
+use ledger::{Amount, CreateTransferResult, TimestampNs, Transfer, TransferFlags};
 
-/// A payment on its way to the ledger.
+/// A row on its way to the ledger.
 #[derive(Clone, Copy)]
 pub(crate) struct Sending {
-    /// Its place among the items.
-    pub(crate) item: usize,
-    pub(crate) id: TransferId,
-    /// How many ids were tried before.
-    pub(crate) attempt: u32,
-}
-
-/// A payment whose id had failed before.
-struct Burnt {
-    sent: Sending,
-    has_reason: bool,
+    /// Its index in the chunk.
+    pub(crate) row: usize,
+    pub(crate) free: FreeId,
 }
 
 pub(crate) struct Booking<'b> {
-    pub(crate) items: &'b mut [Item],
-    pub(crate) retry_refused: bool,
+    pub(crate) context: &'b Context<'b>,
+    pub(crate) outline: &'b Outline,
+    pub(crate) rows: &'b mut [Row],
     /// Set before the first transfer is sent.
     pub(crate) has_booked: &'b mut bool,
 }
@@ -43,63 +36,63 @@ impl Booking<'_> {
     /// Books in the order given.
     pub(crate) fn book(
         mut self,
-        mut sending: Vec<Sending>,
+        sending: Vec<Sending>,
         port: &mut dyn LedgerPort,
     ) -> Result<(), PaymentsError> {
-        // Each round leaves an id behind that will never be free again.
-        while !sending.is_empty() {
-            let burnt = self.send(&sending, port)?;
-            sending = self.try_others(burnt, port)?;
+        let taken = self.send(&sending, port)?;
+        // A first id can be taken by another payer's import meanwhile, or by a transfer that this caller may not see.
+        let candidates = taken.iter().filter_map(|index| self.rows[*index].open.as_ref());
+        let candidates: Vec<_> = candidates
+            .map(|open| Candidate {
+                identity: &open.identity,
+                from_attempt: 1,
+            })
+            .collect();
+        let resolutions = resolve(self.context, &candidates, port)?;
+        let mut again = Vec::new();
+        for (row, resolution) in taken.into_iter().zip(resolutions) {
+            match resolution {
+                Resolution::Stored(transfer) => settle_as_stored(self.context, &mut self.rows[row], transfer),
+                Resolution::Free(free) => again.push(Sending { row, free }),
+            }
         }
-        Ok(())
+        self.send(&again, port).map(drop)
     }
 
-    /// Sends them, and gives back those whose ids are burnt.
-    fn send(&mut self, sending: &[Sending], port: &mut dyn LedgerPort) -> Result<Vec<Burnt>, PaymentsError> {
+    /// Sends the rows, and returns those whose first id turned out to be taken.
+    fn send(&mut self, sending: &[Sending], port: &mut dyn LedgerPort) -> Result<Vec<usize>, PaymentsError> {
         let new: Vec<NewTransfer> = sending
             .iter()
-            .filter_map(|sending| self.event(*sending))
+            .filter_map(|sending| self.transfer(*sending))
             .collect();
         same_count("payments", sending.len(), new.len())?;
-        let (mut burnt, mut marks, mut contested) = (Vec::new(), Vec::new(), Vec::new());
-        let mut rest = sending;
+        let (mut taken, mut marks, mut sending) = (Vec::new(), Vec::new(), sending.iter());
         for call in calls(&new, |new| new.metadata.as_deref()) {
             *self.has_booked = true;
             let replies = port.create_transfers(call)?;
             same_count("transfers", call.len(), replies.len())?;
-            let (sent, after) = rest.split_at(call.len());
-            rest = after;
-            for (sent, reply) in sent.iter().zip(&replies) {
-                let item = &mut self.items[sent.item];
-                item.transfer = Some(sent.id);
-                let scheduled = item.open.as_ref().and_then(|open| open.scheduled);
-                match reply.result {
-                    CreateTransferResult::Created | CreateTransferResult::Exists if scheduled.is_some() => {
-                        item.settle(scheduled.map_or(Outcome::Pending, Outcome::Scheduled));
-                    }
-                    CreateTransferResult::Created => item.settle(Outcome::Settled),
-                    CreateTransferResult::Exists => item.settle(Outcome::AlreadySettled),
-                    CreateTransferResult::IdAlreadyFailed
-                        if reply.reason == Some(CreateTransferResult::ScheduledTransferCancelled) =>
-                    {
-                        let text = "was taken off the ledger's schedule; to pay it after all, send it under a new \
-                                    identification";
-                        item.refuse("", Reason::Narrative, text.to_owned());
-                    }
-                    CreateTransferResult::IdAlreadyFailed => burnt.push(Burnt {
-                        sent: *sent,
-                        // Version 0.1.0 noted none.
-                        has_reason: reply.reason.is_some(),
-                    }),
-                    result if result.name().starts_with("exists_with_different") => {
-                        contested.push((*sent, result))
-                    }
-                    result => {
-                        if let Some(mark) = mark(item, sent.id) {
-                            marks.extend(mark);
-                        }
+            for ((new, reply), sent) in call.iter().zip(replies).zip(&mut sending) {
+                use CreateTransferResult as R;
+                let row = &mut self.rows[sent.row];
+                row.transfer = Some(new.transfer.id);
+                let is_taken = reply.result == R::IdAlreadyFailed
+                    || reply.result.name().starts_with("exists_with_different");
+                match (reply.result, row.open.as_ref().and_then(|open| open.later)) {
+                    (R::Created, None) => row.settle(Outcome::Settled),
+                    (R::Exists, None) => row.settle(Outcome::AlreadySettled),
+                    (R::Created, Some(due)) => row.settle(Outcome::Scheduled(due.date)),
+                    (R::Exists, Some(due)) => row.settle(Outcome::AlreadyScheduled(due.date)),
+                    _ if is_taken && sent.free.attempt == 0 => taken.push(sent.row),
+                    (result, _) => {
+                        marks.extend(
+                            result
+                                .burns_id()
+                                .then(|| mark(&new.transfer))
+                                .into_iter()
+                                .flatten(),
+                        );
                         let (reason, text) = refusal(result).unwrap_or((Reason::Narrative, String::new()));
-                        item.refuse("", reason, text);
+                        row.refuse("", reason, text);
                     }
                 }
             }
@@ -107,104 +100,51 @@ impl Booking<'_> {
         for call in calls(&marks, |_| None) {
             port.create_transfers(call)?;
         }
-        self.settle_contested(&contested, port)?;
-        Ok(burnt)
+        Ok(taken)
     }
 
-    fn event(&self, sending: Sending) -> Option<NewTransfer> {
-        let mut new = self.items[sending.item].open.as_ref()?.plan.new.clone();
-        new.transfer.id = sending.id;
-        Some(new)
-    }
-
-    /// Ids that were free a moment ago: another import is at work on the same file.
-    fn settle_contested(
-        &mut self,
-        contested: &[(Sending, CreateTransferResult)],
-        port: &mut dyn LedgerPort,
-    ) -> Result<(), PaymentsError> {
-        if contested.is_empty() {
-            return Ok(());
+    fn transfer(&self, sending: Sending) -> Option<NewTransfer> {
+        let row = &self.rows[sending.row];
+        let open = row.open.as_ref()?;
+        let facts = &open.identity.facts;
+        let mut transfer = Transfer {
+            id: open.identity.id(sending.free.attempt),
+            user_data_32: facts.date.map_or(0, as_number),
+            ..open.plan.transfer
+        };
+        if let Some(due) = open.later {
+            transfer.flags |= TransferFlags::SCHEDULED;
+            transfer.timestamp = in_ledger_time(due.at);
         }
-        let stored = look_up(port, contested.iter().map(|(sent, _)| sent.id))?;
-        for (sent, result) in contested {
-            let item = &mut self.items[sent.item];
-            let is_same = item
-                .open
-                .as_ref()
-                .zip(stored.get(&sent.id))
-                .is_some_and(|(open, booked)| booked.is(&open.identity.content, &open.plan.new.transfer));
-            if is_same {
-                item.settle(Outcome::AlreadySettled);
-            } else if let Some((reason, text)) = refusal(*result) {
-                item.refuse("", reason, text);
-            }
-        }
-        Ok(())
-    }
-
-    /// What to send next in place of burnt ids; the others are refused.
-    fn try_others(
-        &mut self,
-        burnt: Vec<Burnt>,
-        port: &mut dyn LedgerPort,
-    ) -> Result<Vec<Sending>, PaymentsError> {
-        if burnt.is_empty() {
-            return Ok(Vec::new());
-        }
-        let marked = look_up(port, burnt.iter().map(|burnt| burnt_mark(burnt.sent.id)))?;
-        let mut next = Vec::new();
-        for Burnt { sent, has_reason } in burnt {
-            let item = &mut self.items[sent.item];
-            let Some(open) = &item.open else { continue };
-            if !self.retry_refused && !has_reason && !marked.contains_key(&burnt_mark(sent.id)) {
-                let text = "was refused by an earlier version, which asked for it under a new identification; if it was \
-                            not sent again since, --retry-refused pays it";
-                item.refuse("", Reason::Narrative, text.to_owned());
-                continue;
-            }
-            let attempt = sent.attempt + 1;
-            next.push(Sending {
-                id: open.identity.other(attempt),
-                attempt,
-                ..sent
-            });
-        }
-        let stored = look_up(port, next.iter().map(|sending| sending.id))?;
-        next.retain(|sending| {
-            let is_there = stored.contains_key(&sending.id);
-            if is_there {
-                let item = &mut self.items[sending.item];
-                item.transfer = Some(sending.id);
-                item.settle(Outcome::AlreadySettled);
-            }
-            !is_there
-        });
-        Ok(next)
+        Some(NewTransfer {
+            transfer,
+            metadata: Some(metadata(row.place(self.outline), facts.created)),
+        })
     }
 }
 
-/// Two transfers of nothing that say that an id was burnt by an import that may try again; the second ends the first.
-fn mark(item: &Item, burnt: TransferId) -> Option<[NewTransfer; 2]> {
-    let Open { plan, .. } = item.open.as_ref()?;
-    let id = burnt_mark(burnt);
-    let begun = Transfer {
+/// A hold of nothing and its void. Under rules version 1 the ledger does not record why an id failed, and this mark tells such a failure
+/// from one of version 0.1.0.
+fn mark(failed: &Transfer) -> [NewTransfer; 2] {
+    let id = burnt_mark(failed.id);
+    let hold = Transfer {
         id,
         amount: Amount(0),
         user_data_128: 0,
         user_data_64: 0,
         user_data_32: 0,
         flags: TransferFlags::PENDING | TransferFlags::LINKED,
-        ..plan.new.transfer
+        timestamp: TimestampNs(0),
+        ..*failed
     };
-    let ended = Transfer {
+    let void = Transfer {
         id: burnt_mark(id),
         pending_id: id,
         flags: TransferFlags::VOID_PENDING_TRANSFER,
-        ..begun
+        ..hold
     };
-    Some([begun, ended].map(|transfer| NewTransfer {
+    [hold, void].map(|transfer| NewTransfer {
         transfer,
         metadata: None,
-    }))
+    })
 }

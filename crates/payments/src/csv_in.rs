@@ -2,12 +2,16 @@
 //! Must not: know the ledger. What is wrong with one row is an issue of that payment, by line; what makes rows doubtful
 //! refuses the file.
 
+mod asides;
 mod cells;
 mod records;
 mod table;
+mod totals;
 
+pub(crate) use asides::Asides;
+use cells::decimal;
 use cells::without_currency;
-pub(crate) use cells::{decimal, plain};
+pub(crate) use cells::{plain, signed};
 pub(crate) use table::Table;
 
 use crate::ident::{self, usual};
@@ -16,7 +20,7 @@ use crate::model::{Agent, Batch, Declared, Initiation, Issue, NamedAccount, Part
 use crate::original::Original;
 use crate::progress::Progress;
 use crate::text::{Coding, TextReader};
-use crate::walk::{self, Found, PaymentFile, Visit};
+use crate::walk::{self, Found, PaymentFile, Step, Visit};
 use crate::{AccountRef, PaymentsError};
 use table::CsvRow;
 
@@ -41,9 +45,6 @@ pub const CSV_COLUMNS: &[&str] = &[
 
 /// The first five must be there.
 const REQUIRED: usize = 5;
-
-/// So many rows that are no payments are told one by one.
-const NOTES_MAX: usize = 10;
 
 /// Reads a whole file into memory. The delimiter is the one under which the headings are known.
 ///
@@ -99,22 +100,14 @@ impl PaymentFile for CsvFile {
         let mut batches = Batches::default();
         let mut asides = Asides::default();
         while let Some(row) = table.next()? {
-            if let Some(what) = aside(&row) {
-                asides.add(row.line, what);
-                continue;
+            if !asides.skips(&row, mapping) {
+                batches.add(&row, mapping, each)?;
             }
-            let index = batches.place(&row, options);
-            let Some(batch) = batches.all.last() else { continue };
-            each(Found {
-                batch,
-                batch_index: batches.all.len() - 1,
-                index,
-                payment: payment(&row, mapping),
-                position: row.position,
-            })?;
         }
-        file.batches = batches.all;
-        file.notes = asides.notes();
+        batches.end(each)?;
+        let (notes, wrong_total) = asides.finish();
+        file.notes = notes;
+        file.issues.extend(wrong_total);
         Ok(file)
     }
 }
@@ -128,117 +121,45 @@ const BATCH_COLUMNS: [&str; 5] = [
     "execution_date",
 ];
 
-/// Batches so far, without their payments.
+/// Groups rows into batches.
 #[derive(Default)]
 struct Batches {
-    all: Vec<Batch>,
-    /// What the rows of the last one agree in.
+    current: Option<Batch>,
+    index: usize,
+    /// What the rows of the current batch agree in.
     key: [String; BATCH_COLUMNS.len()],
-    /// Payments of the last one.
+    /// How many rows it has so far.
     count: usize,
 }
 
 impl Batches {
-    /// Finds or begins the row's batch, and says which of its payments the row is.
-    fn place(&mut self, row: &CsvRow<'_>, options: &CsvOptions) -> usize {
+    fn add(
+        &mut self,
+        row: &CsvRow<'_>,
+        mapping: &Mapping,
+        each: &mut Visit<'_>,
+    ) -> Result<(), PaymentsError> {
         let agrees = |(column, text): (&&str, &String)| row.get(column).unwrap_or("") == text;
-        if self.all.is_empty() || !BATCH_COLUMNS.iter().zip(&self.key).all(agrees) {
+        if !BATCH_COLUMNS.iter().zip(&self.key).all(agrees) {
+            self.end(each)?;
             self.key = BATCH_COLUMNS.map(|column| row.get(column).unwrap_or("").to_owned());
-            self.all.push(batch(row, options));
-            self.count = 0;
         }
         self.count += 1;
-        self.count - 1
-    }
-}
-
-/// How people head the sum of a column.
-const TOTALS: &[&str] = &[
-    "total",
-    "totals",
-    "subtotal",
-    "sub-total",
-    "grand total",
-    "sum",
-    "summe",
-    "gesamt",
-    "gesamtsumme",
-    "gesamtbetrag",
-    "zwischensumme",
-    "итого",
-    "итог",
-    "всего",
-    "сумма",
-    "барлығы",
-    "жиыны",
-    "totale",
-    "totaal",
-    "suma",
-    "razem",
-    "soma",
-    "toplam",
-    "合计",
-    "合計",
-];
-
-fn is_total(text: &str) -> bool {
-    let text = text.to_lowercase();
-    TOTALS.iter().any(|word| {
-        let rest = text.strip_prefix(word);
-        rest.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
-    })
-}
-
-/// What a row is that is no payment: it names neither accounts nor anybody, but adds up, or only says something. A row
-/// that may have been a payment is one, and is refused for what it lacks.
-fn aside(row: &CsvRow<'_>) -> Option<&'static str> {
-    if row.wrong.is_some() {
-        return None;
-    }
-    let named = || row.filled().filter(|(column, _)| !column.is_empty());
-    let is_figure = |(column, text): (&str, &str)| matches!(column, "amount" | "currency") || is_total(text);
-    if named().all(is_figure) {
-        return Some(match row.get("amount") {
-            Some(_) => "a total",
-            None => "a row without accounts and amount",
-        });
-    }
-    let mut named = named();
-    match (named.next(), named.next()) {
-        (Some((_, text)), None) if is_remark(text) => Some("a remark"),
-        _ => None,
-    }
-}
-
-/// An identification that was left alone, as where a file was cut off, has no blanks in it.
-fn is_remark(text: &str) -> bool {
-    text.contains(char::is_whitespace) || !text.contains(char::is_alphanumeric)
-}
-
-/// Rows that were passed over.
-#[derive(Default)]
-struct Asides {
-    told: Vec<String>,
-    more: u64,
-}
-
-impl Asides {
-    fn add(&mut self, line: u64, what: &str) {
-        if self.told.len() < NOTES_MAX {
-            self.told
-                .push(format!("line {line} is {what}, no payment: passed over"));
-        } else {
-            self.more += 1;
-        }
+        each(Step::Payment(Found {
+            batch: self.current.get_or_insert_with(|| batch(row, mapping.csv())),
+            batch_index: self.index,
+            index: self.count - 1,
+            payment: payment(row, mapping),
+            position: row.position,
+        }))
     }
 
-    fn notes(mut self) -> Vec<String> {
-        if self.more > 0 {
-            let more = self.more;
-            self.told
-                .push(format!("{more} more rows are totals or remarks: passed over"));
-        }
-        self.told
+    fn end(&mut self, each: &mut Visit<'_>) -> Result<(), PaymentsError> {
+        let Some(batch) = self.current.take() else {
+            return Ok(());
+        };
+        (self.index, self.count) = (self.index + 1, 0);
+        each(Step::BatchEnd(self.index - 1, &batch))
     }
 }
 
@@ -253,7 +174,7 @@ fn batch(row: &CsvRow<'_>, options: &CsvOptions) -> Batch {
         ..Batch::default()
     };
     if let Some(date) = row.get("execution_date") {
-        match cells::date(date, options.date_order) {
+        match cells::date_and_time(date, options.date_order) {
             Ok(date) => batch.execution_date = Some(date),
             Err(text) => batch
                 .issues
@@ -333,7 +254,7 @@ fn payment(row: &CsvRow<'_>, mapping: &Mapping) -> Payment {
 }
 
 /// In capitals where only that makes it one of the mapping's.
-fn currency(row: &CsvRow<'_>, mapping: &Mapping) -> Option<String> {
+pub(crate) fn currency(row: &CsvRow<'_>, mapping: &Mapping) -> Option<String> {
     let given = row.owned("currency")?;
     let capitals: String = plain(&given)
         .chars()

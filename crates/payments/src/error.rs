@@ -46,6 +46,8 @@ pub struct PortError {
     pub retryable: bool,
     /// Whether the ledger answered that the user may not make the call. Nothing of that call was done.
     pub is_denied: bool,
+    /// Whether the import has lost its locks, so that its plan may be out of date. Planning again is safe.
+    pub is_lock_lost: bool,
     /// What lies below, if anything.
     #[source]
     pub source: Option<Box<dyn std::error::Error + Send + Sync>>,
@@ -59,6 +61,7 @@ impl PortError {
             text: text.into(),
             retryable,
             is_denied: false,
+            is_lock_lost: false,
             source: None,
         }
     }

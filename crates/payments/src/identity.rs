@@ -1,275 +1,240 @@
-//! Which payment is which (pure). Owns: the ids that a payment may be booked under, in their order, and when a booked
-//! transfer is the payment that a file has. Must not: ask the ledger.
+//! What a payment is, whether it stands in a file or in the ledger: its content, its references and the ids that it may be booked under.
 //!
-//! A payment's first id follows from how the payer names it, and many payers name several payments alike: a payroll
-//! with one `EndToEndId`, two companies that both count from 1, next month's file. Whoever comes second is booked under
-//! an id that follows from what is paid as well, so that it is found again however often the file is imported.
+//! Content decides whether two payments are the same. References and texts only confirm a match or reveal a changed file.
 
 use crate::AccountRef;
-use crate::ids;
-use crate::mapping::Mapping;
-use crate::model::{Batch, NamedAccount, Payment, Source};
-use crate::plan::{self, as_number};
-use ledger::{Amount, LedgerId, Transfer, TransferId};
-use std::collections::{HashMap, HashSet};
+use crate::calendar::{self, AT_ONCE, Calendar, Day, as_number};
+use crate::ids::{self, AccountKind};
+use crate::iso20022::timestamp;
+use crate::mapping::{Currency, Mapping};
+use crate::model::{NamedAccount, Source};
+use crate::plan::{self, PaymentPlace};
+use crate::port::StoredTransfer;
+use jiff::civil::Date;
+use ledger::{AccountId, Amount, LedgerId, TransferId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// What is paid: from whom, to whom, how much, and for which day.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Content {
-    debtor: String,
-    creditor: String,
-    amount: Amount,
-    ledger: LedgerId,
-    /// As 20261122; 0 without one.
-    day: u32,
-    /// What it is for. Counts where there is no day: next month's rent differs in nothing else.
-    text: String,
-}
-
-impl Content {
-    /// Of a payment whose currency and amount could be read.
-    pub(crate) fn of(mapping: &Mapping, batch: &Batch, payment: &Payment) -> Option<Self> {
-        let currency = mapping.currency(payment.currency.as_deref()?)?;
-        Some(Self {
-            debtor: named(&batch.debtor_account),
-            creditor: named(&payment.creditor_account),
-            amount: payment.amount?.to_minor(currency.scale).ok()?,
-            ledger: currency.ledger,
-            day: batch.execution_date.map_or(0, as_number),
-            text: payment.remittance.join("\n"),
-        })
-    }
-
-    fn is_dated(&self) -> bool {
-        self.day != 0
-    }
-}
-
-fn named(account: &NamedAccount) -> String {
-    match (&account.account, &account.proxy) {
-        (Some(account), _) => account.to_string(),
-        (None, Some(proxy)) => format!("proxy:{}", proxy.id),
-        (None, None) => String::new(),
-    }
-}
-
-/// A transfer that stands in the ledger under an id of a payment, and what its metadata says.
-#[derive(Clone, Debug)]
-pub(crate) struct Booked {
-    pub(crate) transfer: Transfer,
-    debtor: Option<String>,
-    creditor: Option<String>,
-    message: Option<String>,
-    /// How the payer named it, if it was told apart by more than its place.
-    pub(crate) name: Option<Name>,
-    text: String,
-    /// Of the text only the beginning is there.
-    is_cut: bool,
-}
-
-impl Booked {
-    pub(crate) fn new(transfer: Transfer, metadata: Option<&str>) -> Self {
-        let fields: serde_json::Value = metadata
-            .and_then(|text| serde_json::from_str(text).ok())
-            .unwrap_or_default();
-        let text = |name: &str| fields[name].as_str().map(str::to_owned);
-        // Read as accounts are read today: earlier versions kept some texts as they were given.
-        let account = |name: &str| {
-            let given = text(name)?;
-            let read = AccountRef::parse(&given).map(|account| account.to_string());
-            Some(read.unwrap_or(given))
-        };
-        let proxy = fields["creditor_proxy"]["id"].as_str();
-        Self {
-            transfer,
-            debtor: account("debtor_account"),
-            creditor: account("creditor_account").or_else(|| proxy.map(|id| format!("proxy:{id}"))),
-            name: name_of(&fields),
-            message: text("message_id"),
-            text: text("remittance").unwrap_or_default(),
-            is_cut: !fields["whole_sha256"].is_null(),
-        }
-    }
-
-    /// Whether it is the payment, whatever the mapping says today of where its accounts lead.
-    pub(crate) fn is(&self, payment: &Content, planned: &Transfer) -> bool {
-        let text_is_same = if self.is_cut {
-            payment.text.starts_with(&self.text)
-        } else {
-            payment.text == self.text
-        };
-        self.is_from(payment, planned)
-            && self.is_to(payment, planned)
-            && self.transfer.amount == payment.amount
-            && self.transfer.ledger == payment.ledger
-            && self.transfer.user_data_32 == payment.day
-            && (payment.is_dated() || text_is_same)
-    }
-
-    fn is_from(&self, payment: &Content, planned: &Transfer) -> bool {
-        match &self.debtor {
-            Some(debtor) => *debtor == payment.debtor,
-            None => self.transfer.debit_account_id == planned.debit_account_id,
-        }
-    }
-
-    fn is_to(&self, payment: &Content, planned: &Transfer) -> bool {
-        match &self.creditor {
-            Some(creditor) => *creditor == payment.creditor,
-            None => self.transfer.credit_account_id == planned.credit_account_id,
-        }
-    }
-
-    /// Whether the payment looks like this one after somebody changed the file: paying it as well would pay twice.
-    pub(crate) fn was_changed_into(&self, payment: &Content, planned: &Transfer, source: Source) -> bool {
-        payment.is_dated()
-            && self.transfer.user_data_32 == payment.day
-            && self.is_from(payment, planned)
-            // A message has a name of its own; rows of a table are numbered anew in every file.
-            && (source != Source::Csv || self.is_to(payment, planned))
-    }
-
-    /// For people: when it was booked, and in which message.
-    pub(crate) fn described(&self) -> String {
-        let at = crate::iso20022::date_time(self.transfer.timestamp, &jiff::tz::TimeZone::UTC);
-        match &self.message {
-            Some(message) => format!("booked at {at} in message {message:?}"),
-            None => format!("booked at {at}"),
-        }
-    }
-
-    /// What was paid, as far as it is kept.
-    fn content(&self) -> Content {
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
-        Content {
-            debtor: text(&self.debtor),
-            creditor: text(&self.creditor),
-            amount: self.transfer.amount,
-            ledger: self.transfer.ledger,
-            day: self.transfer.user_data_32,
-            text: self.text.clone(),
-        }
-    }
-}
-
-/// As [`Name::of`] has it, from what is kept beside a transfer.
-fn name_of(fields: &serde_json::Value) -> Option<Name> {
-    let text = |name: &str| fields[name].as_str().unwrap_or("").to_owned();
-    let (batch, instruction) = (text("payment_information_id"), text("instruction_id"));
-    let is_csv = fields["message_id"].is_null();
-    let (end_to_end, uetr) = match is_csv {
-        true => (String::new(), String::new()),
-        false => (text("end_to_end_id"), text("uetr")),
-    };
-    let end_to_end = plan::provided(Some(&end_to_end)).unwrap_or("").to_owned();
-    let is_named = [&instruction, &end_to_end, &uetr]
-        .iter()
-        .any(|id| plan::provided(Some(id)).is_some());
-    is_named.then(|| Name(hash(&[batch, instruction, end_to_end, uetr, String::new()])))
-}
-
-/// How the payer names a payment, as one number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Name(u64);
-
-impl Name {
-    pub(crate) fn of(is_table: bool, batch: &Batch, payment: &Payment, index: usize) -> Self {
-        Self(hash(&plan::name_of(is_table, batch, payment, index)))
-    }
-
-    /// Together with what is paid: tells payments of a file apart in 64 bits, since millions of them are kept at once.
-    fn with(self, content: &Content) -> u64 {
-        let Content {
-            debtor,
-            creditor,
-            amount,
-            ledger,
-            day,
-            text,
-        } = content;
-        let text = if content.is_dated() { "" } else { text };
-        hash(&(self, debtor, creditor, amount.0, ledger.0, day, text))
-    }
-}
-
-/// The hasher's keys are fixed, so that both walks find the same.
-fn hash(value: &impl Hash) -> u64 {
+/// A hash that is the same in every run of one program.
+pub(crate) fn hash(value: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
 }
 
-/// The payments of a file by their ids and contents, counted in a first walk.
-#[derive(Default)]
-pub(crate) struct Register {
-    present: HashSet<u64>,
-    /// Those that are there more than once: how many were handed out, and the line of the first.
-    repeated: HashMap<u64, Repeats>,
+/// Who pays how much to whom. A party is the id that its account would have at this bank, so it does not depend on where the mapping
+/// routes the payment, and it equals the account of a transfer that was made through the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Content {
+    pub(crate) debtor: AccountId,
+    creditor: AccountId,
+    amount: Amount,
+    ledger: LedgerId,
 }
 
-#[derive(Default)]
-struct Repeats {
-    given: u32,
-    first_line: u64,
+fn party(account: Option<&AccountRef>, proxy: Option<&str>, currency: &Currency) -> Option<AccountId> {
+    let by_proxy = || AccountRef::Other {
+        scheme: "shanraq:proxy".to_owned(),
+        id: proxy.unwrap_or("").to_owned(),
+    };
+    let id = |account: &AccountRef| ids::account_id(AccountKind::Own, account, &currency.code);
+    account.map(id).or_else(|| proxy.map(|_| id(&by_proxy())))
 }
 
-impl Register {
-    /// Takes a payment in, in the first walk.
-    pub(crate) fn add(&mut self, name: Name, content: &Content) {
-        let key = name.with(content);
-        if !self.present.insert(key) {
-            self.repeated.entry(key).or_default();
-        }
-    }
+/// How the payer names a payment. A missing part is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct References {
+    /// `MsgId`. A CSV file has none.
+    pub(crate) message: Option<String>,
+    pub(crate) batch: String,
+    pub(crate) instruction: String,
+    pub(crate) end_to_end: String,
+    pub(crate) uetr: String,
+}
 
-    /// How many payments before this one are the same in all that counts, in the second walk, and where the first was.
-    pub(crate) fn number(&mut self, name: Name, content: &Content, line: u64) -> (u32, u64) {
-        let Some(repeats) = self.repeated.get_mut(&name.with(content)) else {
-            return (0, line);
+fn reference(text: Option<&str>) -> String {
+    plan::provided(text).unwrap_or("").to_owned()
+}
+
+/// A payment of a file or of the ledger, as far as it is compared.
+#[derive(Clone, Debug)]
+pub(crate) struct Facts {
+    pub(crate) content: Content,
+    /// The execution date, at the bank.
+    pub(crate) date: Option<Date>,
+    /// The day on which the file of an undated payment was created, if it says so.
+    pub(crate) created: Option<Date>,
+    /// The day on which it was or is imported, booked or due.
+    seen: Date,
+    pub(crate) references: References,
+    pub(crate) text: String,
+    /// Whether only the beginning of the text was stored.
+    is_cut: bool,
+}
+
+impl Facts {
+    /// `None` if the currency, the amount or an account is missing or invalid.
+    pub(crate) fn of_row(mapping: &Mapping, calendar: &Calendar, place: PaymentPlace<'_>) -> Option<Self> {
+        let PaymentPlace {
+            file, batch, payment, ..
+        } = place;
+        let currency = mapping.currency(payment.currency.as_deref()?)?;
+        let party = |named: &NamedAccount| {
+            party(
+                named.account.as_ref(),
+                named.proxy.as_ref().map(|proxy| proxy.id.as_str()),
+                currency,
+            )
         };
-        if repeats.given == 0 {
-            repeats.first_line = line;
-        }
-        repeats.given += 1;
-        (repeats.given - 1, repeats.first_line)
+        let date = batch
+            .execution_date
+            .and_then(|stated| calendar.due(stated))
+            .map(|due| due.date);
+        Some(Self {
+            content: Content {
+                debtor: party(&batch.debtor_account)?,
+                creditor: party(&payment.creditor_account)?,
+                amount: payment.amount?.to_minor(currency.scale).ok()?,
+                ledger: currency.ledger,
+            },
+            date,
+            created: date.is_none().then(|| file.creation_date(calendar)).flatten(),
+            seen: calendar.today(),
+            references: References {
+                message: (file.source != Source::Csv).then(|| file.message_id.clone()),
+                batch: batch.id.clone(),
+                instruction: reference(payment.instruction_id.as_deref()),
+                end_to_end: reference(payment.end_to_end_id.as_deref()),
+                uetr: reference(payment.uetr.as_deref()),
+            },
+            text: payment.remittance.join("\n"),
+            is_cut: false,
+        })
     }
 
-    /// Whether the file has the payment that the transfer was made for, under that name.
-    pub(crate) fn has(&self, name: Name, booked: &Booked) -> bool {
-        self.present.contains(&name.with(&booked.content()))
+    /// `None` if the transfer is in none of the mapping's currencies.
+    pub(crate) fn of_stored(mapping: &Mapping, calendar: &Calendar, stored: &StoredTransfer) -> Option<Self> {
+        let transfer = &stored.transfer;
+        let currency = mapping.currency_of(transfer.ledger)?;
+        let fields = stored.fields();
+        let text = |name: &str| fields[name].as_str();
+        // Earlier versions stored some accounts as they were typed.
+        let account = |name: &str| AccountRef::parse(text(name)?).ok();
+        let proxy = fields["creditor_proxy"]["id"].as_str();
+        Some(Self {
+            content: Content {
+                debtor: party(account("debtor_account").as_ref(), None, currency)
+                    .unwrap_or(transfer.debit_account_id),
+                creditor: party(account("creditor_account").as_ref(), proxy, currency)
+                    .unwrap_or(transfer.credit_account_id),
+                amount: transfer.amount,
+                ledger: transfer.ledger,
+            },
+            date: calendar::from_number(transfer.user_data_32),
+            created: text("file_created").and_then(|text| text.parse().ok()),
+            seen: calendar.date_at(timestamp(transfer.timestamp)),
+            references: References {
+                message: text("message_id").map(str::to_owned),
+                batch: text("payment_information_id").unwrap_or("").to_owned(),
+                instruction: reference(text("instruction_id")),
+                end_to_end: reference(text("end_to_end_id")),
+                uetr: reference(text("uetr")),
+            },
+            text: text("remittance").unwrap_or("").to_owned(),
+            is_cut: !fields["whole_sha256"].is_null(),
+        })
+    }
+
+    /// The day by which it is compared.
+    pub(crate) fn day(&self) -> Day {
+        Day::of(self.date.or(self.created).unwrap_or(self.seen))
+    }
+
+    /// Whether both are undated, and their files were created too far apart to hold the same payment.
+    pub(crate) fn is_of_another_run(&self, other: &Self, calendar: &Calendar) -> bool {
+        self.created
+            .zip(other.created)
+            .is_some_and(|(one, other)| !calendar.is_near(Day::of(one), Day::of(other)))
+    }
+
+    /// Whether this transfer, which stands under the row's own id, is that row. Undated rows must agree in their text, because next
+    /// month's rent differs in nothing else.
+    pub(crate) fn is(&self, row: &Identity, calendar: &Calendar) -> bool {
+        let text = &row.facts.text;
+        let has_same_text = if self.is_cut {
+            text.starts_with(&self.text)
+        } else {
+            *text == self.text
+        };
+        let has_same_date = match self.date {
+            // Releases up to `3974bf1` stored the date of an execution time as it was written.
+            Some(date) => Some(date) == row.facts.date || as_number(date) == row.stated_day,
+            None => {
+                row.facts.date.is_none() && has_same_text && !self.is_of_another_run(&row.facts, calendar)
+            }
+        };
+        self.content == row.facts.content && has_same_date
     }
 }
 
-/// The ids that a payment may be booked under: how the payer names it, then that together with what is paid.
+/// A row of a file, and the ids that it may be booked under.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
+    pub(crate) facts: Facts,
+    /// The id that follows from the row's references alone. Many payers use the same references, so it may be taken.
     pub(crate) first: TransferId,
-    pub(crate) name: Name,
-    /// Whether the payer gave it a name; otherwise only its place in the file tells it apart.
-    pub(crate) is_named: bool,
-    pub(crate) content: Content,
-    /// Among payments of the file that are the same in everything.
-    pub(crate) number: u32,
+    /// Whether no earlier row of the file has the same first id.
+    pub(crate) may_take_first: bool,
+    /// Its rank, from 0, among the rows that agree with it in references and content.
+    pub(crate) number: u64,
+    /// The execution date as written, in the form of `user_data_32`; 0 without one.
+    stated_day: u32,
+    /// The accounts as they enter an id.
+    sides: [String; 2],
 }
 
 impl Identity {
-    /// The id of the `attempt`th time, from 1, that the payment could not have the id that it would have had.
-    pub(crate) fn other(&self, attempt: u32) -> TransferId {
-        let Content {
-            debtor,
-            creditor,
-            amount,
-            ledger,
-            day,
-            text,
-        } = &self.content;
-        let text = if self.content.is_dated() { "" } else { text };
+    pub(crate) fn of(mapping: &Mapping, calendar: &Calendar, place: PaymentPlace<'_>) -> Option<Self> {
+        let named = |named: &NamedAccount| match (&named.account, &named.proxy) {
+            (Some(account), _) => account.to_string(),
+            (None, proxy) => format!("proxy:{}", proxy.as_ref().map_or("", |proxy| &proxy.id)),
+        };
+        Some(Self {
+            facts: Facts::of_row(mapping, calendar, place)?,
+            first: plan::transfer_id(place),
+            may_take_first: true,
+            number: 0,
+            stated_day: place
+                .batch
+                .execution_date
+                .map_or(0, |stated| as_number(stated.date)),
+            sides: [
+                named(&place.batch.debtor_account),
+                named(&place.payment.creditor_account),
+            ],
+        })
+    }
+
+    /// The id of an attempt. Attempt 0 is the first id; the others also depend on the row's content.
+    pub(crate) fn id(&self, attempt: u32) -> TransferId {
+        match (attempt, self.facts.date) {
+            (0, _) => self.first,
+            (_, Some(_)) => self.derived(self.stated_day, "", attempt),
+            (_, None) => self.derived(0, &self.facts.text, attempt),
+        }
+    }
+
+    /// Releases up to `3974bf1` took the date that means "at once" for a date.
+    pub(crate) fn released_id(&self) -> Option<TransferId> {
+        (self.stated_day == as_number(AT_ONCE)).then(|| self.derived(self.stated_day, "", 1))
+    }
+
+    fn derived(&self, day: u32, text: &str, attempt: u32) -> TransferId {
+        let Content { amount, ledger, .. } = self.facts.content;
         ids::transfer_id(&[
             "another",
             &self.first.0.to_string(),
-            debtor,
-            creditor,
+            &self.sides[0],
+            &self.sides[1],
             &amount.0.to_string(),
             &ledger.0.to_string(),
             &day.to_string(),
@@ -280,14 +245,7 @@ impl Identity {
     }
 }
 
-/// Whether the payer says of the payment that no other is called so: then a second one is a mistake. An `EndToEndId`
-/// alone says so too rarely.
-pub(crate) fn claims_to_be_unique(payment: &Payment) -> bool {
-    let given = |id: &Option<String>| plan::provided(id.as_deref()).is_some();
-    given(&payment.instruction_id) || given(&payment.uetr)
-}
-
-/// The id that says of another one that it was burnt by an import that may try again.
+/// The id of the mark which says that an import may try a failed id again under its next attempt.
 pub(crate) fn burnt_mark(id: TransferId) -> TransferId {
     ids::transfer_id(&["burnt", &id.0.to_string()])
 }

@@ -1,162 +1,238 @@
-//! Books a file of payments. Owns: the order of work, and that nothing is booked of what is refused.
+//! Imports a file of payments: first it plans, then it books.
 //!
-//! The file is gone through twice: once for its sums, since nothing may be booked before the last one is known, and
-//! once to book it, some thousand payments at a time, in the order of the file. A fault on the way leaves what was
-//! booked; importing the file again finds it and goes on, since every id is derived from the file.
+//! 1. [`Outline`] checks the counts and totals.
+//! 2. The import locks the file's debtors against other imports, and [`history`] reads their booked and scheduled payments.
+//! 3. Each row is looked up under its own ids, and the rest is compared by content ([`Comparison`]).
+//! 4. [`Run`] books the new rows in the order of the file.
+//!
+//! Nothing is written before step 4. A failure in it leaves what was booked, and the next import of the file finds that and goes on.
+//! A dry run takes the same steps against a [`DryRun`](crate::DryRun).
 
-use crate::PaymentsError;
-use crate::identity::{Content, Name, Register};
-use crate::mapping::{Mapping, NamedBank};
-use crate::model::{Batch, Initiation, Issue, Reason, Source};
+use crate::calendar::Calendar;
+use crate::confirmation::Confirmation;
+use crate::duplicates::Comparison;
+use crate::findings::{Findings, Relation};
+use crate::fingerprint::Fingerprint;
+use crate::mapping::{Mapping, Repeated};
+use crate::outline::Outline;
 use crate::port::{LedgerPort, METADATA_BYTES_PER_CALL_MAX};
-use crate::progress::Progress;
-use crate::report::{BatchReport, ImportReport, PaymentReport, Totals};
-use crate::run::{Run, Waiting};
-use crate::sums::Sums;
-use crate::walk::{Found, PaymentFile};
-use jiff::civil::Date;
+use crate::progress::{Progress, Stage};
+use crate::report::{BatchReport, ImportReport, PaymentReport};
+use crate::resolve::{Candidate, Resolution, resolve};
+use crate::run::Run;
+use crate::sorter::Sorted;
+use crate::walk::PaymentFile;
+use crate::{PaymentsError, history, rows};
+use jiff::Timestamp;
 use ledger::{DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerId};
-use std::collections::HashSet;
 use std::fmt;
 
 /// How a file is imported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportOptions {
-    /// Which day it is at the bank.
-    pub today: Date,
-    /// What is done with payments that are to be executed later.
+    pub now: Timestamp,
+    /// What is done with payments that are not due yet.
     pub later: LaterPayments,
-    /// Whether payments are made that were refused by version 0.1.0, which told people to send them under another name.
+    /// Whether to pay what version 0.1.0 refused. It told people to send those payments under another reference.
     pub retry_refused: bool,
+    /// Whether suspected duplicates are refused even if the mapping only warns about them.
+    pub refuse_duplicates: bool,
+    /// Suspected duplicates that an operator wants paid.
+    pub confirmations: Vec<Confirmation>,
 }
 
-/// What is done with a payment whose day has not come.
+impl ImportOptions {
+    /// The defaults, for an import at that time.
+    #[must_use]
+    pub fn at(now: Timestamp) -> Self {
+        Self {
+            now,
+            later: LaterPayments::Refuse,
+            retry_refused: false,
+            refuse_duplicates: false,
+            confirmations: Vec::new(),
+        }
+    }
+}
+
+/// What is done with a payment that is not due yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LaterPayments {
-    /// It is refused (DT01); the same file pays it when its day has come.
+    /// It is refused (DT01); the same file pays it when it is due.
     #[default]
     Refuse,
-    /// It waits: it is reported as pending, and the same file pays it when its day has come.
+    /// It waits: it is reported as pending, and the same file pays it when it is due.
     Wait,
-    /// The ledger is told of it now and books it when its day begins at the bank; funds are looked at then.
+    /// It goes on the ledger's schedule, which checks the funds when it is due.
     Schedule,
     /// It is booked now.
     Book,
 }
 
-impl Default for ImportOptions {
-    /// No day is later than this one's.
-    fn default() -> Self {
-        Self {
-            today: Date::MAX,
-            later: LaterPayments::Refuse,
-            retry_refused: false,
-        }
-    }
-}
-
-/// Takes what became of each payment, in the order of the file.
+/// Receives the outcomes, in the order of the file. An error ends the import.
 pub trait Tell {
-    /// Before the first payment: the report as far as it is known.
+    /// Called before the first payment, with the report as far as it is known.
     fn begin(&mut self, _report: &ImportReport) {}
 
-    /// A payment, and the place of its batch in the file.
+    /// # Errors
+    /// When the outcome cannot be stored.
+    fn payment(&mut self, payment: PaymentReport) -> Result<(), PaymentsError>;
+
+    /// Called after the last payment of each batch. The batch's own list of payments is empty.
     ///
     /// # Errors
-    /// When it cannot be kept; the import ends then.
-    fn payment(&mut self, batch: usize, payment: PaymentReport) -> Result<(), PaymentsError>;
+    /// When the outcome cannot be stored.
+    fn batch(&mut self, batch: BatchReport) -> Result<(), PaymentsError>;
 }
 
-/// Keeps every payment by its batch.
+/// Keeps every outcome in memory.
 #[derive(Default)]
-struct Collected(Vec<Vec<PaymentReport>>);
+struct Collected {
+    batches: Vec<BatchReport>,
+    payments: Vec<PaymentReport>,
+}
 
 impl Tell for Collected {
-    fn payment(&mut self, batch: usize, payment: PaymentReport) -> Result<(), PaymentsError> {
-        if self.0.len() <= batch {
-            self.0.resize_with(batch + 1, Vec::new);
-        }
-        self.0[batch].push(payment);
+    fn payment(&mut self, payment: PaymentReport) -> Result<(), PaymentsError> {
+        self.payments.push(payment);
+        Ok(())
+    }
+
+    fn batch(&mut self, batch: BatchReport) -> Result<(), PaymentsError> {
+        self.batches.push(BatchReport {
+            payments: std::mem::take(&mut self.payments),
+            ..batch
+        });
         Ok(())
     }
 }
 
-/// Books the payments of a file that was read, and says what became of each.
+/// As [`import_file`], with every batch and payment in the report. For small files.
 ///
 /// # Errors
-/// When the ledger does not answer, or is described otherwise than the mapping has it. Whatever was booked by then
-/// is found again by the next import of the same file.
-pub fn import_payments(
-    mapping: &Mapping,
-    file: &Initiation,
-    port: &mut dyn LedgerPort,
-    progress: &mut dyn FnMut(Progress),
-) -> Result<ImportReport, ImportFailure> {
-    let options = ImportOptions::default();
-    import_collecting(mapping, options, &mut file.clone(), port, progress)
-}
-
-/// As [`import_file`], with every payment in the report.
-///
-/// # Errors
-/// As [`import_payments`].
+/// As [`import_file`].
 pub fn import_collecting(
     mapping: &Mapping,
-    options: ImportOptions,
+    options: &ImportOptions,
     file: &mut dyn PaymentFile,
     port: &mut dyn LedgerPort,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<ImportReport, ImportFailure> {
     let mut collected = Collected::default();
-    let done = import_file(mapping, options, file, port, progress, &mut collected);
-    let fill = |mut report: ImportReport| {
-        for (batch, payments) in report.batches.iter_mut().zip(collected.0) {
-            batch.payments = payments;
-        }
-        report
-    };
-    match done {
-        Ok(report) => Ok(fill(report)),
-        Err(ImportFailure { error, report }) => Err(ImportFailure {
-            error,
-            report: report.map(|report| Box::new(fill(*report))),
-        }),
+    let mut done = import_file(mapping, options, file, port, progress, &mut collected);
+    if let Some(report) = done
+        .as_mut()
+        .map_or_else(|failure| failure.report.as_deref_mut(), Some)
+    {
+        report.batches = collected.batches;
     }
+    done
 }
 
-/// Books the payments of a file while it is gone through, and tells what becomes of each. The report has no payments.
+/// What stays the same throughout one import.
+pub(crate) struct Context<'a> {
+    pub(crate) mapping: &'a Mapping,
+    pub(crate) options: &'a ImportOptions,
+    pub(crate) calendar: Calendar,
+}
+
+/// Imports a file, and hands the outcome of each payment and batch to `tell`. The report holds none of them.
 ///
 /// # Errors
-/// As [`import_payments`], and when the file cannot be read or what is told cannot be taken.
+/// When the file cannot be read, the ledger does not answer or denies a request, or a ledger's description contradicts the mapping.
+/// The next import of the same file finds whatever was booked by then.
 pub fn import_file(
     mapping: &Mapping,
-    options: ImportOptions,
+    options: &ImportOptions,
     file: &mut dyn PaymentFile,
     port: &mut dyn LedgerPort,
     progress: &mut dyn FnMut(Progress),
     tell: &mut dyn Tell,
 ) -> Result<ImportReport, ImportFailure> {
-    let Outline {
-        file: frame,
-        report,
-        register,
-        total,
-    } = outline(mapping, file)?;
-    tell.begin(&report);
-    let mut run = Run::new(mapping, options, &frame, report, register, total);
-    file.walk(&mut |found: Found<'_>| {
-        run.take(
-            Waiting {
-                batch: found.batch_index,
-                index: found.index,
-                payment: found.payment,
-            },
-            port,
-            progress,
-            tell,
-        )
+    let context = Context {
+        mapping,
+        options,
+        calendar: Calendar::new(mapping, options.now),
+    };
+    let mut outline = Outline::read(mapping, &context.calendar, file)?;
+    let mut report = ImportReport::of(&outline.file, outline.code);
+    match port.lock(&outline.locks) {
+        Err(error) if error.is_denied && mapping.repeated() == Repeated::Warn => {
+            report.notes.push(format!(
+                "other imports of the same payments are not locked out: {error}"
+            ));
+        }
+        locked => locked.map_err(PaymentsError::from)?,
+    }
+    let planned = plan(&context, &mut outline, file, port, progress, &mut report.notes);
+    let done = planned.map_err(ImportFailure::from).and_then(|findings| {
+        tell.begin(&report);
+        Run::new(&context, &outline, report).book(file, &findings, port, progress, tell)
+    });
+    port.unlock();
+    done
+}
+
+/// Finds out which rows the ledger already has, in any form. It only reads.
+fn plan(
+    context: &Context<'_>,
+    outline: &mut Outline,
+    file: &mut dyn PaymentFile,
+    port: &mut dyn LedgerPort,
+    progress: &mut dyn FnMut(Progress),
+    notes: &mut Vec<String>,
+) -> Result<Sorted<5>, PaymentsError> {
+    let (mut comparison, mut findings) = (Comparison::default(), Findings::default());
+    if !outline.file.issues.is_empty() {
+        return Ok(findings.finish()?);
+    }
+    outline.branches.read_history(port)?;
+    if history::read(context, outline, port, &mut comparison)? {
+        notes.push(
+            "your policies can hide transfers of a debtor, so the search for duplicates may be incomplete"
+                .to_owned(),
+        );
+    }
+    rows::for_each_chunk(context, outline, file, &mut |chunk| {
+        let open = || {
+            chunk
+                .iter()
+                .filter_map(|row| Some((row.number, row.open.as_ref()?)))
+        };
+        let candidates = open().map(|(_, open)| Candidate {
+            identity: &open.identity,
+            from_attempt: open.first_attempt(context),
+        });
+        let resolutions = resolve(context, &candidates.collect::<Vec<_>>(), port)?;
+        for ((row, open), resolution) in open().zip(resolutions) {
+            let mut own = Default::default();
+            match resolution {
+                Resolution::Free(free) => findings.free_id(row, free),
+                Resolution::Stored(transfer) => {
+                    findings.relate(row, Relation::Same, transfer);
+                    own = transfer;
+                }
+            }
+            if comparison.has_transfers() {
+                let mut fingerprint = Fingerprint::new(
+                    &open.identity.facts,
+                    open.identity.first,
+                    outline.undated,
+                    &context.calendar,
+                );
+                (fingerprint.row, fingerprint.transfer) = (row, own);
+                comparison.add_row(fingerprint);
+            }
+        }
+        progress(Progress {
+            stage: Stage::Planning,
+            done: chunk.last().map_or(0, |row| row.number),
+            total: outline.rows,
+        });
+        Ok(())
     })?;
-    run.finish(port, progress, tell)
+    comparison.finish(&context.calendar, &mut findings)?;
+    Ok(findings.finish()?)
 }
 
 /// An import that was not carried to its end.
@@ -191,121 +267,6 @@ impl From<ImportFailure> for PaymentsError {
     fn from(failure: ImportFailure) -> Self {
         failure.error
     }
-}
-
-/// What the first walk finds.
-struct Outline {
-    /// Without payments.
-    file: Initiation,
-    /// With what bars batches or all.
-    report: ImportReport,
-    register: Register,
-    total: u64,
-}
-
-fn outline(mapping: &Mapping, file: &mut dyn PaymentFile) -> Result<Outline, PaymentsError> {
-    let mut all = Sums::default();
-    let mut batches: Vec<Sums> = Vec::new();
-    let mut register = Register::default();
-    let is_table = file.is_table();
-    let frame = file.walk(&mut |found| {
-        let Found {
-            batch,
-            batch_index,
-            index,
-            payment,
-            ..
-        } = found;
-        if batches.len() <= batch_index {
-            batches.resize_with(batch_index + 1, Sums::default);
-        }
-        all.add(&payment);
-        batches[batch_index].add(&payment);
-        if let Some(content) = Content::of(mapping, batch, &payment) {
-            register.add(Name::of(is_table, batch, &payment, index), &content);
-        }
-        Ok(())
-    })?;
-    batches.resize_with(frame.batches.len(), Sums::default);
-    let report = draft(mapping, &frame, &all, &batches);
-    Ok(Outline {
-        file: frame,
-        report,
-        register,
-        total: all.count,
-    })
-}
-
-/// The report with what bars batches or all.
-fn draft(mapping: &Mapping, file: &Initiation, all: &Sums, sums: &[Sums]) -> ImportReport {
-    let mut issues = file.issues.clone();
-    issues.extend(all.check(file.declared, "GrpHdr"));
-    let mut seen = HashSet::new();
-    let batches = file
-        .batches
-        .iter()
-        .zip(sums)
-        .map(|(batch, sums)| {
-            let mut issues = batch_issues(mapping, batch, sums);
-            if file.source != Source::Csv && !seen.insert(batch.id.as_str()) {
-                let text = format!("PmtInfId {:?} is there twice in the file", batch.id);
-                issues.push(issue(batch.line, "PmtInf/PmtInfId", Reason::Duplicate, text));
-            }
-            BatchReport {
-                id: batch.id.clone(),
-                declared: batch.declared,
-                issues,
-                totals: Totals::default(),
-                payments: Vec::new(),
-            }
-        })
-        .collect();
-    ImportReport {
-        source: file.source,
-        message_id: file.message_id.clone(),
-        created: file.created.clone(),
-        initiator: file.initiator.clone(),
-        declared: file.declared,
-        issues,
-        batches,
-        notes: Vec::new(),
-    }
-}
-
-fn issue(line: u64, path: &str, reason: Reason, text: String) -> Issue {
-    Issue {
-        line,
-        path: path.to_owned(),
-        reason,
-        text,
-    }
-}
-
-fn batch_issues(mapping: &Mapping, batch: &Batch, sums: &Sums) -> Vec<Issue> {
-    let mut issues = batch.issues.clone();
-    issues.extend(sums.check(batch.declared, "PmtInf"));
-    let accepts_foreign = mapping.accepts_foreign_debtors();
-    if mapping.named_bank(&batch.debtor_agent) == NamedBank::Another && !accepts_foreign {
-        let agent = &batch.debtor_agent;
-        let bank = agent.bic.as_ref().or(agent.member_id.as_ref());
-        let text = format!(
-            "the debtor's bank is {}, which is not this bank",
-            bank.map_or("", String::as_str)
-        );
-        issues.push(issue(batch.line, "PmtInf/DbtrAgt", Reason::DebtorAgent, text));
-    }
-    let told = issues
-        .iter()
-        .any(|issue| issue.reason == Reason::InvalidDebtorAccount);
-    let own = batch.debtor_account.account.as_ref();
-    let text = match own.map(|account| (account, mapping.is_own(account))) {
-        None if !told => "the debtor's account is missing".to_owned(),
-        Some((account, false)) if !accepts_foreign => format!("{account} is not an account of this bank"),
-        _ => return issues,
-    };
-    let path = "PmtInf/DbtrAcct";
-    issues.push(issue(batch.line, path, Reason::InvalidDebtorAccount, text));
-    issues
 }
 
 /// Cuts events into calls as [`LedgerPort`] wants them, bounded in number and in bytes; the order stays.

@@ -7,10 +7,18 @@
 
 mod accounts;
 mod booking;
+mod branches;
+mod calendar;
+mod confirmation;
 mod csv_in;
 pub mod demo;
+mod dry_run;
+mod duplicates;
 mod error;
+mod findings;
+mod fingerprint;
 mod fuzz;
+mod history;
 mod ident;
 mod identity;
 mod ids;
@@ -23,16 +31,18 @@ mod model;
 mod money;
 mod opening;
 mod original;
+mod outline;
 mod pain001;
 mod pain002;
 mod plan;
 mod port;
 mod progress;
 mod reading;
-mod repeats;
 mod report;
 mod resolve;
+mod rows;
 mod run;
+mod sorter;
 mod spool;
 mod statement;
 mod sums;
@@ -41,14 +51,15 @@ mod walk;
 mod xml;
 mod xml_out;
 
+pub use calendar::StatedTime;
+pub use confirmation::Confirmation;
 pub use csv_in::{CSV_COLUMNS, read_csv};
+pub use dry_run::DryRun;
 pub use error::{Located, PaymentsError, PortError};
 pub use fuzz::{fuzz_csv, fuzz_mapping, fuzz_pain001, fuzz_payments};
 pub use ident::{AccountRef, IdentError, make_iban, parse_bic, parse_iban, primary_bic, same_bank};
 pub use ids::{AccountKind, account_id, account_reference, file_reference, payment_reference, transfer_id};
-pub use import::{
-    ImportFailure, ImportOptions, LaterPayments, Tell, import_collecting, import_file, import_payments,
-};
+pub use import::{ImportFailure, ImportOptions, LaterPayments, Tell, import_collecting, import_file};
 pub use iso4217::{IsoCurrency, iso_currency};
 pub use mapping::{Currency, MappedAccount, Mapping, NamedBank, Repeated, Unmapped};
 pub use model::*;
@@ -60,9 +71,11 @@ pub use pain002::{BatchOutcome, GroupOutcome, StatusReportHeader, StatusReportWr
 pub use port::*;
 pub use progress::{Progress, Stage};
 pub use reading::{open_payments, open_payments_in};
-pub use report::{BatchReport, ImportReport, Outcome, PaymentReport, Totals, refusal};
+pub use report::{
+    BatchReport, ImportReport, Outcome, PaymentReport, Suspicion, SuspicionKind, Totals, refusal,
+};
 pub use spool::StatusReportSpool;
 pub use statement::{
     Direction, StatementFormat, StatementRequest, StatementSummary, write_statement, write_statement_in,
 };
-pub use walk::{Found, PaymentFile, Visit};
+pub use walk::{Found, PaymentFile, Step, Visit};

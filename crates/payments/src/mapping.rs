@@ -206,6 +206,18 @@ impl Mapping {
         self.file.payments.repeated
     }
 
+    /// How many days apart two equal payments may be and still match, if one of them has no execution date.
+    #[must_use]
+    pub fn undated_window_days(&self) -> u8 {
+        self.file.payments.undated_window_days
+    }
+
+    /// Whether an account number means the same account at every branch.
+    #[must_use]
+    pub fn has_unique_account_numbers(&self) -> bool {
+        self.file.bank.unique_account_numbers
+    }
+
     /// Whether payments from accounts at other banks are booked, through clearing.
     #[must_use]
     pub fn accepts_foreign_debtors(&self) -> bool {

@@ -5,6 +5,7 @@ use crate::AccountRef;
 use crate::ids;
 use crate::model::{Agent, CreditorReference, NamedAccount, Party, Source};
 use crate::plan::PaymentPlace;
+use jiff::civil::Date;
 use serde_json::{Map, Value, json};
 
 /// At most this many bytes are kept with a transfer.
@@ -17,9 +18,9 @@ const REFERENCES_BYTES_CUT: usize = 1_000;
 const OMITTED_BYTES: usize = 40;
 
 /// The metadata of a payment. When something has to be cut, `whole_sha256` is a hash of the whole, and
-/// `remittance_omitted` says how many lines are not all there.
-pub(crate) fn metadata(place: PaymentPlace<'_>) -> String {
-    let mut fields = fields(place, usize::MAX);
+/// `remittance_omitted` says how many lines are not all there. `created` is the day on which the file of an undated payment was created.
+pub(crate) fn metadata(place: PaymentPlace<'_>, created: Option<Date>) -> String {
+    let mut fields = fields(place, created, usize::MAX);
     let references = references(&place.payment.references);
     if !references.is_empty() {
         fields.insert("references".to_owned(), Value::Array(references.clone()));
@@ -37,11 +38,23 @@ pub(crate) fn metadata(place: PaymentPlace<'_>) -> String {
     if text.len() <= METADATA_BYTES_MAX && !has_long_name {
         return text;
     }
-    cut(place, lines, references, &ids::sha256_hex(text.as_bytes()))
+    cut(
+        place,
+        created,
+        lines,
+        references,
+        &ids::sha256_hex(text.as_bytes()),
+    )
 }
 
-fn cut(place: PaymentPlace<'_>, lines: &[String], references: Vec<Value>, hash: &str) -> String {
-    let mut fields = fields(place, NAME_CHARS_MAX);
+fn cut(
+    place: PaymentPlace<'_>,
+    created: Option<Date>,
+    lines: &[String],
+    references: Vec<Value>,
+    hash: &str,
+) -> String {
+    let mut fields = fields(place, created, NAME_CHARS_MAX);
     fields.insert("whole_sha256".to_owned(), hash.into());
     let mut bytes = 0;
     let kept: Vec<Value> = references
@@ -104,7 +117,7 @@ fn fitting(lines: &[String], room: usize) -> (String, usize) {
 }
 
 /// All but remittance, references and the hash.
-fn fields(place: PaymentPlace<'_>, name_chars: usize) -> Map<String, Value> {
+fn fields(place: PaymentPlace<'_>, created: Option<Date>, name_chars: usize) -> Map<String, Value> {
     let PaymentPlace {
         file, batch, payment, ..
     } = place;
@@ -114,15 +127,19 @@ fn fields(place: PaymentPlace<'_>, name_chars: usize) -> Map<String, Value> {
     };
     let account = |named: &NamedAccount| named.account.as_ref().map(ToString::to_string);
     let agent = |agent: &Agent| agent.bic.clone().or(agent.member_id.clone());
+    let member_id = |agent: &Agent| agent.member_id.clone().filter(|_| agent.bic.is_some());
     let ultimate_debtor = name(&payment.ultimate_debtor).or_else(|| name(&batch.ultimate_debtor));
     let texts = [
         ("creditor_account", account(&payment.creditor_account)),
         ("creditor_agent", agent(&payment.creditor_agent)),
+        ("creditor_member_id", member_id(&payment.creditor_agent)),
         ("creditor_name", name(&payment.creditor)),
         ("debtor_account", account(&batch.debtor_account)),
         ("debtor_agent", agent(&batch.debtor_agent)),
+        ("debtor_member_id", member_id(&batch.debtor_agent)),
         ("debtor_name", name(&batch.debtor)),
         ("end_to_end_id", payment.end_to_end_id.clone()),
+        ("file_created", created.map(|date| date.to_string())),
         ("instruction_id", payment.instruction_id.clone()),
         (
             "message_id",

@@ -1,5 +1,6 @@
 //! Payments as files give them (pure), whatever the format. Owns: the types between the readers and the import.
 
+use crate::calendar::{Calendar, StatedTime};
 use crate::ident::AccountRef;
 use crate::money::Decimal;
 use jiff::civil::Date;
@@ -100,6 +101,11 @@ pub struct Initiation {
 }
 
 impl Initiation {
+    /// The day at the bank on which the file was created, if it says so.
+    pub(crate) fn creation_date(&self, calendar: &Calendar) -> Option<Date> {
+        Some(calendar.due(StatedTime::parse(self.created.as_deref()?)?)?.date)
+    }
+
     /// All of it but its batches.
     pub(crate) fn clone_head(&self) -> Self {
         Self {
@@ -200,7 +206,7 @@ pub struct Batch {
     /// What it claims.
     pub declared: Declared,
     /// `ReqdExctnDt`.
-    pub execution_date: Option<Date>,
+    pub execution_date: Option<StatedTime>,
     /// `CtgyPurp`, for the code of the transfers.
     pub category_purpose: Option<String>,
     /// `Dbtr`.

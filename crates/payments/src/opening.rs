@@ -1,16 +1,17 @@
 //! Opening balances from CSV. Owns: the columns `account`, `currency`, `amount`, and that an account has one opening
-//! balance a currency, for ever. An amount of 0 opens an account that begins with nothing. `clearing:NAME` names a clearing account; a leading minus debits the account.
+//! balance a currency, for ever. An amount of 0 opens an account that begins with nothing. `clearing:NAME` names a clearing account; a negative amount debits the account.
 
 use crate::accounts::{Accounts, Opener};
-use crate::csv_in::{Table, decimal};
+use crate::csv_in::{self, Asides, Table, signed};
 use crate::import::{calls, describe_ledger, same_count};
 use crate::mapping::{Currency, MappedAccount, Mapping, Unmapped};
 use crate::model::Reason;
+use crate::money::AmountError;
 use crate::port::{LedgerPort, NewTransfer};
 use crate::progress::{Progress, Stage};
 use crate::report::{self, Outcome, refused};
 use crate::resolve::look_up;
-use crate::{AccountRef, PaymentsError, ids};
+use crate::{AccountRef, Located, PaymentsError, ids};
 use ledger::{AccountId, Amount, CreateTransferResult, Transfer, TransferId};
 use std::collections::{BTreeSet, HashMap};
 
@@ -54,23 +55,32 @@ impl Planned {
     }
 }
 
-/// Books opening balances; repeating it changes nothing, and a changed amount is refused.
+/// Books opening balances; repeating it changes nothing, and a changed amount is refused. Skipped rows are added to `notes`.
 ///
 /// # Errors
-/// When the file cannot be read as a whole, or the ledger does not answer.
+/// When the file cannot be read as a whole, a total in it does not hold, or the ledger does not answer.
 pub fn import_opening_balances(
     bytes: &[u8],
     mapping: &Mapping,
     port: &mut dyn LedgerPort,
     progress: &mut dyn FnMut(Progress),
+    notes: &mut Vec<String>,
 ) -> Result<Vec<OpeningReport>, PaymentsError> {
     let mut table = Table::of(bytes, mapping.csv(), COLUMNS, COLUMNS.len())?;
     let mut reports = Vec::new();
     let mut planned = Vec::new();
     let mut seen: HashMap<TransferId, u64> = HashMap::new();
+    let mut asides = Asides::default();
     while let Some(row) = table.next()? {
+        if asides.skips(&row, mapping) {
+            continue;
+        }
         let text = |column| row.get(column).unwrap_or("").to_owned();
-        let (line, account, currency) = (row.line, text("account"), text("currency"));
+        let (line, account, currency) = (
+            row.line,
+            text("account"),
+            csv_in::currency(&row, mapping).unwrap_or_default(),
+        );
         let plan = match &row.wrong {
             Some(wrong) => Err((Reason::FileFormat, "", wrong.clone())),
             None => plan(mapping, &account, &currency, &text("amount"), reports.len()),
@@ -97,6 +107,16 @@ pub fn import_opening_balances(
             outcome,
         });
     }
+    let (skipped, wrong_total) = asides.finish();
+    if let Some(issue) = wrong_total {
+        return Err(PaymentsError::Csv(Located::new(
+            issue.line, issue.path, issue.text,
+        )));
+    }
+    notes.extend(skipped);
+    // This takes no lock. It tells the node that the lookups which follow are those of an import.
+    port.lock(&[])
+        .or_else(|error| if error.is_denied { Ok(()) } else { Err(error) })?;
     book(mapping, planned, &mut reports, port, progress)?;
     Ok(reports)
 }
@@ -113,13 +133,17 @@ fn plan(mapping: &Mapping, name: &str, code: &str, amount: &str, row: usize) -> 
     };
     let currency = mapping.currency(code).ok_or_else(unknown)?;
     let account = named_account(mapping, name, currency)?;
-    let (negative, digits) = match amount.strip_prefix('-') {
-        Some(digits) => (true, digits),
-        None => (false, amount),
-    };
-    let minor = decimal(digits, mapping.csv())
-        .and_then(|amount| amount.to_minor(currency.scale))
-        .map_err(|error| (Reason::InvalidAmount, "amount", format!("{amount:?} {error}")))?;
+    let read = signed(amount, code, mapping.csv())
+        .and_then(|signed| Ok((signed.is_negative, signed.amount.to_minor(currency.scale)?)));
+    let (negative, minor) = read.map_err(|error| {
+        let text = match error {
+            AmountError::NotADecimal => {
+                format!("{amount:?} is not an amount in {code}; write 1250.50 or -1250.50")
+            }
+            error => format!("{amount:?} {error}"),
+        };
+        (Reason::InvalidAmount, "amount", text)
+    })?;
     let opening = mapping.opening_account(currency);
     let (debit, credit) = if negative {
         (account.id(), opening.id())

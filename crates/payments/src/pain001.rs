@@ -203,15 +203,16 @@ fn initiation(
     each: &mut Visit<'_>,
 ) -> Result<Initiation, PaymentsError> {
     let mut header: Option<Header> = None;
-    let mut batches = Vec::new();
+    let mut batches = 0;
     cur.children(|cur, tag| {
         match tag.name() {
             "GrpHdr" if header.is_some() => return Err(cur.content("occurs twice")),
             "GrpHdr" => header = Some(group_header(cur)?),
             "PmtInf" => {
-                let index = batches.len();
-                cur.number(index + 1);
-                batches.push(batch::batch(cur, index, each)?);
+                cur.number(batches + 1);
+                let batch = batch::batch(cur, batches, each)?;
+                each(walk::Step::BatchEnd(batches, &batch))?;
+                batches += 1;
             }
             _ => {}
         }
@@ -223,7 +224,7 @@ fn initiation(
     let Some(message_id) = header.message_id else {
         return Err(cur.content("GrpHdr/MsgId is missing: payments cannot be told apart without it"));
     };
-    if batches.is_empty() {
+    if batches == 0 {
         return Err(cur.content("PmtInf is missing: there is nothing to pay"));
     }
     Ok(Initiation {
@@ -232,7 +233,7 @@ fn initiation(
         created: header.created,
         initiator: header.initiator,
         declared: header.declared,
-        batches,
+        batches: Vec::new(),
         issues: header.issues,
         notes: Vec::new(),
     })

@@ -150,13 +150,7 @@ impl<W: Write> StatusReportWriter<W> {
     pub fn batch(&mut self, batch: &BatchOutcome<'_>) -> Result<(), PaymentsError> {
         self.end_batch()?;
         self.in_batch = true;
-        let xml = &mut self.xml;
-        xml.open("OrgnlPmtInfAndSts");
-        xml.leaf("OrgnlPmtInfId", &required(batch.id))?;
-        write_claims(xml, batch.declared)?;
-        xml.leaf("PmtInfSts", group_status(batch.totals, batch.issues))?;
-        write_reasons(xml, batch.issues)?;
-        write_counts(xml, batch.totals)
+        write_batch_head(&mut self.xml, batch)
     }
 
     /// Writes a payment of the batch that was begun last.
@@ -167,9 +161,9 @@ impl<W: Write> StatusReportWriter<W> {
         write_payment(&mut self.xml, payment, self.version)
     }
 
-    /// Copies payments of the batch that was begun last, as [`write_payment`] wrote them.
-    pub(crate) fn copy(&mut self, payments: &mut dyn io::Read) -> Result<u64, PaymentsError> {
-        Ok(self.xml.copy(payments)?)
+    /// Copies whole batches that were written elsewhere.
+    pub(crate) fn copy(&mut self, batches: &mut dyn io::Read) -> Result<u64, PaymentsError> {
+        Ok(self.xml.copy(batches)?)
     }
 
     /// Ends the report and gives the output back.
@@ -194,6 +188,19 @@ pub(crate) fn version_for(source: Source) -> u8 {
         Source::Pain001(version) => version.status_report_number(),
         Source::Csv => Pain001Version::new(9).map_or(10, Pain001Version::status_report_number),
     }
+}
+
+/// Opens a batch, and writes what stands before its payments.
+pub(crate) fn write_batch_head<W: Write>(
+    xml: &mut XmlWriter<W>,
+    batch: &BatchOutcome<'_>,
+) -> Result<(), PaymentsError> {
+    xml.open("OrgnlPmtInfAndSts");
+    xml.leaf("OrgnlPmtInfId", &required(batch.id))?;
+    write_claims(xml, batch.declared)?;
+    xml.leaf("PmtInfSts", group_status(batch.totals, batch.issues))?;
+    write_reasons(xml, batch.issues)?;
+    write_counts(xml, batch.totals)
 }
 
 pub(crate) fn write_payment<W: Write>(
@@ -229,7 +236,7 @@ pub(crate) fn write_payment<W: Write>(
             xml.leaf("TxSts", "PDNG")?;
             write_reasons(xml, &[not_due(*date)])?;
         }
-        Outcome::Scheduled(date) => {
+        Outcome::Scheduled(date) | Outcome::AlreadyScheduled(date) => {
             xml.leaf("TxSts", "PDNG")?;
             write_reasons(xml, &[scheduled(*date)])?;
         }

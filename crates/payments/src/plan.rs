@@ -4,16 +4,15 @@
 use crate::AccountRef;
 use crate::ids;
 use crate::mapping::{Currency, MappedAccount, Mapping, NamedBank, Unmapped};
-use crate::metadata::metadata;
 use crate::model::{Agent, Batch, Initiation, Issue, NamedAccount, Party, Payment, Reason, Source};
 use crate::money::{AmountError, Decimal};
-use crate::port::NewTransfer;
-use ledger::{Amount, Transfer, TransferFlags, TransferId};
+use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
 
 /// A payment that can be booked.
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {
-    pub(crate) new: NewTransfer,
+    /// Without its id and its execution date.
+    pub(crate) transfer: Transfer,
     pub(crate) debit: MappedAccount,
     pub(crate) credit: MappedAccount,
 }
@@ -78,23 +77,18 @@ pub(crate) fn plan(mapping: &Mapping, place: PaymentPlace<'_>) -> Result<Planned
     match accounts {
         Some((debit, credit)) if issues.is_empty() => {
             let transfer = Transfer {
-                id: transfer_id(place),
                 debit_account_id: debit.id(),
                 credit_account_id: credit.id(),
                 amount,
                 user_data_128: ids::payment_reference(reference(payment)),
                 user_data_64: file_reference(place),
-                user_data_32: batch.execution_date.map_or(0, as_number),
                 ledger: debit.new.account.ledger,
                 code: mapping.payment_code(payment.purpose.as_deref().or(batch.category_purpose.as_deref())),
                 flags: TransferFlags::empty(),
                 ..Transfer::default()
             };
             Ok(Planned {
-                new: NewTransfer {
-                    transfer,
-                    metadata: Some(metadata(place)),
-                },
+                transfer,
                 debit,
                 credit,
             })
@@ -139,7 +133,7 @@ pub(crate) fn name_of(is_table: bool, batch: &Batch, payment: &Payment, index: u
 }
 
 /// Whether anything of the payment's own tells it apart from others of its batch.
-pub(crate) fn is_named(payment: &Payment) -> bool {
+fn is_named(payment: &Payment) -> bool {
     let ids = [&payment.instruction_id, &payment.end_to_end_id, &payment.uetr];
     ids.iter().any(|id| provided(id.as_deref()).is_some())
 }
@@ -187,11 +181,9 @@ fn reference(payment: &Payment) -> &str {
         .unwrap_or("")
 }
 
-/// 2026-11-22 as 20261122; 0 for years before the first.
-pub(crate) fn as_number(date: jiff::civil::Date) -> u32 {
-    let year = u32::try_from(date.year()).unwrap_or(0);
-    let (month, day) = (date.month().unsigned_abs(), date.day().unsigned_abs());
-    year * 10_000 + u32::from(month) * 100 + u32::from(day)
+/// The account of the ledger that the batch's payments in this currency are debited from.
+pub(crate) fn debited_account(mapping: &Mapping, batch: &Batch, currency: &Currency) -> Option<AccountId> {
+    debtor_account(mapping, batch, currency, &mut |_, _, _| ()).map(|account| account.id())
 }
 
 type Add<'a> = dyn FnMut(&str, Reason, String) + 'a;
@@ -259,7 +251,7 @@ fn creditor_account(
     const PATH: &str = "CdtrAcct";
     let named = &payment.creditor_account;
     let Some(account) = &named.account else {
-        let bank = bank_of_number(mapping, batch, payment);
+        let bank = bank_of_number(mapping, batch, &payment.creditor_agent);
         if named.proxy.is_some() && bank == NamedBank::Another {
             return clearing(mapping, &payment.creditor_agent, named, currency, add);
         }
@@ -278,7 +270,7 @@ fn creditor_account(
     let bank = if is_iban(account) {
         mapping.named_bank(&payment.creditor_agent)
     } else {
-        bank_of_number(mapping, batch, payment)
+        bank_of_number(mapping, batch, &payment.creditor_agent)
     };
     match (own, bank) {
         // The number would mean somebody here, but the payer names another bank.
@@ -340,8 +332,8 @@ fn missing_account(named: &NamedAccount) -> String {
 
 /// Whose account a creditor's is that is no IBAN. Its bank may be named by something that the mapping does not know: the
 /// debtor's bank is this one, so a payer who names both in the same way tells whether they are the same.
-fn bank_of_number(mapping: &Mapping, batch: &Batch, payment: &Payment) -> NamedBank {
-    let (creditor, debtor) = (&payment.creditor_agent, &batch.debtor_agent);
+pub(crate) fn bank_of_number(mapping: &Mapping, batch: &Batch, creditor: &Agent) -> NamedBank {
+    let debtor = &batch.debtor_agent;
     let told = mapping.named_bank(creditor);
     if told != NamedBank::Unclear || mapping.named_bank(debtor) == NamedBank::Another {
         return told;
@@ -412,23 +404,25 @@ fn check_pair(mapping: &Mapping, debit: &MappedAccount, credit: &MappedAccount, 
 
 /// Plans every payment of a file, for its effect on nothing: fuzzing calls it.
 pub(crate) fn plan_everything(mapping: &Mapping, file: &Initiation) {
+    let calendar = crate::calendar::Calendar::new(mapping, jiff::Timestamp::UNIX_EPOCH);
     for batch in &file.batches {
         let mut sums = crate::sums::Sums::default();
         batch.payments.iter().for_each(|payment| sums.add(payment));
         sums.check(batch.declared, "PmtInf");
         for (index, payment) in batch.payments.iter().enumerate() {
-            let planned = plan(
-                mapping,
-                PaymentPlace {
-                    file,
-                    batch,
-                    payment,
-                    index,
-                },
-            );
-            if let Ok(planned) = planned {
+            let place = PaymentPlace {
+                file,
+                batch,
+                payment,
+                index,
+            };
+            if let (Ok(_), Some(identity)) = (
+                plan(mapping, place),
+                crate::identity::Identity::of(mapping, &calendar, place),
+            ) {
+                calendar.start_of(identity.facts.day());
                 // What is kept with a transfer is bounded, whatever was read.
-                let bytes = planned.new.metadata.as_ref().map_or(0, String::len);
+                let bytes = crate::metadata::metadata(place, identity.facts.created).len();
                 assert!(
                     bytes <= crate::metadata::METADATA_BYTES_MAX,
                     "metadata of {bytes} bytes"

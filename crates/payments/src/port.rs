@@ -2,9 +2,10 @@
 
 use crate::PortError;
 use ledger::{
-    Account, AccountId, AccountReply, Balances, Code, DescribeLedgerResult, LedgerDescription, LedgerId,
-    RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
+    Account, AccountId, AccountReply, Balances, Code, CreateTransferResult, DescribeLedgerResult,
+    LedgerDescription, LedgerId, RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
 };
+use std::ops::RangeInclusive;
 
 /// An account to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,18 +38,49 @@ pub struct StoredTransfer {
     pub metadata: Option<String>,
 }
 
-/// Which transfers are looked through for payments that were booked before.
+impl StoredTransfer {
+    /// The metadata, or `null`.
+    pub(crate) fn fields(&self) -> serde_json::Value {
+        self.metadata
+            .as_deref()
+            .and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_default()
+    }
+}
+
+/// What became of a transfer id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lookback {
-    /// Of this account's money, if given.
+pub enum IdState {
+    Unused,
+    /// With its due time.
+    Scheduled(TimestampNs),
+    Applied(TimestampNs),
+    /// With the reason, if the ledger has recorded it.
+    Failed(Option<CreateTransferResult>),
+}
+
+/// Selects booked transfers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HistoryQuery {
+    /// The debited account. One that does not exist has no transfers.
     pub debtor: Option<AccountId>,
     pub ledger: LedgerId,
-    /// For this day (`user_data_32`); 0: any, none included.
+    /// The `user_data_32`; 0 stands for any.
     pub day: u32,
-    /// Booked since then.
-    pub since: TimestampNs,
-    /// The latest ones, at most this many.
-    pub limit: usize,
+    pub booked: RangeInclusive<TimestampNs>,
+    /// Whether the query is denied if the caller's policies could hide a payment of the debtor.
+    pub must_be_complete: bool,
+}
+
+impl HistoryQuery {
+    #[must_use]
+    pub fn matches(&self, transfer: &Transfer) -> bool {
+        self.debtor
+            .is_none_or(|debtor| transfer.debit_account_id == debtor)
+            && transfer.ledger == self.ledger
+            && (self.day == 0 || transfer.user_data_32 == self.day)
+            && self.booked.contains(&transfer.timestamp)
+    }
 }
 
 /// The ledger as an import needs it. Calls hold from 1 to [`ledger::EVENTS_PER_REQUEST_MAX`] events and at most
@@ -85,11 +117,57 @@ pub trait LedgerPort {
     /// When there is no answer.
     fn transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError>;
 
-    /// Transfers that were booked before, the latest first.
+    /// What became of each id, in order.
     ///
     /// # Errors
     /// When there is no answer.
-    fn booked(&mut self, question: &Lookback) -> Result<Vec<StoredTransfer>, PortError>;
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError>;
+
+    /// Visits all booked transfers that match, in any order.
+    ///
+    /// # Errors
+    /// When there is no answer.
+    fn history(
+        &mut self,
+        query: &HistoryQuery,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError>;
+
+    /// Visits the scheduled transfers of one account, or of all. Their timestamps are their due times.
+    ///
+    /// # Errors
+    /// When there is no answer.
+    fn scheduled(
+        &mut self,
+        account: Option<AccountId>,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError>;
+
+    /// The latest debits and credits of an account, the newest first. There are none if the account is missing or hidden.
+    ///
+    /// # Errors
+    /// When there is no answer.
+    fn latest_transfers(
+        &mut self,
+        account: AccountId,
+        limit: usize,
+    ) -> Result<Vec<StoredTransfer>, PortError>;
+
+    /// Waits until no other import holds any of these locks, and takes them. If they are lost before [`LedgerPort::unlock`],
+    /// [`LedgerPort::create_transfers`] fails with [`PortError::is_lock_lost`].
+    ///
+    /// # Errors
+    /// When there is no answer, or the wait is too long.
+    fn lock(&mut self, keys: &[u16]) -> Result<(), PortError>;
+
+    /// Releases the locks. If that fails, they expire by themselves.
+    fn unlock(&mut self);
+
+    /// The ledgers that have been described.
+    ///
+    /// # Errors
+    /// When there is no answer.
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError>;
 
     /// Names a ledger and gives it currency and scale.
     ///

@@ -5,6 +5,8 @@
 pub enum Stage {
     /// Reading a file; counted in bytes.
     Reading,
+    /// Comparing payments with the ledger; counted in payments.
+    Planning,
     /// Booking payments; counted in payments.
     Booking,
     /// Writing a statement; counted in entries, the total unknown (0).

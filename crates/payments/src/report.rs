@@ -1,7 +1,8 @@
 //! What became of an import (pure). Owns: outcomes per payment, batch and file, and the reasons that the ledger's
 //! results stand for.
 
-use crate::model::{Declared, Issue, Party, Reason, Source};
+use crate::AccountRef;
+use crate::model::{Declared, Initiation, Issue, Party, Reason, Source};
 use crate::money::Decimal;
 use jiff::civil::Date;
 use ledger::{CreateTransferResult, TransferId};
@@ -19,8 +20,29 @@ pub enum Outcome {
     Pending,
     /// Not booked yet: it is to be executed on that day. Importing the file again then pays it.
     Waits(Date),
-    /// On the ledger's schedule for that day.
+    /// Put on the ledger's schedule for that day.
     Scheduled(Date),
+    /// Put there by an earlier import; nothing changed.
+    AlreadyScheduled(Date),
+}
+
+/// Why a payment is held back unless an operator confirms it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SuspicionKind {
+    /// The ledger has a payment with the same debtor, creditor, amount and day under other references.
+    Duplicate,
+    /// The ledger has a payment with the same reference, debtor and day, but another creditor or amount.
+    Changed,
+    /// This very payment was scheduled and then cancelled.
+    Cancelled,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Suspicion {
+    pub kind: SuspicionKind,
+    /// For people.
+    pub text: String,
+    pub is_confirmed: bool,
 }
 
 impl Outcome {
@@ -34,6 +56,8 @@ impl Outcome {
 /// One payment and what became of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaymentReport {
+    /// Its position among the payments of the file, from 1.
+    pub number: u64,
     /// Where it begins in the file.
     pub line: u64,
     /// `InstrId`.
@@ -42,12 +66,15 @@ pub struct PaymentReport {
     pub end_to_end_id: Option<String>,
     /// `UETR`.
     pub uetr: Option<String>,
+    pub debtor: Option<AccountRef>,
+    pub creditor: Option<AccountRef>,
     /// As given, if it could be read.
     pub amount: Option<Decimal>,
     /// As given.
     pub currency: Option<String>,
     /// Its transfer, when it got as far as the ledger.
     pub transfer: Option<TransferId>,
+    pub suspicion: Option<Suspicion>,
     /// What became of it.
     pub outcome: Outcome,
 }
@@ -82,9 +109,13 @@ pub struct ImportReport {
     pub declared: Declared,
     /// What barred all of it.
     pub issues: Vec<Issue>,
-    /// In order.
+    /// Names this file in a [`Confirmation`](crate::Confirmation).
+    pub code: u32,
+    /// Counts of all its payments.
+    pub totals: Totals,
+    /// In order; none when they were reported one by one.
     pub batches: Vec<BatchReport>,
-    /// Accounts that exist otherwise than the mapping has them (code, flags); they were used as they are.
+    /// Skipped rows, accounts that differ from the mapping, and payments that were made although they look like others.
     pub notes: Vec<String>,
 }
 
@@ -111,17 +142,7 @@ impl Totals {
             Outcome::AlreadySettled => self.already_settled += 1,
             Outcome::Refused(_) => self.refused += 1,
             Outcome::Pending => self.pending += 1,
-            Outcome::Waits(_) | Outcome::Scheduled(_) => self.waiting += 1,
-        }
-    }
-
-    fn plus(self, other: Self) -> Self {
-        Self {
-            settled: self.settled + other.settled,
-            already_settled: self.already_settled + other.already_settled,
-            refused: self.refused + other.refused,
-            pending: self.pending + other.pending,
-            waiting: self.waiting + other.waiting,
+            Outcome::Waits(_) | Outcome::Scheduled(_) | Outcome::AlreadyScheduled(_) => self.waiting += 1,
         }
     }
 
@@ -146,11 +167,26 @@ impl BatchReport {
 }
 
 impl ImportReport {
+    /// The report before any payment is decided.
+    pub(crate) fn of(file: &Initiation, code: u32) -> Self {
+        Self {
+            source: file.source,
+            message_id: file.message_id.clone(),
+            created: file.created.clone(),
+            initiator: file.initiator.clone(),
+            declared: file.declared,
+            issues: file.issues.clone(),
+            code,
+            totals: Totals::default(),
+            batches: Vec::new(),
+            notes: file.notes.clone(),
+        }
+    }
+
     /// Counts over all batches.
     #[must_use]
     pub fn totals(&self) -> Totals {
-        let batches = self.batches.iter();
-        batches.fold(Totals::default(), |sum, batch| sum.plus(batch.totals))
+        self.totals
     }
 
     /// For scripts: counts, and every refusal with line, identification, code and text.

@@ -1,108 +1,171 @@
-//! Which payments of a file stand in the ledger already. Owns: what is asked, and under which id a payment that does not
-//! stand there is booked.
+//! Finds out whether a row stands in the ledger under one of its own ids, and otherwise which id is free for it.
+//!
+//! The ledger never accepts an id again after its transfer has failed, so a row then moves on to the id of its next attempt.
 
 use crate::PaymentsError;
-use crate::identity::{Booked, Register};
-use crate::model::Source;
-use crate::port::LedgerPort;
-use crate::repeats::changed_text;
-use crate::run::{Count, Item, Open};
-use ledger::{EVENTS_PER_REQUEST_MAX, TransferId};
-use std::collections::{HashMap, HashSet};
+use crate::fingerprint::Counterpart;
+use crate::identity::{Facts, Identity, burnt_mark};
+use crate::import::{Context, same_count};
+use crate::port::{IdState, LedgerPort, StoredTransfer};
+use ledger::{CreateTransferResult, EVENTS_PER_REQUEST_MAX, TransferId};
+use std::collections::HashMap;
 
-/// What a look at the ledger says of a payment.
-pub(crate) enum Fate {
-    /// It stands there under this id.
-    Settled(TransferId),
-    /// Its identification was used for what looks like an earlier version of it; why it is refused.
-    Changed(String),
-    /// It does not stand there, and this id is free. `attempt` counts the ids before it.
-    Free {
-        /// To be booked under.
-        id: TransferId,
-        /// 0 is the id that follows from the payment's name alone.
-        attempt: u32,
-    },
+/// Why a row is not booked under its free id without the operator's consent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// It was scheduled, and then cancelled.
+    Cancelled,
+    /// Version 0.1.0 refused it, and told the payer to send it under another reference.
+    RefusedByFirstRelease,
 }
 
-pub(crate) struct Resolver<'r> {
-    pub(crate) register: &'r Register,
-    pub(crate) source: Source,
-    pub(crate) renamed: &'r mut Count,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FreeId {
+    pub(crate) attempt: u32,
+    pub(crate) obstacle: Option<Obstacle>,
+    /// Whether another payment has the row's first id.
+    pub(crate) is_renamed: bool,
 }
 
-impl Resolver<'_> {
-    /// Looks up every payment that is still open, by its place among the items.
-    pub(crate) fn resolve(
-        mut self,
-        items: &[Item],
-        port: &mut dyn LedgerPort,
-    ) -> Result<Vec<(usize, Fate)>, PaymentsError> {
-        let open = || {
-            let with_index = items.iter().enumerate();
-            with_index.filter_map(|(index, item)| Some((index, item, item.open.as_ref()?)))
-        };
-        let ids = open().flat_map(|(_, _, open)| [open.identity.first, open.identity.other(1)]);
-        let stored = look_up(port, ids)?;
-        let mut taken = HashSet::new();
-        let fates = open().map(|(index, item, open)| {
-            let fate = self.fate(open, &stored, &mut taken, item.waiting.payment.line);
-            (index, fate)
-        });
-        Ok(fates.collect())
-    }
-
-    fn fate(
-        &mut self,
-        open: &Open,
-        stored: &HashMap<TransferId, Booked>,
-        taken: &mut HashSet<TransferId>,
-        line: u64,
-    ) -> Fate {
-        let Open { plan, identity, .. } = open;
-        let (first, other) = (identity.first, identity.other(1));
-        let planned = &plan.new.transfer;
-        if stored.contains_key(&other) {
-            return Fate::Settled(other);
-        }
-        match stored.get(&first) {
-            Some(booked) if identity.number == 0 && booked.is(&identity.content, planned) => {
-                return Fate::Settled(first);
-            }
-            Some(booked)
-                if booked.was_changed_into(&identity.content, planned, self.source)
-                    && !self.register.has(identity.name, booked) =>
-            {
-                return Fate::Changed(changed_text(booked));
-            }
-            Some(_) => self.renamed.add(line),
-            None if identity.number == 0 && taken.insert(first) => {
-                return Fate::Free {
-                    id: first,
-                    attempt: 0,
-                };
-            }
-            None => {}
-        }
-        Fate::Free {
-            id: other,
-            attempt: 1,
-        }
-    }
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Resolution {
+    Stored(Counterpart),
+    Free(FreeId),
 }
 
-/// The transfers under these ids, as far as they are there.
+/// A row to resolve.
+pub(crate) struct Candidate<'a> {
+    pub(crate) identity: &'a Identity,
+    /// Attempts before this one cannot be used.
+    pub(crate) from_attempt: u32,
+}
+
+/// The transfers under these ids, as far as they exist.
 pub(crate) fn look_up(
     port: &mut dyn LedgerPort,
     ids: impl Iterator<Item = TransferId>,
-) -> Result<HashMap<TransferId, Booked>, PaymentsError> {
+) -> Result<HashMap<TransferId, StoredTransfer>, PaymentsError> {
     let ids: Vec<TransferId> = ids.collect();
     let mut stored = HashMap::new();
     for call in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-        for found in port.transfers(call)? {
-            let booked = Booked::new(found.transfer, found.metadata.as_deref());
-            stored.insert(found.transfer.id, booked);
-        }
+        stored.extend(
+            port.transfers(call)?
+                .into_iter()
+                .map(|found| (found.transfer.id, found)),
+        );
     }
     Ok(stored)
+}
+
+/// What has been looked up so far.
+#[derive(Default)]
+struct Known {
+    states: HashMap<TransferId, IdState>,
+    transfers: HashMap<TransferId, StoredTransfer>,
+}
+
+impl Known {
+    fn fetch(&mut self, port: &mut dyn LedgerPort, ids: &[TransferId]) -> Result<(), PaymentsError> {
+        for call in ids.chunks(EVENTS_PER_REQUEST_MAX) {
+            let states = port.transfer_states(call)?;
+            same_count("ids", call.len(), states.len())?;
+            self.states.extend(call.iter().copied().zip(states));
+        }
+        let applied = ids
+            .iter()
+            .copied()
+            .filter(|id| matches!(self.states[id], IdState::Applied(_)));
+        self.transfers.extend(look_up(port, applied)?);
+        Ok(())
+    }
+
+    /// The error is the id itself, if it must be looked up first.
+    fn state(&self, id: TransferId) -> Result<IdState, TransferId> {
+        self.states.get(&id).copied().ok_or(id)
+    }
+
+    fn obstacle(
+        &self,
+        id: TransferId,
+        reason: Option<CreateTransferResult>,
+    ) -> Result<Option<Obstacle>, TransferId> {
+        Ok(match reason {
+            Some(CreateTransferResult::ScheduledTransferCancelled) => Some(Obstacle::Cancelled),
+            None if self.state(burnt_mark(id))? == IdState::Unused => Some(Obstacle::RefusedByFirstRelease),
+            _ => None,
+        })
+    }
+
+    /// The error is an id that must be looked up first.
+    fn resolve(&self, context: &Context<'_>, row: &Candidate<'_>) -> Result<Resolution, TransferId> {
+        let (identity, calendar) = (row.identity, &context.calendar);
+        let facts = |id| Facts::of_stored(context.mapping, calendar, self.transfers.get(&id)?);
+        let stored = |id, at, is_scheduled| Ok(Resolution::Stored(Counterpart { id, at, is_scheduled }));
+        let first = (identity.number == 0).then_some(identity.first);
+        for id in first.into_iter().chain(identity.released_id()) {
+            if let IdState::Applied(at) = self.state(id)?
+                && facts(id).is_some_and(|facts| facts.is(identity, calendar))
+            {
+                return stored(id, at, false);
+            }
+        }
+        let mut free = FreeId::default();
+        let first_state = self.state(identity.first)?;
+        match first_state {
+            IdState::Failed(reason) if identity.may_take_first => {
+                // Only dated rows are ever scheduled, so the cancelled one was not this row if it is undated.
+                let applies =
+                    |obstacle: &Obstacle| *obstacle != Obstacle::Cancelled || identity.facts.date.is_some();
+                free.obstacle = self.obstacle(identity.first, reason)?.filter(applies);
+            }
+            IdState::Applied(_) => free.is_renamed = true,
+            _ => {}
+        }
+        loop {
+            free.attempt += 1;
+            let id = identity.id(free.attempt);
+            match self.state(id)? {
+                IdState::Applied(_)
+                    if facts(id).is_some_and(|facts| facts.is_of_another_run(&identity.facts, calendar)) => {}
+                IdState::Applied(at) => return stored(id, at, false),
+                IdState::Scheduled(at) => return stored(id, at, true),
+                IdState::Failed(reason) => free.obstacle = self.obstacle(id, reason)?,
+                IdState::Unused if free.attempt < row.from_attempt => {}
+                IdState::Unused => break,
+            }
+        }
+        if free.attempt == 1
+            && row.from_attempt == 0
+            && identity.may_take_first
+            && first_state == IdState::Unused
+        {
+            free.attempt = 0;
+        }
+        Ok(Resolution::Free(free))
+    }
+}
+
+/// One resolution per row, in order.
+pub(crate) fn resolve(
+    context: &Context<'_>,
+    rows: &[Candidate<'_>],
+    port: &mut dyn LedgerPort,
+) -> Result<Vec<Resolution>, PaymentsError> {
+    let mut known = Known::default();
+    let mut needed: Vec<TransferId> = rows
+        .iter()
+        .flat_map(|row| [row.identity.first, row.identity.id(1)])
+        .collect();
+    let mut resolutions: Vec<Option<Resolution>> = vec![None; rows.len()];
+    while !needed.is_empty() {
+        known.fetch(port, &std::mem::take(&mut needed))?;
+        for (row, resolution) in rows
+            .iter()
+            .zip(&mut resolutions)
+            .filter(|(_, resolution)| resolution.is_none())
+        {
+            *resolution = known.resolve(context, row).map_err(|id| needed.push(id)).ok();
+        }
+    }
+    Ok(resolutions.into_iter().flatten().collect())
 }

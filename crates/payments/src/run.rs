@@ -1,189 +1,170 @@
-//! The second walk through a file: payments are taken some thousand at a time, decided, booked and told. Owns: the
-//! order of these steps, and what is told of payments that the ledger no longer answers.
+//! The last pass over a file: decides each row by the plan's findings, books the new ones, and reports all of them.
 
+use crate::PaymentsError;
 use crate::accounts::{Accounts, Opener};
 use crate::booking::{Booking, Sending};
-use crate::identity::{Identity, Name, Register};
-use crate::import::{ImportFailure, ImportOptions, LaterPayments, Tell, describe_ledger};
-use crate::mapping::Mapping;
-use crate::model::{Initiation, Issue, Payment, Reason, Source};
-use crate::plan::{self, PaymentPlace, Planned};
+use crate::findings::RowFindings;
+use crate::fingerprint::Counterpart;
+use crate::import::{Context, ImportFailure, LaterPayments, Tell, describe_ledger};
+use crate::iso20022::{date_time, timestamp};
+use crate::mapping::Repeated;
+use crate::model::Reason;
+use crate::outline::Outline;
 use crate::port::LedgerPort;
 use crate::progress::{Progress, Stage};
-use crate::repeats::Repeats;
-use crate::report::{ImportReport, Outcome, PaymentReport, refused};
-use crate::resolve::{Fate, Resolver};
-use crate::{PaymentsError, identity};
-use jiff::civil::Date;
+use crate::report::{BatchReport, ImportReport, Outcome, PaymentReport, Suspicion, SuspicionKind, Totals};
+use crate::resolve::Obstacle;
+use crate::rows::{self, Row};
+use crate::sorter::Sorted;
+use crate::walk::PaymentFile;
 use jiff::tz::TimeZone;
-use ledger::{LedgerId, TimestampNs, TransferFlags, TransferId};
+use ledger::LedgerId;
 use std::collections::HashSet;
 
-/// So many payments are decided and booked together.
-const PAYMENTS_AT_ONCE: usize = 4_000;
-/// Or fewer, when they have so much text.
-const TEXT_AT_ONCE: usize = 12 << 20;
-
-/// A payment that was read and is not decided yet.
-pub(crate) struct Waiting {
-    pub(crate) batch: usize,
-    pub(crate) index: usize,
-    pub(crate) payment: Payment,
-}
-
-/// A payment on its way through a chunk.
-pub(crate) struct Item {
-    pub(crate) waiting: Waiting,
-    /// Known once the payment is decided.
-    pub(crate) outcome: Option<Outcome>,
-    /// Its transfer, when it got as far as the ledger.
-    pub(crate) transfer: Option<TransferId>,
-    /// As long as it may be booked.
-    pub(crate) open: Option<Open>,
-}
-
-/// What a payment that may be booked is about.
-pub(crate) struct Open {
-    pub(crate) plan: Planned,
-    pub(crate) identity: Identity,
-    /// Its day, when the ledger is to book it then.
-    pub(crate) scheduled: Option<Date>,
-}
-
-impl Open {
-    /// Has the ledger book it when the day begins.
-    fn schedule(&mut self, date: Date, zone: &TimeZone) {
-        let begins = date
-            .to_zoned(zone.clone())
-            .map(|begins| begins.timestamp().as_nanosecond());
-        let transfer = &mut self.plan.new.transfer;
-        transfer.flags |= TransferFlags::SCHEDULED;
-        // A day that no timestamp can name is refused by the ledger.
-        let begins = begins.ok().and_then(|begins| u64::try_from(begins).ok());
-        transfer.timestamp = TimestampNs(begins.unwrap_or(u64::MAX));
-        self.scheduled = Some(date);
-    }
-}
-
-impl Item {
-    /// Decides it; nothing more is done for it.
-    pub(crate) fn settle(&mut self, outcome: Outcome) {
-        self.outcome = Some(outcome);
-        self.open = None;
-    }
-
-    pub(crate) fn refuse(&mut self, path: &str, reason: Reason, text: String) {
-        self.settle(refused(self.waiting.payment.line, path, reason, text));
-    }
-}
-
-/// Everything that lasts from the first payment to the last.
 pub(crate) struct Run<'a> {
-    mapping: &'a Mapping,
-    options: ImportOptions,
-    file: &'a Initiation,
+    context: &'a Context<'a>,
+    outline: &'a Outline,
     report: ImportReport,
-    register: Register,
+    /// Of the current batch.
+    totals: Totals,
     accounts: Accounts,
-    repeats: Repeats,
     described: HashSet<LedgerId>,
-    waiting: Vec<Waiting>,
-    text: usize,
-    /// Set when the ledger stopped answering after booking had begun.
+    /// Set when the ledger stopped answering after booking had begun. The remaining rows are then reported as pending.
     failed: Option<PaymentsError>,
     has_booked: bool,
-    done: u64,
-    total: u64,
-    /// Payments that are the same in everything as one before them, and those whose name another payment had.
+    /// Rows that were sent although they equal an earlier row of the file, have a taken reference, or are suspected duplicates.
     alike: Count,
     renamed: Count,
+    repeated: Count,
 }
 
-/// How many payments something is true of, and the line of the first.
+/// A number of rows, and the line of the first.
 #[derive(Default)]
-pub(crate) struct Count {
+struct Count {
     number: u64,
     first_line: u64,
 }
 
 impl Count {
-    pub(crate) fn add(&mut self, line: u64) {
-        if self.number == 0 {
+    fn add_if(&mut self, applies: bool, line: u64) {
+        if applies && self.number == 0 {
             self.first_line = line;
         }
-        self.number += 1;
+        self.number += u64::from(applies);
     }
 
-    pub(crate) fn note(&self, notes: &mut Vec<String>, what: &str) {
-        if self.number > 0 {
-            let Self { number, first_line } = self;
-            notes.push(format!("{number} {what}; the first is at line {first_line}"));
-        }
+    fn note(&self, what: &str) -> Option<String> {
+        let Self { number, first_line } = self;
+        (*number > 0).then(|| format!("{number} {what}; the first is at line {first_line}"))
     }
 }
 
+fn described(transfer: Counterpart) -> String {
+    let state = if transfer.is_scheduled {
+        "scheduled for"
+    } else {
+        "booked at"
+    };
+    format!(
+        "transfer {}, {state} {}",
+        transfer.id,
+        date_time(transfer.at, &TimeZone::UTC)
+    )
+}
+
+/// Why an operator should look at a row before it is paid.
+fn suspicion_of(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
+    Some(match (findings.free.obstacle, findings.duplicate, findings.changed) {
+        (Some(Obstacle::Cancelled), ..) => {
+            (SuspicionKind::Cancelled, "was scheduled and then cancelled; to pay it after all, confirm it or give it a new reference".to_owned())
+        }
+        (_, Some(transfer), _) => {
+            (SuspicionKind::Duplicate, format!("debtor, creditor, amount and day are those of {}", described(transfer)))
+        }
+        (_, _, Some(transfer)) => {
+            let text = format!(
+                "the file was changed: {} has the same reference, debtor and day, but another creditor or amount; to pay both, confirm \
+                 this one or give it a new reference",
+                described(transfer)
+            );
+            (SuspicionKind::Changed, text)
+        }
+        _ => return None,
+    })
+}
+
+/// The outcome of a row that the ledger already has.
+pub(crate) fn settle_as_stored(context: &Context<'_>, row: &mut Row, transfer: Counterpart) {
+    row.transfer = Some(transfer.id);
+    row.settle(match transfer.is_scheduled {
+        true => Outcome::AlreadyScheduled(context.calendar.date_at(timestamp(transfer.at))),
+        false => Outcome::AlreadySettled,
+    });
+}
+
 impl<'a> Run<'a> {
-    pub(crate) fn new(
-        mapping: &'a Mapping,
-        options: ImportOptions,
-        file: &'a Initiation,
-        report: ImportReport,
-        register: Register,
-        total: u64,
-    ) -> Self {
+    pub(crate) fn new(context: &'a Context<'a>, outline: &'a Outline, report: ImportReport) -> Self {
         Self {
-            mapping,
-            options,
-            file,
+            context,
+            outline,
             report,
-            register,
+            totals: Totals::default(),
             accounts: Accounts::default(),
-            repeats: Repeats::new(mapping, options.today),
             described: HashSet::new(),
-            waiting: Vec::new(),
-            text: 0,
             failed: None,
             has_booked: false,
-            done: 0,
-            total,
             alike: Count::default(),
             renamed: Count::default(),
+            repeated: Count::default(),
         }
     }
 
-    /// Takes the next payment, and books when enough have come.
-    pub(crate) fn take(
-        &mut self,
-        waiting: Waiting,
-        port: &mut dyn LedgerPort,
-        progress: &mut dyn FnMut(Progress),
-        tell: &mut dyn Tell,
-    ) -> Result<(), PaymentsError> {
-        self.text += waiting.payment.remittance.iter().map(String::len).sum::<usize>();
-        self.waiting.push(waiting);
-        if self.waiting.len() < PAYMENTS_AT_ONCE && self.text < TEXT_AT_ONCE {
-            return Ok(());
-        }
-        self.flush(port, progress, tell)
-    }
-
-    /// Books what is left, and gives the report.
-    pub(crate) fn finish(
+    pub(crate) fn book(
         mut self,
+        file: &mut dyn PaymentFile,
+        findings: &Sorted<5>,
         port: &mut dyn LedgerPort,
         progress: &mut dyn FnMut(Progress),
         tell: &mut dyn Tell,
     ) -> Result<ImportReport, ImportFailure> {
-        self.flush(port, progress, tell)?;
-        let notes = &mut self.report.notes;
-        notes.append(&mut self.accounts.notes);
-        let alike =
-            "payments are the same in everything as one before them in the file, and were made as well";
-        self.alike.note(notes, alike);
-        let renamed = "payments have an identification that another payment had before; they were made as payments \
-                       of their own";
-        self.renamed.note(notes, renamed);
-        self.repeats.note(notes);
+        let mut findings = findings.read().map_err(PaymentsError::from)?;
+        rows::for_each_chunk(self.context, self.outline, file, &mut |mut chunk| {
+            let mut sending = Vec::new();
+            for (index, row) in chunk.iter_mut().enumerate() {
+                let findings = RowFindings::read(&mut findings, row.number)?;
+                self.decide(row, &findings);
+                sending.extend(row.open.is_some().then_some(Sending {
+                    row: index,
+                    free: findings.free,
+                }));
+            }
+            if self.failed.is_none()
+                && let Err(error) = self.send(&mut chunk, sending, port)
+            {
+                if !self.has_booked {
+                    return Err(error);
+                }
+                self.failed = Some(error);
+            }
+            chunk.into_iter().try_for_each(|row| self.report_row(row, tell))?;
+            progress(Progress {
+                stage: Stage::Booking,
+                done: self.report.totals.all(),
+                total: self.outline.rows,
+            });
+            Ok(())
+        })?;
+        let notes = [
+            self.alike.note("payments are the same in everything as one before them in the file, and were made as well"),
+            self.renamed.note("payments have a reference that another payment had before, and were made as payments of their own"),
+            self.repeated.note(
+                "payments look like ones that were booked before, with the same debtor, creditor, amount and day, and were made again \
+                 (payments.repeated = \"refuse\" in the mapping refuses them)",
+            ),
+        ];
+        self.report
+            .notes
+            .extend(self.accounts.notes.into_iter().chain(notes.into_iter().flatten()));
         match self.failed {
             None => Ok(self.report),
             Some(error) => Err(ImportFailure {
@@ -193,217 +174,139 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn flush(
-        &mut self,
-        port: &mut dyn LedgerPort,
-        progress: &mut dyn FnMut(Progress),
-        tell: &mut dyn Tell,
-    ) -> Result<(), PaymentsError> {
-        self.text = 0;
-        let mut items: Vec<Item> = std::mem::take(&mut self.waiting)
-            .into_iter()
-            .map(|waiting| self.plan(waiting))
-            .collect();
-        if self.failed.is_none()
-            && let Err(error) = self.decide(&mut items, port)
+    /// Settles the row, unless it is to be sent to the ledger.
+    fn decide(&self, row: &mut Row, findings: &RowFindings) {
+        let Context {
+            mapping,
+            options,
+            calendar,
+        } = self.context;
+        let Some(open) = &row.open else { return };
+        let later = open.later;
+        if let Some(transfer) = findings.same {
+            return settle_as_stored(self.context, row, transfer);
+        }
+        if let Some((path, reason, text)) =
+            self.outline
+                .branches
+                .conflict(&row.batch, &row.payment, &open.plan)
         {
-            if !self.has_booked {
-                return Err(error);
+            return row.refuse(path, reason, text);
+        }
+        if findings.free.obstacle == Some(Obstacle::RefusedByFirstRelease) && !options.retry_refused {
+            let text = "was refused by an earlier version, which asked for it under a new identification; if it was not sent again \
+                        since, --retry-refused pays it";
+            return row.refuse("", Reason::Narrative, text.to_owned());
+        }
+        if let Some((kind, text)) = suspicion_of(findings) {
+            let is_confirmed = options
+                .confirmations
+                .iter()
+                .any(|it| it.covers(self.outline.code, row.number, kind));
+            let only_warns = mapping.repeated() == Repeated::Warn && !options.refuse_duplicates;
+            let is_tolerated = only_warns && kind == SuspicionKind::Duplicate && findings.changed.is_none();
+            row.suspicion = Some(Suspicion {
+                kind,
+                text: text.clone(),
+                is_confirmed,
+            });
+            if !is_confirmed && !is_tolerated {
+                let reason = if kind == SuspicionKind::Cancelled {
+                    Reason::Narrative
+                } else {
+                    Reason::Duplicate
+                };
+                return row.refuse("", reason, text);
             }
-            self.failed = Some(error);
         }
-        self.done += items.len() as u64;
-        for item in items {
-            let batch = item.waiting.batch;
-            let payment = report_of(item);
-            self.report.batches[batch].totals.count(&payment.outcome);
-            tell.payment(batch, payment)?;
+        match (later, options.later) {
+            (Some(due), LaterPayments::Wait) => row.settle(Outcome::Waits(due.date)),
+            (Some(due), LaterPayments::Refuse) => {
+                let text = format!(
+                    "is not due before {}: import the file again then, or use --later",
+                    calendar.shown(due)
+                );
+                row.refuse("ReqdExctnDt", Reason::InvalidDate, text);
+            }
+            _ => {}
         }
-        progress(Progress {
-            stage: Stage::Booking,
-            done: self.done,
-            total: self.total,
-        });
-        Ok(())
     }
 
-    /// What can be told of a payment without the ledger.
-    fn plan(&mut self, waiting: Waiting) -> Item {
-        let file = self.file;
-        let (batch, payment, index) = (&file.batches[waiting.batch], &waiting.payment, waiting.index);
-        let place = PaymentPlace {
-            file,
-            batch,
-            payment,
-            index,
-        };
-        let name = Name::of(file.source == Source::Csv, batch, payment, index);
-        let identity = identity::Content::of(self.mapping, batch, payment).map(|content| {
-            let (number, first_line) = self.register.number(name, &content, payment.line);
-            let first = plan::transfer_id(place);
-            let identity = Identity {
-                first,
-                name,
-                is_named: plan::is_named(payment),
-                content,
-                number,
-            };
-            (identity, first_line)
-        });
-        let barring = self.barring(waiting.batch);
-        let planned = if barring.is_empty() {
-            plan::plan(self.mapping, place)
-        } else {
-            Err([barring, payment.issues.clone()].concat())
-        };
-        let is_unique = file.source == Source::Csv || identity::claims_to_be_unique(payment);
-        let mut item = Item {
-            waiting,
-            outcome: None,
-            transfer: None,
-            open: None,
-        };
-        match (planned, identity) {
-            (Err(issues), _) => item.settle(Outcome::Refused(issues)),
-            (Ok(_), Some((identity, first_line))) if identity.number > 0 && is_unique => {
-                let text = format!("the same identification and payment as at line {first_line}");
-                item.refuse("PmtId", Reason::Duplicate, text);
-            }
-            (Ok(plan), Some((identity, _))) => {
-                item.open = Some(Open {
-                    plan,
-                    identity,
-                    scheduled: None,
-                });
-            }
-            // A payment that could be planned has an amount and a currency.
-            (Ok(_), None) => item.refuse("amount", Reason::InvalidAmount, "is missing".to_owned()),
-        }
-        item
-    }
-
-    fn barring(&self, batch: usize) -> Vec<Issue> {
-        let report = &self.report;
-        [report.issues.as_slice(), &report.batches[batch].issues].concat()
-    }
-
-    /// Finds out what stands already, and books the rest as far as it can be.
-    fn decide(&mut self, items: &mut [Item], port: &mut dyn LedgerPort) -> Result<(), PaymentsError> {
-        let fates = Resolver {
-            register: &self.register,
-            source: self.file.source,
-            renamed: &mut self.renamed,
-        }
-        .resolve(items, port)?;
-        let mut sending = Vec::new();
-        for (index, fate) in fates {
-            match fate {
-                Fate::Settled(id) => {
-                    items[index].transfer = Some(id);
-                    items[index].settle(Outcome::AlreadySettled);
-                }
-                Fate::Changed(text) => items[index].refuse("PmtId", Reason::Duplicate, text),
-                Fate::Free { id, attempt } if self.is_due(&mut items[index]) => {
-                    let item = &items[index];
-                    if item.open.as_ref().is_some_and(|open| open.identity.number > 0) {
-                        self.alike.add(item.waiting.payment.line);
-                    }
-                    sending.push(Sending {
-                        item: index,
-                        id,
-                        attempt,
-                    });
-                }
-                Fate::Free { .. } => {}
-            }
-        }
+    /// Books the rows that their accounts can take.
+    fn send(
+        &mut self,
+        rows: &mut [Row],
+        mut sending: Vec<Sending>,
+        port: &mut dyn LedgerPort,
+    ) -> Result<(), PaymentsError> {
         if sending.is_empty() {
             return Ok(());
         }
-        let plans = || {
-            sending
-                .iter()
-                .filter_map(|sending| items[sending.item].open.as_ref())
-        };
-        for open in plans() {
-            let ledger = open.plan.new.transfer.ledger;
+        let plans = || rows.iter().filter_map(|row| Some(&row.open.as_ref()?.plan));
+        for ledger in plans().map(|plan| plan.transfer.ledger) {
             if self.described.insert(ledger) {
-                describe_ledger(self.mapping, port, ledger)?;
+                describe_ledger(self.context.mapping, port, ledger)?;
             }
         }
-        let used = plans().flat_map(|open| [&open.plan.debit, &open.plan.credit]);
-        self.accounts.prepare(port, used, Opener::Payment)?;
-        // Who has no account has paid nothing before.
-        let begun = sending.iter().filter(|sending| {
-            let open = items[sending.item].open.as_ref();
-            open.is_some_and(|open| self.accounts.has(open.plan.debit.id()))
-        });
-        let begun: Vec<Sending> = begun.copied().collect();
-        self.repeats
-            .look(items, &begun, self.file, &self.register, port)?;
+        self.accounts.prepare(
+            port,
+            plans().flat_map(|plan| [&plan.debit, &plan.credit]),
+            Opener::Payment,
+        )?;
         sending.retain(|sending| {
-            let item = &mut items[sending.item];
-            let Some(Open { plan, scheduled, .. }) = &item.open else {
-                return false;
+            let row = &mut rows[sending.row];
+            let Some(open) = &row.open else { return false };
+            row.transfer = Some(open.identity.id(sending.free.attempt));
+            let (debit, credit) = (&open.plan.debit, &open.plan.credit);
+            let taken = match open.later {
+                Some(_) => self.accounts.both(debit, credit).map(drop),
+                None => self.accounts.take(debit, credit, open.plan.transfer.amount),
             };
-            item.transfer = Some(sending.id);
-            if scheduled.is_some() {
-                return true;
-            }
-            let taken = self
-                .accounts
-                .take(&plan.debit, &plan.credit, plan.new.transfer.amount);
             if let Err((reason, text)) = taken {
-                item.refuse("", reason, text);
+                row.refuse("", reason, text);
                 return false;
             }
+            let line = row.payment.line;
+            self.alike.add_if(open.identity.number > 0, line);
+            self.renamed.add_if(sending.free.is_renamed, line);
+            self.repeated
+                .add_if(row.suspicion.as_ref().is_some_and(|it| !it.is_confirmed), line);
             true
         });
         Booking {
-            items,
-            retry_refused: self.options.retry_refused,
+            context: self.context,
+            outline: self.outline,
+            rows,
             has_booked: &mut self.has_booked,
         }
         .book(sending, port)
     }
 
-    /// Whether the payment's day has come; if not, what is done instead is decided.
-    fn is_due(&self, item: &mut Item) -> bool {
-        let date = self.file.batches[item.waiting.batch].execution_date;
-        let Some(date) = date.filter(|date| *date > self.options.today) else {
-            return true;
-        };
-        let today = self.options.today;
-        match self.options.later {
-            LaterPayments::Book => return true,
-            LaterPayments::Schedule => {
-                if let Some(open) = &mut item.open {
-                    open.schedule(date, &self.mapping.zone());
-                }
-                return true;
-            }
-            LaterPayments::Wait => item.settle(Outcome::Waits(date)),
-            LaterPayments::Refuse => {
-                let text = format!(
-                    "is to be executed on {date}, and today is {today}: import the file again on that day"
-                );
-                item.refuse("ReqdExctnDt", Reason::InvalidDate, text);
-            }
+    fn report_row(&mut self, row: Row, tell: &mut dyn Tell) -> Result<(), PaymentsError> {
+        let Row { payment, batch, .. } = row;
+        let outcome = row.outcome.unwrap_or(Outcome::Pending);
+        self.totals.count(&outcome);
+        self.report.totals.count(&outcome);
+        tell.payment(PaymentReport {
+            number: row.number,
+            line: payment.line,
+            instruction_id: payment.instruction_id,
+            end_to_end_id: payment.end_to_end_id,
+            uetr: payment.uetr,
+            debtor: batch.debtor_account.account.clone(),
+            creditor: payment.creditor_account.account,
+            amount: payment.amount,
+            currency: payment.currency,
+            transfer: row.transfer,
+            suspicion: row.suspicion,
+            outcome,
+        })?;
+        match row.ends {
+            Some(batch) => tell.batch(BatchReport {
+                totals: std::mem::take(&mut self.totals),
+                ..batch
+            }),
+            None => Ok(()),
         }
-        false
-    }
-}
-
-fn report_of(item: Item) -> PaymentReport {
-    let Waiting { payment, .. } = item.waiting;
-    PaymentReport {
-        line: payment.line,
-        instruction_id: payment.instruction_id,
-        end_to_end_id: payment.end_to_end_id,
-        uetr: payment.uetr,
-        amount: payment.amount,
-        currency: payment.currency,
-        transfer: item.transfer,
-        outcome: item.outcome.unwrap_or(Outcome::Pending),
     }
 }

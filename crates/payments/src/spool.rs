@@ -1,39 +1,52 @@
-//! Keeps what became of payments until their status report can begin: it says the sums first. Owns: the payments of a
-//! report in its own form, on disk, so that a file of millions takes no more memory than a small one.
+//! Holds the batches of a status report until the report can be written, because it begins with the sums. They are kept in temporary
+//! files, so that a file of millions of payments takes no more memory than a small one.
 
 use crate::PaymentsError;
 use crate::import::Tell;
-use crate::pain002::{StatusReportHeader, StatusReportWriter, version_for, write_payment};
-use crate::report::{ImportReport, PaymentReport};
+use crate::pain002::{StatusReportHeader, StatusReportWriter, version_for, write_batch_head, write_payment};
+use crate::report::{BatchReport, ImportReport, PaymentReport};
 use crate::xml_out::XmlWriter;
-use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufWriter, Seek, Write};
+use tempfile::SpooledTempFile;
 
-/// Where the payments of a report stand.
-const PLACE: &[&str] = &["Document", "CstmrPmtStsRpt", "OrgnlPmtInfAndSts"];
+/// Where the batches of a report stand, and below them its payments.
+const PLACE: [&str; 3] = ["Document", "CstmrPmtStsRpt", "OrgnlPmtInfAndSts"];
+/// A part that is longer than this goes to disk.
+const MEMORY_BYTES: usize = 256 << 10;
 
-/// The payments of a status report in the making, in a file of their own.
-pub struct StatusReportSpool<F: Read + Write + Seek> {
-    xml: XmlWriter<Counted<F>>,
-    version: u8,
-    /// How many bytes there are up to the end of each batch.
-    ends: Vec<u64>,
+type Part = XmlWriter<BufWriter<SpooledTempFile>>;
+
+fn part(place: &[&'static str]) -> Part {
+    XmlWriter::within(BufWriter::new(SpooledTempFile::new(MEMORY_BYTES)), place)
 }
 
-impl<F: Read + Write + Seek> StatusReportSpool<F> {
-    /// Keeps them in that file, which is empty.
-    pub fn new(file: F) -> Self {
-        let counted = Counted {
-            out: BufWriter::new(file),
-            bytes: 0,
-        };
+fn contents(part: &mut Part) -> io::Result<&mut SpooledTempFile> {
+    part.output().flush()?;
+    let file = part.output().get_mut();
+    file.rewind()?;
+    Ok(file)
+}
+
+/// A status report in the making.
+pub struct StatusReportSpool {
+    version: u8,
+    batches: Part,
+    /// Of the current batch.
+    payments: Part,
+}
+
+impl Default for StatusReportSpool {
+    fn default() -> Self {
         Self {
-            xml: XmlWriter::within(counted, PLACE),
             version: 0,
-            ends: Vec::new(),
+            batches: part(&PLACE[..2]),
+            payments: part(&PLACE),
         }
     }
+}
 
-    /// Writes the whole report; its own batches have no payments.
+impl StatusReportSpool {
+    /// Writes the whole report.
     ///
     /// # Errors
     /// When reading or writing fails.
@@ -43,52 +56,30 @@ impl<F: Read + Write + Seek> StatusReportSpool<F> {
         header: &StatusReportHeader,
         out: W,
     ) -> Result<W, PaymentsError> {
-        let file = &mut self.xml.output().out;
-        file.flush()?;
-        file.get_mut().rewind()?;
-        let mut payments = BufReader::new(file.get_mut());
         let mut writer = StatusReportWriter::begin(out, header, &report.into())?;
-        let mut begin = 0;
-        for (number, batch) in report.batches.iter().enumerate() {
-            writer.batch(&batch.into())?;
-            let end = self.ends.get(number).copied().unwrap_or(begin).max(begin);
-            writer.copy(&mut (&mut payments).take(end - begin))?;
-            begin = end;
-        }
+        writer.copy(contents(&mut self.batches)?)?;
         writer.finish()
     }
 }
 
-impl<F: Read + Write + Seek> Tell for StatusReportSpool<F> {
+impl Tell for StatusReportSpool {
     fn begin(&mut self, report: &ImportReport) {
         self.version = version_for(report.source);
     }
 
-    fn payment(&mut self, batch: usize, payment: PaymentReport) -> Result<(), PaymentsError> {
-        write_payment(&mut self.xml, &payment, self.version)?;
-        let bytes = self.xml.output().bytes;
-        // Batches without payments end where the one before them did.
-        let before = self.ends.last().copied().unwrap_or(0);
-        self.ends.resize(self.ends.len().max(batch + 1), before);
-        self.ends[batch] = bytes;
-        Ok(())
-    }
-}
-
-/// Counts what is written.
-struct Counted<F: Write> {
-    out: BufWriter<F>,
-    bytes: u64,
-}
-
-impl<F: Write> Write for Counted<F> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.out.write(bytes)?;
-        self.bytes += written as u64;
-        Ok(written)
+    fn payment(&mut self, payment: PaymentReport) -> Result<(), PaymentsError> {
+        write_payment(&mut self.payments, &payment, self.version)
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        self.out.flush()
+    fn batch(&mut self, batch: BatchReport) -> Result<(), PaymentsError> {
+        write_batch_head(&mut self.batches, &(&batch).into())?;
+        let payments = contents(&mut self.payments)?;
+        // `io::copy` would flush the destination for every batch.
+        let mut buffer = [0; 8 << 10];
+        while let length @ 1.. = io::Read::read(payments, &mut buffer)? {
+            self.batches.output().write_all(&buffer[..length])?;
+        }
+        self.payments = part(&PLACE);
+        Ok(self.batches.close()?)
     }
 }

@@ -83,8 +83,8 @@ pub struct StatementRequest {
     pub to: TimestampNs,
     /// When the statement is made.
     pub created: TimestampNs,
-    /// Its identification, at most 35 characters.
-    pub statement_id: String,
+    /// Identifies this message, in at most 35 characters. The statement's own id follows from its content.
+    pub message_id: String,
     /// Whether amounts that are reserved at the end are listed.
     pub with_pending: bool,
 }

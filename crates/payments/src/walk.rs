@@ -1,5 +1,5 @@
-//! A file of payments that is gone through payment by payment, as often as needed: once for its sums, once to book
-//! it. Owns: the seam between readers and the import. Whoever reads a large file never holds all of its payments.
+//! The interface between the readers and the import: a file that is walked payment by payment, as often as needed, without ever being
+//! held in memory.
 
 use crate::PaymentsError;
 use crate::model::{Batch, Initiation, Payment, Source};
@@ -19,15 +19,24 @@ pub struct Found<'a> {
     pub position: u64,
 }
 
+/// What a walk comes across.
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly every step is a payment")]
+pub enum Step<'a> {
+    Payment(Found<'a>),
+    /// The index of a batch whose last payment has been visited, and the batch without its payments.
+    BatchEnd(usize, &'a Batch),
+}
+
 /// What takes the payments of a file, one after the other; an error ends the walk.
-pub type Visit<'v> = dyn FnMut(Found<'_>) -> Result<(), PaymentsError> + 'v;
+pub type Visit<'v> = dyn FnMut(Step<'_>) -> Result<(), PaymentsError> + 'v;
 
 /// A file of payments that can be gone through from its beginning again and again, always with the same outcome.
 pub trait PaymentFile {
     /// Whether it is a table (CSV) and no message.
     fn is_table(&self) -> bool;
 
-    /// Hands on every payment in the order of the file, and returns the file with batches that have none.
+    /// Hands on every payment in the order of the file, and returns the file without its batches.
     ///
     /// # Errors
     /// When the file as a whole cannot be read, or `each` says so.
@@ -43,13 +52,19 @@ pub(crate) fn collect(
     progress: &mut dyn FnMut(Progress),
     walk: impl FnOnce(&mut Visit<'_>) -> Result<Initiation, PaymentsError>,
 ) -> Result<Initiation, PaymentsError> {
-    let mut batches: Vec<Vec<Payment>> = Vec::new();
-    let mut count = 0;
-    let mut file = walk(&mut |found| {
-        if found.batch_index >= batches.len() {
-            batches.resize_with(found.batch_index + 1, Vec::new);
-        }
-        batches[found.batch_index].push(found.payment);
+    let (mut batches, mut payments, mut count) = (Vec::new(), Vec::new(), 0);
+    let file = walk(&mut |step| {
+        let found = match step {
+            Step::Payment(found) => found,
+            Step::BatchEnd(_, batch) => {
+                batches.push(Batch {
+                    payments: std::mem::take(&mut payments),
+                    ..batch.clone()
+                });
+                return Ok(());
+            }
+        };
+        payments.push(found.payment);
         count += 1;
         if count % PROGRESS_EVERY == 1 {
             progress(Progress {
@@ -60,10 +75,7 @@ pub(crate) fn collect(
         }
         Ok(())
     })?;
-    for (batch, payments) in file.batches.iter_mut().zip(batches) {
-        batch.payments = payments;
-    }
-    Ok(file)
+    Ok(Initiation { batches, ..file })
 }
 
 impl PaymentFile for Initiation {
@@ -72,23 +84,19 @@ impl PaymentFile for Initiation {
     }
 
     fn walk(&mut self, each: &mut Visit<'_>) -> Result<Initiation, PaymentsError> {
-        let mut frame = Self {
-            batches: Vec::with_capacity(self.batches.len()),
-            ..self.clone_head()
-        };
         for (batch_index, batch) in self.batches.iter().enumerate() {
             let head = batch.clone_head();
             for (index, payment) in batch.payments.iter().enumerate() {
-                each(Found {
+                each(Step::Payment(Found {
                     batch: &head,
                     batch_index,
                     index,
                     payment: payment.clone(),
                     position: 0,
-                })?;
+                }))?;
             }
-            frame.batches.push(head);
+            each(Step::BatchEnd(batch_index, &head))?;
         }
-        Ok(frame)
+        Ok(self.clone_head())
     }
 }

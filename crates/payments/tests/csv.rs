@@ -7,7 +7,7 @@ use support::{MAPPING, MemoryLedger, foreign, fund, mapping, own, quiet, statuse
 
 fn import(port: &mut MemoryLedger, csv: &[u8]) -> Result<Vec<String>, PaymentsError> {
     let file = read_csv(csv, &mapping(), &mut quiet())?;
-    let report = payments::import_payments(&mapping(), &file, port, &mut quiet())?;
+    let report = support::import_payments(&mapping(), &file, port)?;
     Ok(statuses(&report))
 }
 

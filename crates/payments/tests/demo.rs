@@ -16,7 +16,7 @@ fn run(port: &mut MemoryLedger, bytes: &[u8]) -> ImportReport {
     } else {
         payments::read_csv(bytes, &mapping(), &mut quiet()).expect("reads")
     };
-    payments::import_payments(&mapping(), &file, port, &mut quiet()).expect("imports")
+    support::import_payments(&mapping(), &file, port).expect("imports")
 }
 
 fn counted(report: &ImportReport) -> BTreeMap<String, usize> {
@@ -30,8 +30,14 @@ fn counted(report: &ImportReport) -> BTreeMap<String, usize> {
 #[test]
 fn the_demonstration_shows_every_common_refusal_and_repeats_without_effect() {
     let mut port = MemoryLedger::default();
-    let openings = payments::import_opening_balances(demo::OPENING_CSV, &mapping(), &mut port, &mut quiet())
-        .expect("reads");
+    let openings = payments::import_opening_balances(
+        demo::OPENING_CSV,
+        &mapping(),
+        &mut port,
+        &mut quiet(),
+        &mut Vec::new(),
+    )
+    .expect("reads");
     assert!(openings.iter().all(|report| report.outcome == Outcome::Settled));
     let report = run(&mut port, demo::PAYMENTS_XML);
     let counts = counted(&report);

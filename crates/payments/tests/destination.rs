@@ -89,7 +89,7 @@ fn a_number_means_somebody_at_its_own_bank_only() {
         let mut port = MemoryLedger::default();
         let xml = to_number(&debtor, &creditor);
         let file = read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
-        let report = payments::import_payments(&mapping, &file, &mut port, &mut quiet()).expect("imports");
+        let report = support::import_payments(&mapping, &file, &mut port).expect("imports");
         let found = match statuses(&report)[0].as_str() {
             "ACSC" if credited(&port, &mapping, AccountKind::Own, "100555777") == 700 => "here".to_owned(),
             "ACSC" => ["CHASE", "FEDWIRE"]
@@ -138,7 +138,7 @@ fn payments_open_accounts_where_the_bank_never_did_or_the_mapping_says_so() {
             own(2)
         );
         let file = read_csv(csv.as_bytes(), &mapping, &mut quiet()).expect("reads");
-        let report = payments::import_payments(&mapping, &file, &mut port, &mut quiet()).expect("imports");
+        let report = support::import_payments(&mapping, &file, &mut port).expect("imports");
         assert_eq!(statuses(&report), [expected], "{openings}");
     }
 }
@@ -152,12 +152,11 @@ fn nothing_is_booked_before_its_day() {
     let mut file = read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
     let mut import = |day: &str, later: LaterPayments| {
         let options = ImportOptions {
-            today: day.parse().expect("a day"),
             later,
-            retry_refused: false,
+            ..ImportOptions::at(format!("{day}T12:00Z").parse().expect("a day"))
         };
         let report =
-            import_collecting(&mapping, options, &mut file, &mut port, &mut quiet()).expect("imports");
+            import_collecting(&mapping, &options, &mut file, &mut port, &mut quiet()).expect("imports");
         report.batches[0].payments[0].outcome.clone()
     };
     let refused = import("2026-11-21", LaterPayments::Refuse);
@@ -186,22 +185,16 @@ fn the_ledgers_schedule_pays_on_the_day_and_the_same_file_what_lacked_funds_then
     let mut file = read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
     let mut import = |port: &mut MemoryLedger, today: &str| {
         let options = ImportOptions {
-            today: today.parse().expect("a day"),
             later: LaterPayments::Schedule,
-            retry_refused: false,
+            ..ImportOptions::at(format!("{today}T12:00Z").parse().expect("a day"))
         };
-        let report = import_collecting(&mapping, options, &mut file, port, &mut quiet()).expect("imports");
+        let report = import_collecting(&mapping, &options, &mut file, port, &mut quiet()).expect("imports");
         let payments = &report.batches[0].payments;
         [payments[0].outcome.clone(), payments[1].outcome.clone()]
     };
     let day = "2026-11-22".parse().expect("a day");
-    for _ in 0..2 {
-        let scheduled = [Outcome::Scheduled(day), Outcome::Scheduled(day)];
-        assert_eq!(
-            import(&mut port, "2026-11-21"),
-            scheduled,
-            "a repeat changes nothing"
-        );
+    for outcome in [Outcome::Scheduled(day), Outcome::AlreadyScheduled(day)] {
+        assert_eq!(import(&mut port, "2026-11-21"), [outcome.clone(), outcome]);
     }
     assert_eq!(port.ledger.scheduled_len(), 2);
     let begins = port.ledger.next_scheduled().expect("two wait");
@@ -251,7 +244,7 @@ fn next_months_file_is_numbered_like_this_months() {
             own(2)
         );
         let file = read_csv(csv.as_bytes(), &mapping, &mut quiet()).expect("reads");
-        let report = payments::import_payments(&mapping, &file, &mut port, &mut quiet()).expect("imports");
+        let report = support::import_payments(&mapping, &file, &mut port).expect("imports");
         statuses(&report).remove(0)
     };
     for (date, text, amount, expected) in [

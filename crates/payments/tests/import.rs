@@ -79,7 +79,7 @@ fn what_was_refused_is_paid_once_there_are_funds_and_accounts() {
     let xml = pain001("M1", &own(1), &payments);
     let import = |port: &mut MemoryLedger, xml: &str| {
         let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
-        statuses(&payments::import_payments(&mapping, &file, port, &mut quiet()).expect("imports"))
+        statuses(&support::import_payments(&mapping, &file, port).expect("imports"))
     };
     assert_eq!(import(&mut port, &xml), ["ACSC", "AM04", "AC03"]);
     let funds = pain001("M2", &own(9), &[pay("F1", "200", "EUR", &own(1))]);
@@ -119,9 +119,9 @@ fn what_an_earlier_version_refused_is_paid_only_on_request() {
     let mut import = |port: &mut MemoryLedger, retry_refused: bool| {
         let options = payments::ImportOptions {
             retry_refused,
-            ..payments::ImportOptions::default()
+            ..support::options(port)
         };
-        let report = payments::import_collecting(&mapping(), options, &mut file, port, &mut quiet());
+        let report = payments::import_collecting(&mapping(), &options, &mut file, port, &mut quiet());
         report.expect("imports").batches[0].payments[0].outcome.clone()
     };
     let Outcome::Refused(issues) = import(&mut port, false) else {
@@ -224,11 +224,10 @@ fn an_import_that_broke_off_tells_what_was_answered() {
     let xml = pain001("M1", &own(1), &wordy(3_000));
     let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
     let mut port = MemoryLedger::default();
-    fund(&mut port, &[(&own(1), "EUR", "25.00")]);
+    fund(&mut port, &[(&own(1), "EUR", "18.00")]);
     // The ledger, the accounts, one call of transfers, and then no answer.
     port.fail_at = Some(port.requests + 4);
-    let failure =
-        payments::import_payments(&mapping(), &file, &mut port, &mut quiet()).expect_err("no answer");
+    let failure = support::import_payments(&mapping(), &file, &mut port).expect_err("no answer");
     assert_eq!(failure.error.code(), "PAY-0007");
     let report = failure.report.expect("booking had begun");
     let totals = report.totals();
@@ -252,31 +251,28 @@ fn an_import_that_broke_off_tells_what_was_answered() {
         fail_at: Some(1),
         ..MemoryLedger::default()
     };
-    let failure =
-        payments::import_payments(&mapping(), &file, &mut port, &mut quiet()).expect_err("no answer");
+    let failure = support::import_payments(&mapping(), &file, &mut port).expect_err("no answer");
     assert!(failure.report.is_none());
 }
 
 #[test]
 fn a_report_that_was_kept_on_disk_says_the_same_as_one_in_memory() {
     let mut file = payments::read_pain001(payments::demo::PAYMENTS_XML, &mut quiet()).expect("reads");
-    // A batch without payments lies between the others.
-    file.batches.insert(1, payments::Batch::default());
-    let options = payments::ImportOptions::default();
+    let options = support::options(&MemoryLedger::default());
     let header = payments::StatusReportHeader {
         message_id: "S".to_owned(),
         created: ledger::TimestampNs(support::START),
         agent_bic: None,
     };
     let mut port = MemoryLedger::default();
-    let report = payments::import_collecting(&mapping(), options, &mut file, &mut port, &mut quiet());
+    let report = payments::import_collecting(&mapping(), &options, &mut file, &mut port, &mut quiet());
     let expected =
         payments::write_status_report(&report.expect("imports"), &header, Vec::new()).expect("written");
-    let mut spool = payments::StatusReportSpool::new(std::io::Cursor::new(Vec::new()));
+    let mut spool = payments::StatusReportSpool::default();
     let mut port = MemoryLedger::default();
     let report = payments::import_file(
         &mapping(),
-        options,
+        &options,
         &mut file,
         &mut port,
         &mut quiet(),
@@ -357,7 +353,7 @@ fn a_run_that_is_exported_again_is_noticed() {
     let text = format!("{}\n[payments]\nrepeated = \"refuse\"\n", support::MAPPING);
     let strict = payments::Mapping::parse(&text, "mapping.toml").expect("valid");
     let file = payments::read_pain001(xml("M4").as_bytes(), &mut quiet()).expect("reads");
-    let refused = payments::import_payments(&strict, &file, &mut port, &mut quiet()).expect("imports");
+    let refused = support::import_payments(&strict, &file, &mut port).expect("imports");
     assert_eq!(statuses(&refused), ["AM05", "AM05"]);
     // What the same message paid before is no repeat of what it pays now.
     assert_eq!(
@@ -392,15 +388,10 @@ fn payments_of_one_name_are_told_apart_by_what_is_paid() {
     turned[..4].reverse();
     let again = import_xml(&mut port, &pain001("M1", &own(1), &turned)).expect("imports");
     assert_eq!(statuses(&again), ["again"; 6]);
-    // Those without a name are told apart by their places: one that moved looks like one that was made before.
+    // Those without a name are found again wherever they move.
     turned.remove(0);
     let moved = import_xml(&mut port, &pain001("M1", &own(1), &turned)).expect("imports");
-    assert_eq!(statuses(&moved), ["again", "again", "again", "ACSC", "again"]);
-    assert!(
-        moved.notes[0].contains("look like ones that were booked before"),
-        "{:?}",
-        moved.notes
-    );
+    assert_eq!(statuses(&moved), ["again"; 5]);
     // An instruction's own identification claims that there is no other.
     let unique = xml
         .replace("<PmtId>", "<PmtId><InstrId>I1</InstrId>")
@@ -565,7 +556,7 @@ fn foreign_debtors_come_in_through_clearing_where_the_mapping_says_so() {
     let payments = [pay("E1", "7", "EUR", &own(2)), pay("E2", "7", "EUR", &foreign(3))];
     let xml = pain001("M1", &foreign(1), &payments);
     let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
-    let report = payments::import_payments(&mapping, &file, &mut port, &mut quiet()).expect("imports");
+    let report = support::import_payments(&mapping, &file, &mut port).expect("imports");
     // Both ends at other banks, both through the same clearing account.
     assert_eq!(statuses(&report), ["ACSC", "AC03"]);
     assert_eq!(net(&port, clearing("CORRESPONDENTS", "EUR")), -700);
@@ -668,7 +659,7 @@ fn ledgers_are_described_and_a_contradiction_stops_before_anything_is_booked() {
     let xml = pain001("M1", &own(1), &[pay("E1", "1.00", "KWD", &own(2))]);
     let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
     let before = port.fingerprint();
-    let error = payments::import_payments(&wrong, &file, &mut port, &mut quiet()).expect_err("contradiction");
+    let error = support::import_payments(&wrong, &file, &mut port).expect_err("contradiction");
     assert!(
         error
             .to_string()
@@ -686,7 +677,7 @@ fn accounts_that_exist_otherwise_are_used_as_they_are_and_told() {
     let changed = payments::Mapping::parse(&text, "mapping.toml").expect("valid");
     let xml = pain001("M1", &own(1), &[pay("E1", "1.00", "EUR", &own(2))]);
     let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
-    let report = payments::import_payments(&changed, &file, &mut port, &mut quiet()).expect("imports");
+    let report = support::import_payments(&changed, &file, &mut port).expect("imports");
     assert_eq!(statuses(&report), ["ACSC"]);
     assert_eq!(report.notes.len(), 1);
     assert!(
@@ -704,7 +695,7 @@ fn overdrafts_are_for_those_who_have_one() {
         let mut port = MemoryLedger::default();
         let xml = pain001("M1", &debtor, &[pay("E1", "1.00", "EUR", &own(2))]);
         let file = payments::read_pain001(xml.as_bytes(), &mut quiet()).expect("reads");
-        let report = payments::import_payments(&mapping, &file, &mut port, &mut quiet()).expect("imports");
+        let report = support::import_payments(&mapping, &file, &mut port).expect("imports");
         assert_eq!(statuses(&report), [expected]);
         let (_, account) = port.ledger.account(own_id(&debtor, "EUR")).expect("made");
         let limited = account
@@ -785,14 +776,18 @@ fn opening_balances_are_booked_once_and_for_ever() {
     let mapping = mapping();
     let run = |port: &mut MemoryLedger, csv: &str| {
         let reports =
-            payments::import_opening_balances(csv.as_bytes(), &mapping, port, &mut quiet()).expect("reads");
+            payments::import_opening_balances(csv.as_bytes(), &mapping, port, &mut quiet(), &mut Vec::new())
+                .expect("reads");
         reports
             .iter()
             .map(|report| match &report.outcome {
                 Outcome::Refused(issues) => issues[0].reason.code(),
                 Outcome::Settled => "ACSC",
                 Outcome::AlreadySettled => "again",
-                Outcome::Pending | Outcome::Waits(_) | Outcome::Scheduled(_) => "PDNG",
+                Outcome::Pending
+                | Outcome::Waits(_)
+                | Outcome::Scheduled(_)
+                | Outcome::AlreadyScheduled(_) => "PDNG",
             })
             .collect::<Vec<_>>()
     };

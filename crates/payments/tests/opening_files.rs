@@ -9,7 +9,10 @@ use support::{mapping, own, pain001, pay, quiet};
 /// The payments of a walk, by their end-to-end identification or the like.
 fn walk(file: &mut dyn PaymentFile) -> Result<(Initiation, Vec<String>), PaymentsError> {
     let mut seen = Vec::new();
-    let frame = file.walk(&mut |found| {
+    let frame = file.walk(&mut |step| {
+        let payments::Step::Payment(found) = step else {
+            return Ok(());
+        };
         let payment = found.payment;
         let id = payment
             .end_to_end_id

@@ -43,8 +43,14 @@ fn every_version_says_the_same() {
             (salaries.id.as_str(), salaries.line, salaries.declared.count),
             ("SALARIES", 15, Some(2))
         );
-        assert_eq!(salaries.execution_date, "2026-11-25".parse().ok());
-        assert_eq!(supplier.execution_date, "2026-11-26".parse().ok());
+        assert_eq!(
+            salaries.execution_date.map(|stated| stated.date),
+            "2026-11-25".parse().ok()
+        );
+        assert_eq!(
+            supplier.execution_date.map(|stated| stated.date),
+            "2026-11-26".parse().ok()
+        );
         assert_eq!(salaries.category_purpose.as_deref(), Some("SALA"));
         assert_eq!(salaries.debtor_account.account, Some(AccountRef::Iban(own(1))));
         assert_eq!(salaries.debtor_account.currency.as_deref(), Some("EUR"));

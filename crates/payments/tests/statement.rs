@@ -66,7 +66,7 @@ fn request(number: u64, port: &MemoryLedger) -> StatementRequest {
         from: TimestampNs(START),
         to: TimestampNs(port.now),
         created: TimestampNs(port.now),
-        statement_id: "ST-1".to_owned(),
+        message_id: "ST-1".to_owned(),
         with_pending: false,
     }
 }

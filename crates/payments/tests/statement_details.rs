@@ -76,7 +76,7 @@ fn request(number: u64, port: &MemoryLedger) -> StatementRequest {
         // The events of a request have their times behind one another.
         to: TimestampNs(port.now + 100),
         created: TimestampNs(port.now),
-        statement_id: "ST-1".to_owned(),
+        message_id: "ST-1".to_owned(),
         with_pending: false,
     }
 }
@@ -177,7 +177,7 @@ fn statements_stay_within_the_schema_whatever_the_texts_are() {
             request.identification = AccountRef::other("a scheme", odd).ok();
             request.owner = Some(odd.to_owned());
             request.servicer_bic = Some(odd.to_owned());
-            request.statement_id = odd.to_owned();
+            request.message_id = odd.to_owned();
             written(&mut port, &request, format);
         }
     }

@@ -1,14 +1,17 @@
-//! The ledger as imports and statements need it, over gRPC. Owns: nothing but the conversion.
+//! The ledger as imports and statements need it, over gRPC.
 
-use crate::remote::{Denied, Remote};
+mod import_lock;
+
+use crate::remote::{CallFailed, Denied, Remote};
 use anyhow::Error;
+use import_lock::ImportLock;
 use ledger::{
-    Account, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription, RowKind, RowNumber,
-    TimestampNs, TransferId, TransferReply,
+    Account, AccountId, AccountReply, Code, CreateTransferResult, DescribeLedgerResult, LedgerDescription,
+    RowKind, RowNumber, TimestampNs, TransferId, TransferReply,
 };
 use payments::{
-    BalanceReading, EntryPage, EntryRow, LedgerPort, Lookback, NewAccount, NewTransfer, PortError,
-    StatementPort,
+    BalanceReading, EntryPage, EntryRow, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer,
+    PortError, StatementPort,
 };
 use wire::convert::{self, ConvertError};
 use wire::v1 as proto;
@@ -18,6 +21,8 @@ pub struct GrpcPort {
     remote: Remote,
     /// Page tokens given out, by the number that stands for them.
     pages: Vec<String>,
+    /// Set while an import runs.
+    lock: Option<ImportLock>,
 }
 
 impl GrpcPort {
@@ -26,6 +31,7 @@ impl GrpcPort {
         Self {
             remote,
             pages: Vec::new(),
+            lock: None,
         }
     }
 
@@ -33,6 +39,56 @@ impl GrpcPort {
     pub fn into_remote(self) -> Remote {
         self.remote
     }
+
+    /// The connection, for the next call of an import.
+    fn remote(&mut self) -> &mut Remote {
+        if let Some(lock) = &mut self.lock {
+            lock.renew_if_due(&mut self.remote);
+        }
+        &mut self.remote
+    }
+
+    /// One page of transfers. An account that is missing or hidden has none.
+    fn query(
+        &mut self,
+        request: proto::QueryRequest,
+        must_be_complete: bool,
+    ) -> Result<proto::TransferPage, PortError> {
+        let page = self.remote().call(request, async |client, request| {
+            client
+                .query_transfers(with_entry(
+                    request,
+                    wire::ALL_DEBITS,
+                    must_be_complete.then_some(1),
+                ))
+                .await
+        });
+        match page {
+            Err(error)
+                if error
+                    .downcast_ref()
+                    .is_some_and(|it: &CallFailed| it.status == tonic::Code::NotFound) =>
+            {
+                Ok(Default::default())
+            }
+            page => page.map_err(fault),
+        }
+    }
+}
+
+/// Transfers are read this many at a time, which bounds the importer's memory.
+const PAGE_TRANSFERS: u32 = 2_000;
+
+/// A request with a metadata entry, if there is a value for it.
+fn with_entry<T>(message: T, name: &'static str, value: Option<u128>) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    if let Some(value) = value {
+        request.metadata_mut().insert(
+            name,
+            value.to_string().parse().expect("digits are valid metadata"),
+        );
+    }
+    request
 }
 
 impl LedgerPort for GrpcPort {
@@ -40,7 +96,7 @@ impl LedgerPort for GrpcPort {
         let request = proto::CreateAccountsRequest {
             accounts: accounts.iter().map(account_out).collect(),
         };
-        let reply = self.remote.call(request, async |client, request| {
+        let reply = self.remote().call(request, async |client, request| {
             client.create_accounts(request).await
         });
         let results = reply.map_err(fault)?.results;
@@ -52,8 +108,11 @@ impl LedgerPort for GrpcPort {
         let request = proto::CreateTransfersRequest {
             transfers: transfers.iter().map(transfer_out).collect(),
         };
-        let reply = self.remote.call(request, async |client, request| {
-            client.create_transfers(request).await
+        let holder = self.lock.as_ref().and_then(ImportLock::holder);
+        let reply = self.remote().call(request, async |client, request| {
+            client
+                .create_transfers(with_entry(request, wire::IMPORT_LOCK, holder))
+                .await
         });
         let results = reply.map_err(fault)?.results;
         let replies = results.iter().map(convert::result_from_wire);
@@ -64,7 +123,7 @@ impl LedgerPort for GrpcPort {
         let request = proto::LookupRequest {
             ids: ids.iter().map(|id| id.0.into()).collect(),
         };
-        let page = self.remote.call(request, async |client, request| {
+        let page = self.remote().call(request, async |client, request| {
             client.lookup_accounts(request).await
         });
         let found = page.map_err(fault)?.accounts;
@@ -79,7 +138,7 @@ impl LedgerPort for GrpcPort {
             order: proto::Order::OldestFirst as i32,
             ..proto::QueryRequest::default()
         };
-        let page = self.remote.call(request, async |client, request| {
+        let page = self.remote().call(request, async |client, request| {
             client.query_accounts(request).await
         });
         let found = page.map_err(fault)?.accounts;
@@ -91,44 +150,128 @@ impl LedgerPort for GrpcPort {
         let request = proto::LookupRequest {
             ids: ids.iter().map(|id| id.0.into()).collect(),
         };
-        let page = self.remote.call(request, async |client, request| {
+        let page = self.remote().call(request, async |client, request| {
             client.lookup_transfers(request).await
         });
         let found = page.map_err(fault)?.transfers;
         found.into_iter().map(stored_in).collect()
     }
 
-    fn booked(&mut self, question: &Lookback) -> Result<Vec<payments::StoredTransfer>, PortError> {
-        let of = question.debtor.map(|debtor| proto::AccountSides {
-            account_id: Some(debtor.0.into()),
-            debits: true,
-            credits: false,
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        use proto::transfer_state::State;
+        let ids: Vec<u128> = ids.iter().map(|id| id.0).collect();
+        let states = self.remote().transfer_states(&ids).map_err(fault)?;
+        let states = states.iter().map(|state| match state.state() {
+            State::Unspecified => IdState::Unused,
+            State::Scheduled => IdState::Scheduled(TimestampNs(state.not_before)),
+            State::Applied => IdState::Applied(TimestampNs(state.timestamp)),
+            State::Failed => {
+                let code = u16::try_from(state.reason).ok().filter(|code| *code != 0);
+                IdState::Failed(code.and_then(CreateTransferResult::from_code))
+            }
         });
+        Ok(states.collect())
+    }
+
+    fn history(
+        &mut self,
+        query: &HistoryQuery,
+        each: &mut dyn FnMut(payments::StoredTransfer),
+    ) -> Result<(), PortError> {
         let mut request = proto::QueryRequest {
-            ledger: question.ledger.0,
-            user_data_32: question.day,
-            timestamp_min: question.since.0,
-            limit: ledger::EVENTS_PER_REQUEST_MAX as u32,
-            order: proto::Order::NewestFirst as i32,
-            of,
+            ledger: query.ledger.0,
+            user_data_32: query.day,
+            timestamp_min: query.booked.start().0,
+            timestamp_max: query.booked.end().0,
+            limit: PAGE_TRANSFERS,
+            order: proto::Order::OldestFirst as i32,
+            of: query.debtor.map(|debtor| proto::AccountSides {
+                account_id: Some(debtor.0.into()),
+                debits: true,
+                credits: false,
+            }),
             ..proto::QueryRequest::default()
         };
-        let mut found = Vec::new();
         loop {
-            let page = self.remote.call(request.clone(), async |client, request| {
-                client.query_transfers(request).await
-            });
-            let page = page.map_err(fault)?;
-            let transfers = page.transfers.into_iter().filter(|stored| !stored.expired);
-            for stored in transfers {
-                found.push(stored_in(stored)?);
+            let page = self.query(request.clone(), query.must_be_complete)?;
+            for stored in page.transfers.into_iter().filter(|stored| !stored.expired) {
+                each(stored_in(stored)?);
             }
-            if page.next_page.is_empty() || found.len() >= question.limit {
-                found.truncate(question.limit);
-                return Ok(found);
+            if page.next_page.is_empty() {
+                return Ok(());
             }
             request.page = page.next_page;
         }
+    }
+
+    fn scheduled(
+        &mut self,
+        account: Option<AccountId>,
+        each: &mut dyn FnMut(payments::StoredTransfer),
+    ) -> Result<(), PortError> {
+        let mut request = proto::ScheduledTransfersRequest {
+            account_id: account.map(|account| account.0.into()),
+            // The node goes through its whole schedule for each page.
+            limit: ledger::EVENTS_PER_REQUEST_MAX as u32,
+            page: String::new(),
+        };
+        loop {
+            let page = self.remote().call(request.clone(), async |client, request| {
+                client.scheduled_transfers(request).await
+            });
+            let page = page.map_err(fault)?;
+            for wire in page.transfers.into_iter().filter_map(|waiting| waiting.transfer) {
+                each(payments::StoredTransfer {
+                    transfer: convert::event_from_wire(&wire).map_err(unreadable)?,
+                    metadata: Some(wire.metadata_json).filter(|text| !text.is_empty()),
+                });
+            }
+            if page.next_page.is_empty() {
+                return Ok(());
+            }
+            request.page = page.next_page;
+        }
+    }
+
+    fn latest_transfers(
+        &mut self,
+        account: AccountId,
+        limit: usize,
+    ) -> Result<Vec<payments::StoredTransfer>, PortError> {
+        let request = proto::QueryRequest {
+            limit: limit as u32,
+            order: proto::Order::NewestFirst as i32,
+            of: Some(proto::AccountSides {
+                account_id: Some(account.0.into()),
+                debits: true,
+                credits: true,
+            }),
+            ..proto::QueryRequest::default()
+        };
+        self.query(request, false)?
+            .transfers
+            .into_iter()
+            .map(stored_in)
+            .collect()
+    }
+
+    fn lock(&mut self, keys: &[u16]) -> Result<(), PortError> {
+        self.lock = Some(ImportLock::acquire(&mut self.remote, keys)?);
+        Ok(())
+    }
+
+    fn unlock(&mut self) {
+        if let Some(lock) = self.lock.take() {
+            lock.release(&mut self.remote);
+        }
+    }
+
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
+        let described = self.remote().descriptions().map_err(fault)?.into_values();
+        described
+            .map(convert::description_from_wire)
+            .collect::<Result<_, _>>()
+            .map_err(unreadable)
     }
 
     fn describe_ledger(
@@ -138,7 +281,7 @@ impl LedgerPort for GrpcPort {
         let request = proto::DescribeLedgerRequest {
             description: Some(convert::description_to_wire(description)),
         };
-        let reply = self.remote.call(request, async |client, request| {
+        let reply = self.remote().call(request, async |client, request| {
             client.describe_ledger(request).await
         });
         let code = reply.map_err(fault)?.result;
@@ -221,6 +364,9 @@ fn fault(error: Error) -> PortError {
     let is_denied = error.is::<Denied>();
     PortError {
         is_denied,
+        is_lock_lost: error
+            .downcast_ref()
+            .is_some_and(|failed: &CallFailed| failed.code == wire::LOCK_LOST),
         ..PortError::new(format!("{error:#}"), !is_denied)
     }
 }

@@ -18,6 +18,7 @@ impl Bar {
     pub fn show(&self, progress: Progress) {
         self.0.set_message(match progress.stage {
             Stage::Reading => "reading",
+            Stage::Planning => "planning",
             Stage::Booking => "booking",
             Stage::Writing => "writing",
         });

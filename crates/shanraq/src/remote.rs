@@ -114,7 +114,15 @@ impl Remote {
                     bail!(Denied(told(&status, doubtful)));
                 }
                 if !retryable(&status) || tokio::time::Instant::now() >= deadline {
-                    bail!("{}", told(&status, doubtful));
+                    let code = status
+                        .metadata()
+                        .get(wire::ERROR_CODE)
+                        .and_then(|code| code.to_str().ok());
+                    bail!(CallFailed {
+                        status: status.code(),
+                        code: code.unwrap_or("").to_owned(),
+                        text: told(&status, doubtful),
+                    });
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -126,6 +134,16 @@ impl Remote {
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Denied(String);
+
+/// A call failed for any other reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub struct CallFailed {
+    pub status: Code,
+    /// The node's stable code, or empty.
+    pub code: String,
+    text: String,
+}
 
 /// Host and port of an address that may be a URL.
 pub fn place(to: &str) -> Result<Address> {

@@ -1,10 +1,12 @@
 //! Amounts and dates as people and spreadsheets write them (pure). Owns: what is certain, and the words for what is not.
 //! Must not: guess. A cell that can be read in two ways is refused unless the mapping says which is meant.
 
+use super::totals::Signed;
+use crate::calendar::StatedTime;
 use crate::ident::usual;
 use crate::mapping::{CsvOptions, DateOrder, Thousands};
 use crate::money::{AmountError, Decimal};
-use jiff::civil::Date;
+use jiff::civil::{Date, Time};
 
 /// Reads an amount. One sign, chosen by the mapping, stands before decimals; others may stand between thousands.
 pub(crate) fn decimal(text: &str, options: &CsvOptions) -> Result<Decimal, AmountError> {
@@ -78,7 +80,10 @@ pub(super) fn without_currency<'t>(text: &'t str, currency: &str) -> &'t str {
         ("Kč", &["CZK"]),
     ];
     let text = plain(text);
-    let signs = SIGNS.iter().filter(|(_, codes)| codes.contains(&currency));
+    // A total often has no currency cell of its own.
+    let signs = SIGNS
+        .iter()
+        .filter(|(_, codes)| currency.is_empty() || codes.contains(&currency));
     let names = signs.map(|(sign, _)| *sign).chain([currency]);
     let mut rests = names.filter(|name| !name.is_empty()).filter_map(|name| {
         let before = text
@@ -136,11 +141,45 @@ pub(crate) fn plain(text: &str) -> &str {
     formula.or(text.strip_prefix('\'')).unwrap_or(text)
 }
 
-/// Reads a date, with or without a time of day behind it.
+/// Reads a date and the time of day behind it, if any. Spreadsheets add midnight to a plain date, so that is no time.
+pub(super) fn date_and_time(text: &str, order: Option<DateOrder>) -> Result<StatedTime, String> {
+    let date = date(text, order)?;
+    let usual: String = plain(text).chars().map(usual).collect();
+    let time = usual[without_time(&usual).len()..].trim_start_matches(['T', ' ']);
+    if time.is_empty() {
+        return Ok(date.into());
+    }
+    let stated = StatedTime::with_time(date, time)
+        .ok_or_else(|| format!("{text:?} has no valid time; write 2026-11-22T15:00:00+05:00"))?;
+    Ok(
+        if stated.offset.is_none() && stated.time == Some(Time::midnight()) {
+            date.into()
+        } else {
+            stated
+        },
+    )
+}
+
+/// Reads an amount that may have a currency sign, and may be negative: with a minus before or behind it, or in parentheses.
+pub(crate) fn signed(text: &str, currency: &str, options: &CsvOptions) -> Result<Signed, AmountError> {
+    const MINUS: [char; 5] = ['-', '\u{2212}', '\u{2013}', '\u{2010}', '\u{ff0d}'];
+    let text = without_currency(text, currency);
+    let in_parentheses = text.strip_prefix('(').and_then(|text| text.strip_suffix(')'));
+    let negative = in_parentheses
+        .or(text.strip_prefix(MINUS))
+        .or(text.strip_suffix(MINUS));
+    let digits = negative.or(text.strip_prefix('+')).unwrap_or(text);
+    Ok(Signed {
+        is_negative: negative.is_some(),
+        amount: decimal(without_currency(digits, currency), options)?,
+    })
+}
+
+/// Reads a date, and ignores a time of day behind it.
 ///
 /// # Errors
 /// What is wrong with it, for people.
-pub(super) fn date(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
+fn date(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
     let no_date = || format!("{text:?} is no date; 2026-11-22 is one");
     let usual: String = plain(text).chars().map(usual).collect();
     // Russian texts put the word year behind a date.

@@ -42,16 +42,28 @@ pub(super) struct Bank {
     pub(super) member_ids: Vec<String>,
     #[serde(default)]
     pub(super) accept_foreign_debtors: bool,
+    #[serde(default)]
+    pub(super) unique_account_numbers: bool,
     /// By its IANA name: which day it is at the bank, for dates of execution and statements.
     pub(super) time_zone: Option<Spanned<String>>,
 }
 
 /// What is done with payments that are doubtful.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct PaymentRules {
     /// Payments that look like one that was booked before.
     pub(super) repeated: Repeated,
+    pub(super) undated_window_days: u8,
+}
+
+impl Default for PaymentRules {
+    fn default() -> Self {
+        Self {
+            repeated: Repeated::default(),
+            undated_window_days: 7,
+        }
+    }
 }
 
 /// What is done with a payment whose debtor, creditor, amount and day are those of a booked one.

@@ -2,11 +2,11 @@
 
 use super::{Claims, account, agent, code, declared, id_into, issue, party, remittance};
 use crate::PaymentsError;
+use crate::calendar::StatedTime;
 use crate::model::{Batch, Issue, Payment, Reason};
 use crate::money::Decimal;
-use crate::walk::{Found, Visit};
+use crate::walk::{Found, Step, Visit};
 use crate::xml::Cursor;
-use jiff::civil::Date;
 
 /// What a `PmtInf` has at most once, as far as it is read.
 const BATCH_ONCE: &[&str] = &[
@@ -79,13 +79,13 @@ pub(super) fn batch(
                 if index == 0 {
                     batch.id = id.clone().unwrap_or_default();
                 }
-                each(Found {
+                each(Step::Payment(Found {
                     batch: &batch,
                     batch_index,
                     index,
                     payment,
                     position: cur.position(),
-                })?;
+                }))?;
             }
             _ => {}
         }
@@ -123,20 +123,19 @@ fn category_purpose(cur: &mut Cursor<'_>) -> Result<Option<String>, PaymentsErro
 }
 
 /// A plain date in older versions, a choice of `Dt` and `DtTm` from 08 on.
-fn execution_date(cur: &mut Cursor<'_>, issues: &mut Vec<Issue>) -> Result<Option<Date>, PaymentsError> {
+fn execution_date(
+    cur: &mut Cursor<'_>,
+    issues: &mut Vec<Issue>,
+) -> Result<Option<StatedTime>, PaymentsError> {
     let line = cur.line();
     let path = cur.path().to_owned();
     let text = cur.text_or_child(&["Dt", "DtTm"])?;
     if text.is_empty() {
         return Ok(None);
     }
-    let date = text.get(..10).and_then(|day| day.parse::<Date>().ok());
-    let rest_is_fine = text
-        .get(10..)
-        .is_some_and(|rest| matches!(rest.chars().next(), None | Some('T' | 'Z' | '+' | '-')));
-    match date {
-        Some(date) if rest_is_fine => Ok(Some(date)),
-        _ => {
+    match StatedTime::parse(&text) {
+        Some(stated) => Ok(Some(stated)),
+        None => {
             let text = format!("{text:?} is no date");
             issues.push(Issue {
                 line,

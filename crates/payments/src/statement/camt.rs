@@ -12,6 +12,40 @@ use crate::{AccountRef, PaymentsError, format_minor, iso_currency};
 use ledger::{Balances, Code, RowNumber, TimestampNs, TransferId};
 use std::io::{self, Write};
 
+/// The longest account number that camt holds.
+const ACCOUNT_CHARS_MAX: usize = 34;
+
+/// The same account, period and entries always give the same id, so that an accounting program recognizes a statement that it has.
+fn statement_id(frame: &Frame<'_>) -> String {
+    let request = frame.request;
+    let parts = [
+        request.account.0,
+        request.from.0.into(),
+        date_number(frame, request.to).into(),
+        frame.until.0.into(),
+    ];
+    let hash = crate::ids::sha256_hex(format!("{parts:?} {}", request.with_pending).as_bytes());
+    format!("{}-{}", date_number(frame, request.to), &hash[..24])
+}
+
+fn date_number(frame: &Frame<'_>, at: TimestampNs) -> u32 {
+    crate::calendar::as_number(date(at, frame.zone))
+}
+
+/// Statements of consecutive whole days get consecutive numbers: the days since 1970. Other periods have none.
+fn sequence_number(frame: &Frame<'_>) -> Option<i64> {
+    let (from, to) = (frame.request.from, frame.request.to);
+    let day = |at: u64| date(TimestampNs(at), frame.zone);
+    let is_whole_day =
+        day(from.0) == day(to.0) && day(from.0 - 1) != day(from.0) && day(to.0.checked_add(1)?) != day(to.0);
+    is_whole_day.then(|| {
+        day(from.0)
+            .duration_since(jiff::civil::date(1970, 1, 1))
+            .as_hours()
+            / 24
+    })
+}
+
 /// Which message, in which version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Message {
@@ -124,14 +158,17 @@ impl<'w> Camt<'w> {
         let (request, zone) = (frame.request, frame.zone);
         let mut xml = XmlWriter::document(out, &message.namespace())?;
         let [whole, statement] = message.elements();
-        let id = required(&request.statement_id);
+        let id = statement_id(frame);
         xml.open(whole);
         xml.open("GrpHdr");
-        xml.leaf("MsgId", &id)?;
+        xml.leaf("MsgId", &required(&request.message_id))?;
         xml.leaf("CreDtTm", &date_time(request.created, zone))?;
         xml.close()?;
         xml.open(statement);
         xml.leaf("Id", &id)?;
+        if let Some(number) = sequence_number(frame) {
+            xml.leaf("ElctrncSeqNb", &number.to_string())?;
+        }
         xml.leaf("CreDtTm", &date_time(request.created, zone))?;
         xml.open("FrToDt");
         xml.leaf("FrDtTm", &date_time(request.from, zone))?;
@@ -160,7 +197,10 @@ impl<'w> Camt<'w> {
         let number = match &request.identification {
             Some(AccountRef::Iban(iban)) => AccountNumber::Iban(iban.clone()),
             Some(AccountRef::Other { id, scheme }) if !id.trim().is_empty() => other(id, scheme),
-            _ => other(&base36(request.account.0), ""),
+            _ => match request.account.to_string() {
+                decimal if decimal.len() <= ACCOUNT_CHARS_MAX => other(&decimal, ""),
+                _ => other(&base36(request.account.0), ""),
+            },
         };
         self.xml.open("Acct");
         account(&mut self.xml, &number, Some(&request.currency), None)?;

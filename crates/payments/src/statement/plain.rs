@@ -84,14 +84,29 @@ fn remittance(entry: &Entry<'_>) -> String {
     }
 }
 
-/// Spreadsheets run text that begins like a formula, in full-width letters too; what payers write must not.
+/// Keeps a spreadsheet from running payers' text as a formula. It may split lines at another separator than the comma and then ignore
+/// the quotes, so an apostrophe goes before a formula at the start of the text and after any separator.
 fn defused(text: &str) -> Cow<'_, str> {
     const BEGINNINGS: &[char] = &['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-    if text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(BEGINNINGS) {
-        Cow::Owned(format!("'{text}"))
-    } else {
-        Cow::Borrowed(text)
+    const SEPARATORS: &[char] = &[';', ',', '|', '\t', '\r', '\n'];
+    if !text.contains(BEGINNINGS) && !text.starts_with(['\t', '\r', '\n']) {
+        return Cow::Borrowed(text);
     }
+    let mut safe = String::from(if text.starts_with(['\t', '\r', '\n']) {
+        "'"
+    } else {
+        ""
+    });
+    for cell in text.split_inclusive(SEPARATORS) {
+        if cell
+            .trim_start_matches(|c: char| c.is_whitespace() || c == '"')
+            .starts_with(BEGINNINGS)
+        {
+            safe.push('\'');
+        }
+        safe.push_str(cell);
+    }
+    Cow::Owned(safe)
 }
 
 /// One object; entries are written as they come.

@@ -6,7 +6,7 @@
       <CreDtTm>2026-01-01T00:00:08Z</CreDtTm>
     </GrpHdr>
     <Stmt>
-      <Id>ST-1</Id>
+      <Id>20260101-49379a4cf2c4199aca59ca0b</Id>
       <CreDtTm>2026-01-01T00:00:08Z</CreDtTm>
       <FrToDt>
         <FrDtTm>2026-01-01T00:00:00Z</FrDtTm>

@@ -7,10 +7,11 @@ use ledger::{
     TimestampNs, Transfer, TransferId, TransferReply,
 };
 use payments::{
-    BalanceReading, EntryPage, EntryRow, ImportReport, LedgerPort, Lookback, Mapping, NewAccount,
-    NewTransfer, PaymentsError, PortError, Progress, StatementPort, StoredTransfer,
+    BalanceReading, EntryPage, EntryRow, HistoryQuery, IdState, ImportFailure, ImportOptions, ImportReport,
+    Initiation, LaterPayments, LedgerPort, Mapping, NewAccount, NewTransfer, PaymentsError, PortError,
+    Progress, StatementPort, StoredTransfer,
 };
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// 2026-01-01T00:00:00Z.
@@ -24,6 +25,8 @@ pub struct MemoryLedger {
     pub requests: usize,
     /// Fails the request with that number, before it is applied.
     pub fail_at: Option<usize>,
+    /// Books only this many transfers of the next call, and then loses the answer.
+    pub cut_after: Option<usize>,
     /// Rows in a page of entries.
     pub page: usize,
     /// Booked before the next transfers that are asked for.
@@ -40,6 +43,7 @@ impl Default for MemoryLedger {
             rows: Vec::new(),
             requests: 0,
             fail_at: None,
+            cut_after: None,
             page: 3,
             before_transfers: None,
             meanwhile: None,
@@ -91,7 +95,38 @@ impl MemoryLedger {
         }
     }
 
-    fn stored(&self, wanted: impl Fn(&Transfer) -> bool) -> impl Iterator<Item = StoredTransfer> {
+    /// The ledger's time.
+    pub fn time(&self) -> jiff::Timestamp {
+        jiff::Timestamp::from_nanosecond(self.now.into()).expect("a time")
+    }
+
+    /// Moves the ledger's time forward, and applies what is due by then.
+    pub fn pass_to(&mut self, time: &str) {
+        let time: jiff::Timestamp = time.parse().expect("a time");
+        self.now = self
+            .now
+            .max(u64::try_from(time.as_nanosecond()).expect("after 1970"));
+        let due = self.ledger.due_transfers(TimestampNs(self.now), usize::MAX);
+        if !due.events.is_empty() {
+            self.apply(CommandBody::ApplyScheduled(due)).expect("applies");
+        }
+    }
+
+    /// The transfers on the schedule.
+    pub fn waiting(&self) -> Vec<StoredTransfer> {
+        let all = self.ledger.due_transfers(TimestampNs::MAX, usize::MAX).events;
+        let text = |id| {
+            Some(String::from_utf8(self.ledger.scheduled(id)?.metadata.as_ref()?.to_vec()).expect("UTF-8"))
+        };
+        all.into_iter()
+            .map(|transfer| StoredTransfer {
+                transfer,
+                metadata: text(transfer.id),
+            })
+            .collect()
+    }
+
+    pub fn stored(&self, wanted: impl Fn(&Transfer) -> bool) -> impl Iterator<Item = StoredTransfer> {
         let rows = self.rows.iter().filter(|(row, _)| row.kind == RowKind::Applied);
         rows.filter(move |(row, _)| wanted(&row.transfer))
             .map(|(row, metadata)| StoredTransfer {
@@ -113,6 +148,10 @@ impl MemoryLedger {
             .collect();
         (self.ledger.rows().0, self.ledger.accounts_len(), accounts)
     }
+}
+
+fn touches(transfer: &Transfer, account: AccountId) -> bool {
+    [transfer.debit_account_id, transfer.credit_account_id].contains(&account)
 }
 
 fn events<T>(items: impl Iterator<Item = (T, Option<String>)>) -> Events<T> {
@@ -152,6 +191,12 @@ impl LedgerPort for MemoryLedger {
             let result = self.transfer(transfer).result;
             assert_eq!(result, ledger::CreateTransferResult::Created);
         }
+        if let Some(count) = self.cut_after.take() {
+            if count > 0 {
+                self.create_transfers(&transfers[..count.min(transfers.len())])?;
+            }
+            return Err(PortError::new("the answer was lost", true));
+        }
         let events = events(transfers.iter().map(|new| (new.transfer, new.metadata.clone())));
         self.apply(CommandBody::CreateTransfers(events))
             .map(|outcome| outcome.transfers)
@@ -173,19 +218,59 @@ impl LedgerPort for MemoryLedger {
         Ok(found.collect())
     }
 
-    fn booked(&mut self, question: &Lookback) -> Result<Vec<StoredTransfer>, PortError> {
-        let found = self.stored(|transfer| {
-            question
-                .debtor
-                .is_none_or(|debtor| transfer.debit_account_id == debtor)
-                && transfer.ledger == question.ledger
-                && (question.day == 0 || transfer.user_data_32 == question.day)
-                && transfer.timestamp >= question.since
-        });
-        let mut found: Vec<StoredTransfer> = found.collect();
-        found.reverse();
-        found.truncate(question.limit);
-        Ok(found)
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        let rows: HashMap<TransferId, &Row> =
+            self.rows.iter().map(|(row, _)| (row.transfer.id, row)).collect();
+        let states = ids
+            .iter()
+            .map(|id| match (self.ledger.scheduled(*id), rows.get(id)) {
+                (Some(waiting), _) => IdState::Scheduled(waiting.transfer.timestamp),
+                (_, Some(row)) if row.kind == RowKind::Burnt => IdState::Failed(row.reason()),
+                (_, Some(row)) => IdState::Applied(row.transfer.timestamp),
+                _ => IdState::Unused,
+            });
+        Ok(states.collect())
+    }
+
+    fn history(
+        &mut self,
+        query: &HistoryQuery,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.stored(|transfer| query.matches(transfer)).for_each(each);
+        Ok(())
+    }
+
+    fn scheduled(
+        &mut self,
+        account: Option<AccountId>,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        let waiting = self.waiting().into_iter();
+        waiting
+            .filter(|stored| account.is_none_or(|account| touches(&stored.transfer, account)))
+            .for_each(each);
+        Ok(())
+    }
+
+    fn latest_transfers(
+        &mut self,
+        account: AccountId,
+        limit: usize,
+    ) -> Result<Vec<StoredTransfer>, PortError> {
+        let all: Vec<_> = self.stored(|transfer| touches(transfer, account)).collect();
+        Ok(all.into_iter().rev().take(limit).collect())
+    }
+
+    /// Imports into this ledger cannot overlap.
+    fn lock(&mut self, _: &[u16]) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn unlock(&mut self) {}
+
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
+        Ok(self.ledger.descriptions().cloned().collect())
     }
 
     fn describe_ledger(
@@ -342,9 +427,25 @@ pub fn foreign(number: u64) -> String {
     payments::make_iban("DE", &format!("37040044{number:010}"))
 }
 
+/// Options at the ledger's time, under which nothing waits for its day.
+pub fn options(port: &MemoryLedger) -> ImportOptions {
+    ImportOptions {
+        later: LaterPayments::Book,
+        ..ImportOptions::at(port.time())
+    }
+}
+
+pub fn import_payments(
+    mapping: &Mapping,
+    file: &Initiation,
+    port: &mut MemoryLedger,
+) -> Result<ImportReport, ImportFailure> {
+    payments::import_collecting(mapping, &options(port), &mut file.clone(), port, &mut quiet())
+}
+
 pub fn import_xml(port: &mut MemoryLedger, xml: &str) -> Result<ImportReport, PaymentsError> {
     let file = payments::read_pain001(xml.as_bytes(), &mut quiet())?;
-    Ok(payments::import_payments(&mapping(), &file, port, &mut quiet())?)
+    Ok(import_payments(&mapping(), &file, port)?)
 }
 
 /// Puts money on accounts: `(account, currency, amount)`.
@@ -354,7 +455,8 @@ pub fn fund(port: &mut MemoryLedger, balances: &[(&str, &str, &str)]) {
         csv.push_str(&format!("{account},{currency},{amount}\n"));
     }
     let reports =
-        payments::import_opening_balances(csv.as_bytes(), &mapping(), port, &mut quiet()).expect("reads");
+        payments::import_opening_balances(csv.as_bytes(), &mapping(), port, &mut quiet(), &mut Vec::new())
+            .expect("reads");
     for report in reports {
         assert!(report.outcome.is_settled(), "{report:?}");
     }
@@ -422,6 +524,7 @@ pub fn statuses(report: &ImportReport) -> Vec<String> {
             payments::Outcome::Settled => "ACSC".to_owned(),
             payments::Outcome::AlreadySettled => "again".to_owned(),
             payments::Outcome::Pending => "PDNG".to_owned(),
+            payments::Outcome::AlreadyScheduled(date) => format!("again {date}"),
             payments::Outcome::Waits(date) | payments::Outcome::Scheduled(date) => date.to_string(),
         })
         .collect()

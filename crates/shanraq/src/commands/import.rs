@@ -1,9 +1,12 @@
-//! `shanraq import`: payment files into a running node. Owns: files in, status reports out, and that what became of
-//! every file is told, whatever became of the others.
+//! `shanraq import`: books payment files on a running node, or shows what that would do. Every file is reported, whatever became of
+//! the others.
 
+mod listing;
 mod reports;
+mod summary;
 
-use crate::causes::told;
+pub use summary::Summary;
+
 use crate::port::GrpcPort;
 use crate::progress::Bar;
 use crate::remote::RemoteArgs;
@@ -11,18 +14,24 @@ use anyhow::{Context, Error, Result, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use ledger::TimestampNs;
+use listing::Listing;
 use payments::{
-    ImportFailure, ImportOptions, ImportReport, Issue, LaterPayments, LedgerPort, Mapping, OpeningReport,
-    Outcome, PaymentFile, PaymentReport, PaymentsError, StatusReportHeader, StatusReportSpool, Tell,
+    BatchReport, Confirmation, DryRun, ImportFailure, ImportOptions, ImportReport, LaterPayments, LedgerPort,
+    Mapping, PaymentFile, PaymentReport, PaymentsError, StatusReportHeader, StatusReportSpool, Tell,
     import_file, import_opening_balances, open_payments,
 };
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::fs::File;
+use serde_json::Value;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+/// How often a file is planned again after the import has lost its locks, as it does when the writer changes.
+const ATTEMPTS_MAX: usize = 5;
+
 /// Book payment files: ISO 20022 pain.001 (001.03 to 001.13) and CSV. Repeating an import changes nothing.
+///
+/// On a terminal, suspected duplicates stop the import before anything is booked. In a script, payments.repeated of the
+/// mapping decides.
 ///
 /// Exits with 2 when payments were refused; each file's status report (pain.002) says which and why. Exits with 1 when
 /// a file could not be imported to its end; the files after it are imported all the same, unless the ledger no longer
@@ -38,9 +47,18 @@ pub struct ImportArgs {
     /// Opening balances (CSV), booked before the payments.
     #[arg(long)]
     opening: Option<PathBuf>,
-    /// What is done with payments that are to be executed on a later day.
+    /// What is done with payments that are not due yet.
     #[arg(long, value_enum, default_value_t = Later::Refuse)]
     later: Later,
+    /// Print what would become of every payment, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Pay these suspected duplicates: 3,5-9@CODE or all@CODE, with the numbers and the code that --dry-run prints.
+    #[arg(long, value_name = "NUMBERS@CODE")]
+    confirm: Vec<Confirmation>,
+    /// Refuse suspected duplicates whatever the mapping says, and book the rest without stopping.
+    #[arg(long)]
+    skip_duplicates: bool,
     /// Also pay what version 0.1.0 refused. It asked for such payments under a new identification: those that were sent
     /// again so would be paid twice.
     #[arg(long)]
@@ -55,27 +73,20 @@ pub struct ImportArgs {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Later {
-    /// Refuse them (DT01); the same file pays them when their day has come.
+    /// Refuse them (DT01); the same file pays them when they are due.
     Refuse,
-    /// Leave them alone and report them as pending; the same file pays them when their day has come.
+    /// Leave them alone and report them as pending; the same file pays them when they are due.
     Wait,
-    /// Put them on the ledger's schedule: it pays them when their day begins, if there are funds then.
+    /// Put them on the ledger's schedule: it pays them when they are due, if there are funds then.
     Schedule,
     /// Book them now.
     Book,
 }
 
-/// How payments are taken today, by the calendar of the bank.
-pub fn options_today(mapping: &Mapping) -> ImportOptions {
-    ImportOptions {
-        today: Timestamp::now().to_zoned(mapping.zone()).date(),
-        ..ImportOptions::default()
-    }
-}
-
 impl ImportArgs {
-    fn options(&self, mapping: &Mapping) -> ImportOptions {
+    fn options(&self, refuse_duplicates: bool) -> ImportOptions {
         ImportOptions {
+            now: Timestamp::now(),
             later: match self.later {
                 Later::Refuse => LaterPayments::Refuse,
                 Later::Wait => LaterPayments::Wait,
@@ -83,364 +94,289 @@ impl ImportArgs {
                 Later::Book => LaterPayments::Book,
             },
             retry_refused: self.retry_refused,
-            ..options_today(mapping)
+            refuse_duplicates: refuse_duplicates || self.skip_duplicates,
+            confirmations: self.confirm.clone(),
         }
     }
 }
 
-/// Runs the command; false when something was refused.
+/// Runs the command; false when something was refused, or the import stopped at suspected duplicates.
 pub fn run(args: &ImportArgs) -> Result<bool> {
     let mapping = Mapping::read(&args.mapping)?;
     let mut port = GrpcPort::new(args.remote.connect()?);
-    let summaries = import_all(args, &mapping, &mut port);
+    let is_attended = std::io::stdout().is_terminal() && !args.dry_run;
+    let import = Import {
+        args,
+        mapping: &mapping,
+        refuse_duplicates: is_attended,
+    };
+    let stops_at_suspects = is_attended && !args.skip_duplicates;
+    if args.dry_run || stops_at_suspects || !args.confirm.is_empty() {
+        let mut plans = import.all(&mut Target::Pretended(DryRun::new(&mut port, Timestamp::now())));
+        check_confirmations(&args.confirm, &plans)?;
+        if args.dry_run || stops_at_suspects && plans.iter().any(|plan| plan.suspected > 0) {
+            match args.remote.json {
+                true => listing::print_json(&mut plans)?,
+                false => listing::print(&mut plans, !args.dry_run)?,
+            }
+            if !args.dry_run {
+                eprintln!(
+                    "shanraq: nothing was booked, because of suspected duplicates. --skip-duplicates books the other payments, and \
+                     --confirm pays those that you name."
+                );
+            }
+            return conclusion(&plans);
+        }
+    }
+    let summaries = import.all(&mut Target::Real(&mut port));
     if args.remote.json {
         let all: Vec<Value> = summaries.iter().map(Summary::to_json).collect();
         println!("{}", serde_json::to_string_pretty(&all)?);
     } else {
         summaries.iter().for_each(Summary::print);
     }
+    conclusion(&summaries)
+}
+
+fn conclusion(summaries: &[Summary]) -> Result<bool> {
     let failed = summaries.iter().filter(|summary| summary.error.is_some()).count();
-    let of = summaries.len();
     ensure!(
         failed == 0,
-        "{failed} of {of} files could not be imported to their end"
+        "{failed} of {} files could not be imported to their end",
+        summaries.len()
     );
     Ok(summaries.iter().all(|summary| summary.refused == 0))
 }
 
-/// Imports every file, however the others fare. Two things stop the rest: opening balances that fail, since a payment
-/// that is refused for want of them could never be made again, and a ledger that no longer answers.
-fn import_all(args: &ImportArgs, mapping: &Mapping, port: &mut dyn LedgerPort) -> Vec<Summary> {
-    let mut summaries = Vec::new();
-    let mut barrier = None;
-    if let Some(path) = &args.opening {
-        let name = file_name(path);
-        let done = read(path).and_then(|bytes| opening(&bytes, &name, mapping, port));
-        let summary = Summary::of(&name, done);
-        if summary.error.is_some() {
-            barrier = Some("was not begun, since the opening balances failed");
-        }
-        summaries.push(summary);
-    }
-    for path in &args.files {
-        let name = file_name(path);
-        let summary = match barrier {
-            Some(why) => Summary::of(&name, Err(anyhow!(why))),
-            None => Summary::of(&name, file_at(path, &name, args, mapping, port)),
+/// A confirmation that fits no file would be ignored in silence. If a file could not be planned, its own error is reported instead.
+fn check_confirmations(confirmations: &[Confirmation], plans: &[Summary]) -> Result<()> {
+    for Confirmation { code, rows } in confirmations {
+        let Some((_, count)) = plans
+            .iter()
+            .filter_map(|plan| plan.identity)
+            .find(|(of_file, _)| of_file == code)
+        else {
+            ensure!(
+                plans.iter().any(|plan| plan.error.is_some()),
+                "--confirm: no file has the code {code:08x}; if the file was changed, run --dry-run again. Nothing was booked"
+            );
+            continue;
         };
-        if barrier.is_none() && summary.is_without_answer() {
-            barrier = Some("was not begun, since the ledger no longer answers");
-        }
-        summaries.push(summary);
+        let last = rows.iter().flatten().map(|rows| *rows.end()).max().unwrap_or(0);
+        ensure!(
+            last <= count,
+            "--confirm: there is no payment {last}, the file has {count}. Nothing was booked"
+        );
     }
-    summaries
+    Ok(())
 }
 
-fn file_at(
-    path: &Path,
-    name: &str,
-    args: &ImportArgs,
-    mapping: &Mapping,
-    port: &mut dyn LedgerPort,
-) -> Result<Summary> {
-    if reports::is_report(path, name)? {
-        let mut summary = Summary::new(name);
-        summary
-            .notes
-            .push("a status report of an import, no payments: passed over".to_owned());
-        return Ok(summary);
-    }
-    let beside = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let reports = args.reports.as_deref().or(beside);
-    let reports = reports.unwrap_or(Path::new("."));
-    let bar = Bar::new(name);
-    let mut file =
-        open_payments(path, mapping, &mut |progress| bar.show(progress)).with_context(|| refused(name))?;
-    drop(bar);
-    payments_file(file.as_mut(), name, mapping, args.options(mapping), port, reports)
+/// Where an import writes.
+enum Target<'p> {
+    Real(&'p mut dyn LedgerPort),
+    Pretended(DryRun<'p>),
 }
 
-/// What became of a file.
-pub struct Summary {
-    file: String,
-    settled: u64,
-    already_settled: u64,
-    /// Payments or balances that were not booked.
-    pub refused: u64,
-    /// Payments that the ledger did not answer.
-    pending: u64,
-    /// Payments whose day has not come.
-    waiting: u64,
-    reasons: BTreeMap<&'static str, Refusals>,
-    /// Every opening balance that was refused; what else is refused stands in the status report.
-    refusals: Option<Vec<Refusal>>,
-    notes: Vec<String>,
-    report: Option<PathBuf>,
-    /// Why it could not be imported to its end.
-    error: Option<Error>,
-}
-
-/// An opening balance that was refused.
-#[derive(Clone, Debug, serde::Serialize)]
-struct Refusal {
-    line: u64,
-    account: String,
-    currency: String,
-    code: &'static str,
-    text: String,
-}
-
-/// Payments refused for one reason.
-#[derive(Clone, Debug, Default, serde::Serialize)]
-struct Refusals {
-    count: u64,
-    example: String,
-}
-
-impl Summary {
-    fn new(name: &str) -> Self {
-        Self {
-            file: name.to_owned(),
-            settled: 0,
-            already_settled: 0,
-            refused: 0,
-            pending: 0,
-            waiting: 0,
-            reasons: BTreeMap::new(),
-            refusals: None,
-            notes: Vec::new(),
-            report: None,
-            error: None,
+impl Target<'_> {
+    fn port(&mut self) -> &mut dyn LedgerPort {
+        match self {
+            Self::Real(port) => *port,
+            Self::Pretended(port) => port,
         }
-    }
-
-    fn of(name: &str, done: Result<Self>) -> Self {
-        done.unwrap_or_else(|error| Self {
-            error: Some(error),
-            ..Self::new(name)
-        })
-    }
-
-    /// An error when the file could not be imported to its end.
-    pub fn complete(mut self) -> Result<Self> {
-        match self.error.take() {
-            None => Ok(self),
-            Some(error) => Err(error),
-        }
-    }
-
-    fn is_without_answer(&self) -> bool {
-        let causes = self.error.iter().flat_map(Error::chain);
-        causes
-            .filter_map(|cause| cause.downcast_ref())
-            .any(|error| matches!(error, PaymentsError::Port(_) | PaymentsError::Answer(_)))
-    }
-
-    fn count(&mut self, outcome: &Outcome) {
-        let issues = match outcome {
-            Outcome::Settled => return self.settled += 1,
-            Outcome::AlreadySettled => return self.already_settled += 1,
-            Outcome::Pending => return self.pending += 1,
-            Outcome::Waits(_) | Outcome::Scheduled(_) => return self.waiting += 1,
-            Outcome::Refused(issues) => issues,
-        };
-        self.refused += 1;
-        let Some(issue) = issues.first() else { return };
-        let refusals = self.reasons.entry(issue.reason.code()).or_default();
-        refusals.count += 1;
-        if refusals.example.is_empty() {
-            refusals.example = told_issue(issue);
-        }
-    }
-
-    /// For people.
-    pub fn print(&self) {
-        print!("{}", self.text());
-    }
-
-    fn text(&self) -> String {
-        let Self {
-            file,
-            settled,
-            already_settled,
-            refused,
-            ..
-        } = self;
-        let mut lines = vec![format!(
-            "{file}: {settled} settled, {already_settled} settled before, {refused} refused"
-        )];
-        if self.pending > 0 {
-            lines[0] += &format!(", {} without a result", self.pending);
-        }
-        if self.waiting > 0 {
-            lines[0] += &format!(", {} wait for their day", self.waiting);
-        }
-        let in_short = self.reasons.iter().filter(|_| self.refusals.is_none());
-        for (reason, Refusals { count, example }) in in_short {
-            lines.push(format!("    {reason} {count:>6}  such as: {example}"));
-        }
-        for refusal in self.refusals.iter().flatten() {
-            let Refusal {
-                line,
-                account,
-                currency,
-                code,
-                text,
-            } = refusal;
-            lines.push(format!("    line {line}: {account} {currency}: {code} {text}"));
-        }
-        lines.extend(self.notes.iter().map(|note| format!("    note: {note}")));
-        if let Some(report) = &self.report {
-            lines.push(format!("    status report: {}", report.display()));
-        }
-        if let Some(error) = &self.error {
-            lines.push(format!("    error: {}", told(error)));
-        }
-        lines.join("\n") + "\n"
-    }
-
-    /// For scripts.
-    pub fn to_json(&self) -> Value {
-        let mut value = json!({
-            "file": self.file,
-            "settled": self.settled,
-            "already_settled": self.already_settled,
-            "refused": self.refused,
-            "not_answered": self.pending,
-            "waiting": self.waiting,
-            "reasons": self.reasons,
-            "notes": self.notes,
-            "status_report": self.report,
-        });
-        if let Some(refusals) = &self.refusals {
-            value["refusals"] = json!(refusals);
-        }
-        if let Some(error) = &self.error {
-            value["error"] = json!(told(error));
-        }
-        value
     }
 }
 
-fn told_issue(issue: &Issue) -> String {
-    match issue.line {
-        0 => issue.text.clone(),
-        line => format!("line {line}: {}", issue.text),
+struct Import<'a> {
+    args: &'a ImportArgs,
+    mapping: &'a Mapping,
+    refuse_duplicates: bool,
+}
+
+impl Import<'_> {
+    /// Imports every file, however the others fare. Two things stop the rest: opening balances that fail, since payments would be
+    /// refused without them, and a ledger that no longer answers.
+    fn all(&self, target: &mut Target<'_>) -> Vec<Summary> {
+        let mut summaries = Vec::new();
+        let mut barrier = None;
+        if let Some(path) = &self.args.opening {
+            let name = file_name(path);
+            let done = read(path).and_then(|bytes| opening(&bytes, &name, self.mapping, target.port()));
+            let mut summary = Summary::of(&name, done);
+            summary.listing = matches!(target, Target::Pretended(_)).then(Listing::default);
+            if summary.error.is_some() {
+                barrier = Some("was not begun, since the opening balances failed");
+            }
+            summaries.push(summary);
+        }
+        for (index, path) in self.args.files.iter().enumerate() {
+            if let Target::Pretended(port) = target
+                && index + 1 == self.args.files.len()
+            {
+                port.begin_last_file();
+            }
+            let name = file_name(path);
+            let summary = Summary::of(
+                &name,
+                barrier.map_or_else(|| self.file(path, &name, target), |why| Err(anyhow!(why))),
+            );
+            if barrier.is_none() && summary.is_without_answer() {
+                barrier = Some("was not begun, since the ledger no longer answers");
+            }
+            summaries.push(summary);
+        }
+        summaries
+    }
+
+    fn file(&self, path: &Path, name: &str, target: &mut Target<'_>) -> Result<Summary> {
+        if reports::is_report(path, name)? {
+            let mut summary = Summary::new(name);
+            summary
+                .notes
+                .push("a status report of an import, no payments: passed over".to_owned());
+            return Ok(summary);
+        }
+        let beside = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let reports = self.args.reports.as_deref().or(beside).unwrap_or(Path::new("."));
+        let reports = matches!(target, Target::Real(_)).then_some(reports);
+        let bar = Bar::new(name);
+        let mut file = open_payments(path, self.mapping, &mut |progress| bar.show(progress))
+            .with_context(|| refused(name))?;
+        drop(bar);
+        let options = self.args.options(self.refuse_duplicates);
+        payments_file(
+            file.as_mut(),
+            name,
+            self.mapping,
+            &options,
+            target.port(),
+            reports,
+        )
     }
 }
 
 /// Books opening balances.
 pub fn opening(bytes: &[u8], name: &str, mapping: &Mapping, port: &mut dyn LedgerPort) -> Result<Summary> {
-    let bar = Bar::new(name);
-    let reports: Vec<OpeningReport> =
-        import_opening_balances(bytes, mapping, port, &mut |progress| bar.show(progress))
-            .with_context(|| format!("{name} was not booked as a whole"))?;
-    let mut summary = Summary::new(name);
-    reports.iter().for_each(|report| summary.count(&report.outcome));
-    summary.refusals = Some(reports.iter().flat_map(refusals).collect());
-    Ok(summary)
-}
-
-fn refusals(report: &OpeningReport) -> Vec<Refusal> {
-    let issues = match &report.outcome {
-        Outcome::Refused(issues) => issues.as_slice(),
-        _ => &[],
-    };
-    let refusal = |issue: &Issue| Refusal {
-        line: report.line,
-        account: report.account.clone(),
-        currency: report.currency.clone(),
-        code: issue.reason.code(),
-        text: issue.text.clone(),
-    };
-    issues.iter().map(refusal).collect()
+    let (bar, mut notes) = (Bar::new(name), Vec::new());
+    let reports = import_opening_balances(
+        bytes,
+        mapping,
+        port,
+        &mut |progress| bar.show(progress),
+        &mut notes,
+    )
+    .with_context(|| format!("{name} was not booked as a whole"))?;
+    Ok(Summary::of_opening(name, &reports, notes))
 }
 
 fn refused(name: &str) -> String {
     format!("{name} is refused; nothing of it was booked")
 }
 
-/// Books a payment file and writes its status report; also when the ledger stops answering midway.
+/// Imports a payment file, and writes its status report into `reports`, also when the ledger stops answering midway. A dry run has no
+/// such directory, and keeps a listing instead.
 pub fn payments_file(
     file: &mut dyn PaymentFile,
     name: &str,
     mapping: &Mapping,
-    options: ImportOptions,
+    options: &ImportOptions,
     port: &mut dyn LedgerPort,
-    reports: &Path,
+    reports: Option<&Path>,
 ) -> Result<Summary> {
     let bar = Bar::new(name);
     let broke_off = || format!("{name} was not booked to its end; importing it again is safe");
-    let mut told = Told {
-        summary: Summary::new(name),
-        payments: StatusReportSpool::new(tempfile::tempfile().context("no room for the status report")?),
+    let mut attempts = 1;
+    let (
+        done,
+        Outcomes {
+            mut summary,
+            report: spool,
+        },
+    ) = loop {
+        let mut outcomes = Outcomes {
+            summary: Summary::new(name),
+            report: StatusReportSpool::default(),
+        };
+        outcomes.summary.listing = reports.is_none().then(Listing::default);
+        match import_file(
+            mapping,
+            options,
+            file,
+            port,
+            &mut |progress| bar.show(progress),
+            &mut outcomes,
+        ) {
+            Err(ImportFailure {
+                error: PaymentsError::Port(error),
+                ..
+            }) if error.is_lock_lost && attempts < ATTEMPTS_MAX => attempts += 1,
+            done => break (done, outcomes),
+        }
     };
-    let done = import_file(
-        mapping,
-        options,
-        file,
-        port,
-        &mut |progress| bar.show(progress),
-        &mut told,
-    );
-    let (report, mut error) = match done {
-        Ok(report) => (report, None),
+    let report = match done {
+        Ok(report) => report,
         Err(ImportFailure {
             error,
             report: Some(report),
-        }) => (*report, Some(Error::new(error).context(broke_off()))),
+        }) => {
+            summary.error = Some(Error::new(error).context(broke_off()));
+            *report
+        }
         Err(ImportFailure { error, report: None }) => {
-            let is_ledger = matches!(
-                error,
-                PaymentsError::Port(_)
-                    | PaymentsError::Answer(_)
-                    | PaymentsError::Ledger { .. }
-                    | PaymentsError::Denied(_)
-            );
-            let said = if is_ledger { broke_off() } else { refused(name) };
-            return Err(error).context(said);
+            let is_file = error.at().is_some() || matches!(error, PaymentsError::TooLarge { .. });
+            return Err(error).context(if is_file { refused(name) } else { broke_off() });
         }
     };
-    let Told {
-        mut summary,
-        payments,
-    } = told;
-    summary.notes.clone_from(&report.notes);
-    for issue in &report.issues {
-        summary.notes.push(format!(
-            "the whole file: {} {}",
-            issue.reason.code(),
-            told_issue(issue)
-        ));
+    summary.add_report(&report);
+    if attempts > 1 {
+        summary.notes.push(
+            "the import lost its locks and began again; what it had booked by then counts as settled before"
+                .to_owned(),
+        );
     }
-    match write_report(&report, payments, name, mapping, reports) {
-        Ok(path) => summary.report = Some(path),
-        Err(unwritten) => error = error.or(Some(unwritten.context("the status report was not written"))),
+    match reports
+        .map(|directory| write_report(&report, spool, name, mapping, directory))
+        .transpose()
+    {
+        Ok(path) => summary.report = path,
+        Err(unwritten) => {
+            _ = summary
+                .error
+                .get_or_insert(unwritten.context("the status report was not written"))
+        }
     }
-    summary.error = error;
     Ok(summary)
 }
 
-/// Counts payments and keeps them for the status report, as they are told.
-struct Told {
+/// Counts payments, and keeps them for the listing or else for the status report.
+struct Outcomes {
     summary: Summary,
-    payments: StatusReportSpool<File>,
+    report: StatusReportSpool,
 }
 
-impl Tell for Told {
+impl Tell for Outcomes {
     fn begin(&mut self, report: &ImportReport) {
-        self.payments.begin(report);
+        self.report.begin(report);
     }
 
-    fn payment(&mut self, batch: usize, payment: PaymentReport) -> Result<(), PaymentsError> {
-        self.summary.count(&payment.outcome);
-        self.payments.payment(batch, payment)
+    fn payment(&mut self, payment: PaymentReport) -> Result<(), PaymentsError> {
+        self.summary.add_payment(&payment);
+        match &mut self.summary.listing {
+            Some(listing) => Ok(listing.add(&payment)?),
+            None => self.report.payment(payment),
+        }
+    }
+
+    fn batch(&mut self, batch: BatchReport) -> Result<(), PaymentsError> {
+        match self.summary.listing {
+            Some(_) => Ok(()),
+            None => self.report.batch(batch),
+        }
     }
 }
 
 fn write_report(
     report: &ImportReport,
-    payments: StatusReportSpool<File>,
+    payments: StatusReportSpool,
     name: &str,
     mapping: &Mapping,
     directory: &Path,

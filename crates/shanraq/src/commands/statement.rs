@@ -33,7 +33,7 @@ pub struct StatementArgs {
     /// From when, inclusive: a day as 2026-12-01, RFC 3339, or nanoseconds since 1970; default: the beginning.
     #[arg(long)]
     from: Option<String>,
-    /// To when, inclusive, a day to its end; default: now.
+    /// To when, inclusive, a day to its end; default, and at the latest: now.
     #[arg(long)]
     to: Option<String>,
     /// Whose days are shown: Asia/Almaty or +05:00; default: the mapping's, else the offset given with --from or --to,
@@ -82,6 +82,16 @@ pub fn run(args: &StatementArgs) -> Result<()> {
     )?;
     let created = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos())?;
     let [from, to] = period::read(times, created, &zone)?;
+    // A closing balance for a time to come would be wrong as soon as anything else is booked.
+    anyhow::ensure!(
+        from.0 <= created,
+        "--from: {} is in the future",
+        args.from.as_deref().unwrap_or("")
+    );
+    if to.0 > created {
+        eprintln!("--to is in the future, so the statement ends now");
+    }
+    let to = to.min(TimestampNs(created));
 
     let mut remote = Remote::connect_by(&args.address, args.tls.tls()?)?;
     let found = named::find(
@@ -100,7 +110,7 @@ pub fn run(args: &StatementArgs) -> Result<()> {
         from,
         to,
         created: TimestampNs(created),
-        statement_id: format!("{:x}-{created:x}", found.id.0 as u64),
+        message_id: format!("{:x}-{created:x}", found.id.0 as u64),
         with_pending: args.pending,
     };
     let format = args.format.format();

@@ -32,7 +32,7 @@ pub struct TransferArgs {
 enum Action {
     /// Create a transfer; exits with 2 when the ledger refuses it.
     Create(Box<Create>),
-    /// Show transfers; exits with 2 when one does not exist.
+    /// Show transfers; exits with 2 when one does not exist or is still scheduled.
     Get {
         /// Their ids.
         #[arg(required = true, value_parser = id::parse)]
@@ -123,12 +123,26 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
         Action::Repeat { file } => transfer_repeat::run(&mut args.remote.connect()?, file, json),
         Action::Get { ids } => {
             let mut remote = args.remote.connect()?;
+            // The schedule is read first, so that a transfer that is applied meanwhile is not missed. A key may lack the right to it.
+            let states = remote.transfer_states(ids).unwrap_or_default();
             let found = remote.transfers(ids)?;
             let descriptions = remote.descriptions()?;
             let values = found.iter().map(|it| output::transfer(it, &descriptions));
             let values = values.collect::<Result<Vec<_>>>()?;
             output::print(&values, json)?;
-            Ok(output::tell_missing("transfer", ids, &values))
+            let is_applied = |id: &u128| values.iter().any(|value| value["id"] == id.to_string());
+            let is_scheduled = |id: &u128| {
+                let state = states.iter().find(|state| convert::number(state.id) == *id);
+                state.is_some_and(|state| state.state() == proto::transfer_state::State::Scheduled)
+                    && !is_applied(id)
+            };
+            let (scheduled, others): (Vec<u128>, Vec<u128>) = ids.iter().copied().partition(is_scheduled);
+            for id in &scheduled {
+                eprintln!(
+                    "shanraq: transfer {id} is scheduled and has not been applied yet; `shanraq transfer state` shows when it is due"
+                );
+            }
+            Ok(output::tell_missing("transfer", &others, &values) && scheduled.is_empty())
         }
     }
 }

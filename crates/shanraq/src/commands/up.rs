@@ -10,7 +10,7 @@ use crate::remote::Remote;
 use crate::{address, data_directory};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use payments::{ImportOptions, Mapping, demo, open_payments_in};
+use payments::{ImportOptions, LaterPayments, Mapping, demo, open_payments_in};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -161,7 +161,10 @@ fn settle(demo: Demo, directory: &Path, address: SocketAddr) -> Result<Settled> 
     let mut imports = Vec::new();
     if demo == Demo::Booked {
         let mapping = Mapping::parse(demo::MAPPING_TOML, "the bundled mapping")?;
-        let options = ImportOptions::default();
+        let options = ImportOptions {
+            later: LaterPayments::Book,
+            ..ImportOptions::at(jiff::Timestamp::now())
+        };
         let balances = opening(demo::OPENING_CSV, "opening.csv", &mapping, &mut port)?;
         ensure!(
             balances.refused == 0,
@@ -174,7 +177,7 @@ fn settle(demo: Demo, directory: &Path, address: SocketAddr) -> Result<Settled> 
             ("rents.csv", demo::RENTS_CSV),
         ] {
             let mut file = open_payments_in(bytes.to_vec(), &mapping)?;
-            let done = payments_file(file.as_mut(), name, &mapping, options, &mut port, &reports)?;
+            let done = payments_file(file.as_mut(), name, &mapping, &options, &mut port, Some(&reports))?;
             imports.push(done.complete()?);
         }
         std::fs::write(

@@ -17,6 +17,7 @@ mod drills;
 mod encrypted;
 mod files;
 mod health;
+mod imports;
 mod left_out;
 mod lists;
 mod login;

@@ -101,6 +101,8 @@ mod tests {
             initiator: Party::default(),
             declared: Declared::default(),
             issues: Vec::new(),
+            code: 0,
+            totals: payments::Totals::default(),
             batches: Vec::new(),
             notes: Vec::new(),
         }

@@ -6,7 +6,7 @@ use ledger::{
     Account, AccountId, AccountReply, Balances, Code, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, LedgerDescription, TransferId, TransferReply,
 };
-use payments::{Lookback, NewAccount, NewTransfer, PortError, StoredTransfer, demo};
+use payments::{HistoryQuery, IdState, NewAccount, NewTransfer, PortError, StoredTransfer, demo};
 
 /// Says yes to all, for so many calls of transfers.
 struct Yes(usize);
@@ -51,7 +51,33 @@ impl LedgerPort for Yes {
         Ok(Vec::new())
     }
 
-    fn booked(&mut self, _: &Lookback) -> Result<Vec<StoredTransfer>, PortError> {
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        Ok(vec![IdState::Unused; ids.len()])
+    }
+
+    fn history(&mut self, _: &HistoryQuery, _: &mut dyn FnMut(StoredTransfer)) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn scheduled(
+        &mut self,
+        _: Option<AccountId>,
+        _: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn latest_transfers(&mut self, _: AccountId, _: usize) -> Result<Vec<StoredTransfer>, PortError> {
+        Ok(Vec::new())
+    }
+
+    fn lock(&mut self, _: &[u16]) -> Result<(), PortError> {
+        Ok(())
+    }
+
+    fn unlock(&mut self) {}
+
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
         Ok(Vec::new())
     }
 
@@ -88,6 +114,9 @@ fn inputs(files: &[(&str, String)]) -> (tempfile::TempDir, ImportArgs) {
         mapping: PathBuf::new(),
         opening: None,
         later: Later::Refuse,
+        dry_run: false,
+        confirm: Vec::new(),
+        skip_duplicates: false,
         retry_refused: false,
         reports: None,
         files: paths.collect(),
@@ -97,7 +126,12 @@ fn inputs(files: &[(&str, String)]) -> (tempfile::TempDir, ImportArgs) {
 
 fn imported(args: &ImportArgs, port: &mut Yes) -> Vec<Summary> {
     let mapping = Mapping::parse(demo::MAPPING_TOML, "demo").expect("valid");
-    import_all(args, &mapping, port)
+    Import {
+        args,
+        mapping: &mapping,
+        refuse_duplicates: false,
+    }
+    .all(&mut Target::Real(port))
 }
 
 fn errors(summaries: &[Summary]) -> Vec<String> {

@@ -1,0 +1,164 @@
+//! Keeps two branches' customers with the same account number from sharing one account of the ledger.
+//!
+//! The ledger has one account per number, so each number belongs to the branch with which it was last paid or credited. If it has no
+//! such history and the file names it with several branches, all of those rows are refused.
+
+use crate::ids::AccountKind;
+use crate::mapping::{Currency, Mapping, NamedBank};
+use crate::model::{Agent, Batch, NamedAccount, Payment, Reason};
+use crate::plan::Planned;
+use crate::port::LedgerPort;
+use crate::{AccountRef, PaymentsError, parse_bic};
+use ledger::AccountId;
+use std::collections::HashMap;
+
+/// This many of an account's latest transfers are searched for its branch.
+const TRANSFERS_READ: usize = 16;
+
+/// A branch is named by a member id, such as a sort code, or by a BIC of 11 characters. Only names of the same kind are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Kind {
+    MemberId,
+    Bic,
+}
+
+fn names(agent: &Agent) -> impl Iterator<Item = (Kind, String)> {
+    let digits = |id: &String| {
+        id.chars()
+            .filter(|c| c.is_alphanumeric())
+            .collect::<String>()
+            .to_uppercase()
+    };
+    let bic = agent
+        .bic
+        .clone()
+        .filter(|bic| bic.len() == 11 && !bic.ends_with("XXX"));
+    let member_id = agent.member_id.as_ref().map(|id| (Kind::MemberId, digits(id)));
+    member_id.into_iter().chain(bic.map(|bic| (Kind::Bic, bic)))
+}
+
+enum Owner {
+    /// The file names this branch, and no other.
+    Named(String),
+    /// The file names these two, and perhaps more.
+    Disputed(String, String),
+    /// A transfer in the ledger names this one.
+    Recorded(String),
+}
+
+/// Holds one entry per account that the file names with a branch. IBANs contain their branch, so they have none.
+#[derive(Default)]
+pub(crate) struct Branches(HashMap<(AccountId, Kind), Owner>);
+
+impl Branches {
+    pub(crate) fn add_row(
+        &mut self,
+        mapping: &Mapping,
+        batch: &Batch,
+        payment: &Payment,
+        currency: &Currency,
+    ) {
+        for (named, agent) in [
+            (&batch.debtor_account, &batch.debtor_agent),
+            (&payment.creditor_account, &payment.creditor_agent),
+        ] {
+            let NamedAccount {
+                account: Some(account @ AccountRef::Other { .. }),
+                ..
+            } = named
+            else {
+                continue;
+            };
+            if mapping.has_unique_account_numbers()
+                || !mapping.is_own(account)
+                || !is_ours(mapping, batch, agent)
+            {
+                continue;
+            }
+            for (kind, branch) in names(agent) {
+                let id = crate::account_id(AccountKind::Own, account, &currency.code);
+                let owner = self
+                    .0
+                    .entry((id, kind))
+                    .or_insert_with(|| Owner::Named(branch.clone()));
+                if let Owner::Named(first) = owner
+                    && *first != branch
+                {
+                    *owner = Owner::Disputed(std::mem::take(first), branch);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn read_history(&mut self, port: &mut dyn LedgerPort) -> Result<(), PaymentsError> {
+        for ((account, kind), owner) in &mut self.0 {
+            let recorded = port
+                .latest_transfers(*account, TRANSFERS_READ)?
+                .into_iter()
+                .find_map(|stored| {
+                    let side = if stored.transfer.debit_account_id == *account {
+                        "debtor"
+                    } else {
+                        "creditor"
+                    };
+                    let fields = stored.fields();
+                    let text = |name: &str| fields[format!("{side}_{name}")].as_str().map(str::to_owned);
+                    let agent = match text("agent") {
+                        Some(bic) if parse_bic(&bic).is_ok() => Agent {
+                            bic: Some(bic),
+                            member_id: text("member_id"),
+                            ..Agent::default()
+                        },
+                        member_id => Agent {
+                            member_id,
+                            ..Agent::default()
+                        },
+                    };
+                    names(&agent).find(|(other, _)| other == kind)
+                });
+            if let Some((_, branch)) = recorded {
+                *owner = Owner::Recorded(branch);
+            }
+        }
+        Ok(())
+    }
+
+    /// The element, reason and text with which a row is refused, if it names another branch than an account's own.
+    pub(crate) fn conflict(
+        &self,
+        batch: &Batch,
+        payment: &Payment,
+        plan: &Planned,
+    ) -> Option<(&'static str, Reason, String)> {
+        let sides = [
+            (
+                &plan.debit,
+                &batch.debtor_agent,
+                "DbtrAcct",
+                Reason::InvalidDebtorAccount,
+            ),
+            (
+                &plan.credit,
+                &payment.creditor_agent,
+                "CdtrAcct",
+                Reason::InvalidCreditorAccount,
+            ),
+        ];
+        sides.into_iter().find_map(|(account, agent, path, reason)| {
+            let (one, other) = names(agent).find_map(|(kind, branch)| match self.0.get(&(account.id(), kind))? {
+                Owner::Disputed(one, other) => Some((one.clone(), other.clone())),
+                Owner::Recorded(recorded) if *recorded != branch => Some((recorded.clone(), branch)),
+                _ => None,
+            })?;
+            let text = format!(
+                "this account number is used at branches {one} and {other}; include the branch in the number, or set \
+                 bank.unique_account_numbers = true if both mean the same account"
+            );
+            Some((path, reason, text))
+        })
+    }
+}
+
+fn is_ours(mapping: &Mapping, batch: &Batch, agent: &Agent) -> bool {
+    crate::plan::bank_of_number(mapping, batch, agent) != NamedBank::Another
+}

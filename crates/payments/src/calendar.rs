@@ -1,0 +1,186 @@
+//! Execution dates and times as files state them, and as days at the bank.
+
+use crate::mapping::Mapping;
+use jiff::Timestamp;
+use jiff::civil::{Date, Time, date};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZone};
+use ledger::TimestampNs;
+
+/// German payment software writes this date to mean "at once".
+pub(crate) const AT_ONCE: Date = date(1999, 1, 1);
+
+/// A date as a file states it, with its time of day if it has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StatedTime {
+    pub date: Date,
+    pub time: Option<Time>,
+    /// Of the time. Without one, the time is that of the bank.
+    pub offset: Option<Offset>,
+}
+
+impl From<Date> for StatedTime {
+    fn from(date: Date) -> Self {
+        Self {
+            date,
+            time: None,
+            offset: None,
+        }
+    }
+}
+
+impl StatedTime {
+    /// Reads `xs:date` or `xs:dateTime`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (date, rest) = text.split_at_checked(10)?;
+        let date: Date = date.parse().ok()?;
+        match rest.chars().next() {
+            None | Some('Z' | '+' | '-') => Some(date.into()),
+            Some('T') => Self::with_time(date, &rest[1..]),
+            Some(_) => None,
+        }
+    }
+
+    /// Reads a time of day in ISO 8601, or as spreadsheets show it.
+    pub(crate) fn with_time(date: Date, text: &str) -> Option<Self> {
+        // XML Schema allows this for the end of a day.
+        if let Some(rest) = text.strip_prefix("24:00:00") {
+            return Self::with_time(date.tomorrow().ok()?, &format!("00:00:00{rest}"));
+        }
+        let formats = ["%H:%M:%S", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
+        if let Some(time) = formats
+            .iter()
+            .find_map(|format| Time::strptime(format, text).ok())
+        {
+            return Some(Self {
+                date,
+                time: Some(time),
+                offset: None,
+            });
+        }
+        let whole = format!("{date}T{}", text.replace(" UTC", "Z").replace(' ', ""));
+        let pieces = Pieces::parse(&whole).ok()?;
+        Some(Self {
+            date,
+            time: pieces.time(),
+            offset: pieces.to_numeric_offset(),
+        })
+    }
+}
+
+/// A calendar day, as the number of days since 0000-01-01. Earlier days count as that one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Day(pub(crate) u32);
+
+impl Day {
+    pub(crate) fn of(date: Date) -> Self {
+        Self(u32::try_from(date.duration_since(Date::ZERO).as_hours() / 24).unwrap_or(0))
+    }
+
+    pub(crate) fn date(self) -> Date {
+        Date::ZERO.saturating_add(jiff::SignedDuration::from_hours(24 * i64::from(self.0)))
+    }
+}
+
+/// 2026-11-22 as 20261122, the form of a payment's `user_data_32`.
+pub(crate) fn as_number(date: Date) -> u32 {
+    let year = u32::try_from(date.year()).unwrap_or(0);
+    let (month, day) = (date.month().unsigned_abs(), date.day().unsigned_abs());
+    year * 10_000 + u32::from(month) * 100 + u32::from(day)
+}
+
+/// The date that a `user_data_32` stands for, if any.
+pub(crate) fn from_number(number: u32) -> Option<Date> {
+    let year = i16::try_from(number / 10_000).ok()?;
+    let date = Date::new(year, (number / 100 % 100) as i8, (number % 100) as i8);
+    date.ok().filter(|date| *date != AT_ONCE)
+}
+
+/// When a payment is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Due {
+    /// The day at the bank.
+    pub(crate) date: Date,
+    pub(crate) at: Timestamp,
+    /// Whether the file states a time of day.
+    pub(crate) has_time: bool,
+}
+
+/// The bank's time zone, and the time of one import.
+#[derive(Clone, Debug)]
+pub(crate) struct Calendar {
+    zone: TimeZone,
+    pub(crate) now: Timestamp,
+    /// How many days apart two payments may be and still match, if one of them is undated.
+    pub(crate) window: u32,
+}
+
+impl Calendar {
+    pub(crate) fn new(mapping: &Mapping, now: Timestamp) -> Self {
+        Self {
+            zone: mapping.zone(),
+            now,
+            window: mapping.undated_window_days().into(),
+        }
+    }
+
+    pub(crate) fn today(&self) -> Date {
+        self.date_at(self.now)
+    }
+
+    pub(crate) fn date_at(&self, at: Timestamp) -> Date {
+        self.zone.to_datetime(at).date()
+    }
+
+    pub(crate) fn is_near(&self, one: Day, other: Day) -> bool {
+        one.0.abs_diff(other.0) <= self.window
+    }
+
+    /// `None` for the date that means "at once".
+    pub(crate) fn due(&self, stated: StatedTime) -> Option<Due> {
+        if stated.date == AT_ONCE {
+            return None;
+        }
+        let local = stated.date.to_datetime(stated.time.unwrap_or(Time::midnight()));
+        let at = match stated.offset {
+            Some(offset) => offset.to_timestamp(local),
+            None => self.zone.to_timestamp(local),
+        };
+        let at = at.unwrap_or(if stated.date.year() < 0 {
+            Timestamp::MIN
+        } else {
+            Timestamp::MAX
+        });
+        let date = if stated.offset.is_some() {
+            self.date_at(at)
+        } else {
+            stated.date
+        };
+        Some(Due {
+            date,
+            at,
+            has_time: stated.time.is_some(),
+        })
+    }
+
+    /// The first moment of a day, within the range of the ledger's timestamps.
+    pub(crate) fn start_of(&self, day: Day) -> TimestampNs {
+        self.due(day.date().into())
+            .map_or(TimestampNs(0), |due| in_ledger_time(due.at))
+    }
+
+    /// The due date or time, for messages.
+    pub(crate) fn shown(&self, due: Due) -> String {
+        match due.has_time {
+            true => due
+                .at
+                .display_with_offset(self.zone.to_offset(due.at))
+                .to_string(),
+            false => due.date.to_string(),
+        }
+    }
+}
+
+pub(crate) fn in_ledger_time(at: Timestamp) -> TimestampNs {
+    TimestampNs(at.as_nanosecond().clamp(0, TimestampNs::MAX.0.into()) as u64)
+}

@@ -1,0 +1,161 @@
+//! Checks the total rows of a table against the amounts of its other rows.
+//!
+//! A total may stand below or above its rows, and may cover the whole table, the rows so far, or one block between totals. With a
+//! currency it covers the rows in that currency. It holds if it equals any of those sums.
+
+use crate::model::{Issue, Reason};
+use crate::money::Decimal;
+use std::collections::BTreeMap;
+
+/// No table has more totals than this that wait for the rows below them, or more currencies.
+const TRACKED_MAX: usize = 1_000;
+
+/// An amount with a sign.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Signed {
+    pub(crate) is_negative: bool,
+    pub(crate) amount: Decimal,
+}
+
+/// The positive and the negative amounts of some rows, added up separately.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sum([Decimal; 2]);
+
+impl Sum {
+    fn plus(mut self, signed: Signed) -> Option<Self> {
+        let side = &mut self.0[usize::from(signed.is_negative)];
+        *side = side.checked_add(signed.amount)?;
+        Some(self)
+    }
+
+    fn equals(self, total: Signed) -> bool {
+        let difference = self.plus(Signed {
+            is_negative: !total.is_negative,
+            ..total
+        });
+        difference.is_some_and(|Self([positive, negative])| positive.same_value(negative))
+    }
+
+    fn to_text(self) -> String {
+        match self.0.map(Decimal::to_text) {
+            [positive, _] if self.0[1].same_value(Decimal::default()) => positive,
+            [positive, negative] => format!("{positive} less {negative}"),
+        }
+    }
+}
+
+/// By currency. The empty code stands for all rows.
+type Sums = BTreeMap<String, Sum>;
+
+struct Claim {
+    line: u64,
+    currency: String,
+    text: String,
+    total: Option<Signed>,
+}
+
+impl Claim {
+    fn holds(&self, sums: &Sums) -> bool {
+        let matches = |sum: &Sum| self.total.is_some_and(|total| sum.equals(total));
+        match self.currency.as_str() {
+            "" => sums.values().any(matches),
+            currency => sums.get(currency).is_some_and(matches),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Totals {
+    all: Sums,
+    /// The rows between two totals.
+    block: Sums,
+    /// The rows since the last total that covered several blocks.
+    section: Sums,
+    is_block_closed: bool,
+    /// Totals that the rows above them do not explain. The last ones may still be explained by the current block.
+    unexplained: Vec<Claim>,
+    heads_of_block: usize,
+    /// The line of the first row whose amount cannot be added.
+    without_amount: Option<u64>,
+}
+
+impl Totals {
+    pub(crate) fn add_row(&mut self, line: u64, currency: &str, amount: Option<Signed>) {
+        if std::mem::take(&mut self.is_block_closed) {
+            self.block.clear();
+        }
+        for sums in [&mut self.all, &mut self.block, &mut self.section] {
+            let own = (!currency.is_empty() && sums.len() < TRACKED_MAX).then_some(currency);
+            for key in own.into_iter().chain([""]) {
+                if !sums.contains_key(key) {
+                    sums.insert(key.to_owned(), Sum::default());
+                }
+                match sums.get_mut(key).and_then(|sum| Some((sum.plus(amount?)?, sum))) {
+                    Some((added, sum)) => *sum = added,
+                    None => _ = self.without_amount.get_or_insert(line),
+                }
+            }
+        }
+    }
+
+    /// `text` is the total as it is written.
+    pub(crate) fn add_total(&mut self, line: u64, currency: &str, text: &str, total: Option<Signed>) {
+        self.close_block();
+        let claim = Claim {
+            line,
+            currency: currency.to_owned(),
+            text: text.chars().take(40).collect(),
+            total,
+        };
+        if claim.holds(&self.block) {
+            return;
+        }
+        if claim.holds(&self.section) || claim.holds(&self.all) {
+            self.section
+                .retain(|key, _| !currency.is_empty() && key != currency);
+        } else if self.unexplained.len() < TRACKED_MAX {
+            self.unexplained.push(claim);
+            self.heads_of_block += 1;
+        }
+    }
+
+    fn close_block(&mut self) {
+        if !std::mem::replace(&mut self.is_block_closed, true) {
+            let heads = self
+                .unexplained
+                .split_off(self.unexplained.len() - std::mem::take(&mut self.heads_of_block));
+            self.unexplained
+                .extend(heads.into_iter().filter(|claim| !claim.holds(&self.block)));
+        }
+    }
+
+    /// The first total that does not hold.
+    pub(crate) fn finish(mut self) -> Option<Issue> {
+        self.close_block();
+        self.all.entry(String::new()).or_default();
+        let Claim {
+            line,
+            currency,
+            text,
+            total,
+        } = self.unexplained.iter().find(|claim| !claim.holds(&self.all))?;
+        let text = match (total, self.without_amount) {
+            (None, _) => format!("the total {text:?} is not an amount"),
+            (_, Some(row)) => {
+                format!("the total {text} cannot be checked: the row at line {row} has no valid amount")
+            }
+            (_, None) => {
+                let sum = self.all.get(currency).copied().unwrap_or_default().to_text();
+                format!(
+                    "this row names no account, so it is a total; it says {text}, but the amounts add up to {sum}"
+                )
+            }
+        };
+        Some(Issue {
+            line: *line,
+            path: "amount".to_owned(),
+            reason: Reason::ControlSum,
+            text,
+        })
+    }
+}

@@ -1,0 +1,266 @@
+//! A ledger that only pretends to write, so that a dry run takes exactly the steps of a real import.
+//!
+//! Reads go to the real ledger, and see the pretended writes on top of it. An import checks funds and accounts itself before it sends
+//! anything, so every write here succeeds. What the caller's policies would deny is not predicted.
+
+use crate::PortError;
+use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use ledger::{
+    Account, AccountFlags, AccountId, AccountReply, Balances, Code, CreateAccountResult,
+    CreateTransferResult, DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags,
+    TransferId, TransferReply,
+};
+use std::collections::{BTreeMap, HashMap};
+
+pub struct DryRun<'p> {
+    ledger: &'p mut dyn LedgerPort,
+    now: TimestampNs,
+    /// Every account that was read or opened, with the pretended transfers applied.
+    accounts: HashMap<AccountId, Account>,
+    /// The accounts that were opened, by code.
+    opened: HashMap<Code, Vec<AccountId>>,
+    /// Whether transfers are remembered. Only later files need them.
+    remembers: bool,
+    transfers: HashMap<TransferId, StoredTransfer>,
+    /// The remembered transfers of each account, in order.
+    entries: BTreeMap<AccountId, Vec<TransferId>>,
+}
+
+fn is_scheduled(transfer: &Transfer) -> bool {
+    transfer.flags.contains(TransferFlags::SCHEDULED)
+}
+
+impl<'p> DryRun<'p> {
+    pub fn new(ledger: &'p mut dyn LedgerPort, now: jiff::Timestamp) -> Self {
+        Self {
+            ledger,
+            now: crate::calendar::in_ledger_time(now),
+            accounts: HashMap::new(),
+            opened: HashMap::new(),
+            remembers: true,
+            transfers: HashMap::new(),
+            entries: BTreeMap::new(),
+        }
+    }
+
+    /// Says that the next file is the last, so that its transfers need not be kept in memory.
+    pub fn begin_last_file(&mut self) {
+        self.remembers = false;
+    }
+
+    /// The remembered transfers of one account, or of all.
+    fn remembered(
+        &self,
+        account: Option<AccountId>,
+    ) -> Box<dyn DoubleEndedIterator<Item = &StoredTransfer> + '_> {
+        let Some(account) = account else {
+            return Box::new(self.transfers.values().collect::<Vec<_>>().into_iter());
+        };
+        Box::new(
+            self.entries
+                .get(&account)
+                .into_iter()
+                .flatten()
+                .map(|id| &self.transfers[id]),
+        )
+    }
+
+    fn is_pretended(&self, account: AccountId) -> bool {
+        self.accounts
+            .get(&account)
+            .is_some_and(|account| account.timestamp == TimestampNs(0))
+    }
+
+    fn apply(&mut self, new: &NewTransfer) {
+        let mut transfer = new.transfer;
+        if !is_scheduled(&transfer) {
+            transfer.timestamp = self.now;
+            if let Some(debit) = self.accounts.get_mut(&transfer.debit_account_id) {
+                debit.balances.debits_posted.0 =
+                    debit.balances.debits_posted.0.saturating_add(transfer.amount.0);
+            }
+            if let Some(credit) = self.accounts.get_mut(&transfer.credit_account_id) {
+                credit.balances.credits_posted.0 =
+                    credit.balances.credits_posted.0.saturating_add(transfer.amount.0);
+            }
+        }
+        if self.remembers {
+            for account in [transfer.debit_account_id, transfer.credit_account_id] {
+                self.entries.entry(account).or_default().push(transfer.id);
+            }
+            self.transfers.insert(
+                transfer.id,
+                StoredTransfer {
+                    transfer,
+                    metadata: new.metadata.clone(),
+                },
+            );
+        }
+    }
+}
+
+impl LedgerPort for DryRun<'_> {
+    fn create_accounts(&mut self, accounts: &[NewAccount]) -> Result<Vec<AccountReply>, PortError> {
+        for NewAccount { account, .. } in accounts {
+            self.accounts.insert(account.id, *account);
+            self.opened.entry(account.code).or_default().push(account.id);
+        }
+        Ok(vec![
+            AccountReply {
+                result: CreateAccountResult::Created,
+                timestamp: self.now
+            };
+            accounts.len()
+        ])
+    }
+
+    fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
+        transfers.iter().for_each(|new| self.apply(new));
+        let (result, nothing) = (CreateTransferResult::Created, Balances::default());
+        Ok(vec![
+            TransferReply {
+                result,
+                timestamp: self.now,
+                debit: nothing,
+                credit: nothing,
+                reason: None
+            };
+            transfers.len()
+        ])
+    }
+
+    fn accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {
+        let (known, unknown): (Vec<AccountId>, Vec<_>) =
+            ids.iter().partition(|id| self.accounts.contains_key(id));
+        let mut found = if unknown.is_empty() {
+            Vec::new()
+        } else {
+            self.ledger.accounts(&unknown)?
+        };
+        // The balance of an account without a limit decides nothing.
+        let limits =
+            AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS | AccountFlags::CREDITS_MUST_NOT_EXCEED_DEBITS;
+        let limited = found.iter().filter(|account| account.flags.intersects(limits));
+        self.accounts
+            .extend(limited.map(|account| (account.id, *account)));
+        found.extend(known.iter().map(|id| self.accounts[id]));
+        Ok(found)
+    }
+
+    fn accounts_of(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
+        let opened = self
+            .opened
+            .get(&code)
+            .into_iter()
+            .flatten()
+            .map(|id| self.accounts[id]);
+        Ok(self
+            .ledger
+            .accounts_of(code, limit)?
+            .into_iter()
+            .chain(opened)
+            .take(limit)
+            .collect())
+    }
+
+    fn transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {
+        let mut found = self.ledger.transfers(ids)?;
+        found.extend(
+            ids.iter()
+                .filter_map(|id| self.transfers.get(id))
+                .filter(|stored| !is_scheduled(&stored.transfer))
+                .cloned(),
+        );
+        Ok(found)
+    }
+
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        let states = ids
+            .iter()
+            .zip(self.ledger.transfer_states(ids)?)
+            .map(|(id, state)| match self.transfers.get(id) {
+                Some(stored) if is_scheduled(&stored.transfer) => {
+                    IdState::Scheduled(stored.transfer.timestamp)
+                }
+                Some(stored) => IdState::Applied(stored.transfer.timestamp),
+                None => state,
+            });
+        Ok(states.collect())
+    }
+
+    fn history(
+        &mut self,
+        query: &HistoryQuery,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        if !query.debtor.is_some_and(|debtor| self.is_pretended(debtor)) {
+            self.ledger.history(query, each)?;
+        }
+        let is_asked =
+            |stored: &&StoredTransfer| !is_scheduled(&stored.transfer) && query.matches(&stored.transfer);
+        self.remembered(query.debtor)
+            .filter(is_asked)
+            .cloned()
+            .for_each(each);
+        Ok(())
+    }
+
+    fn scheduled(
+        &mut self,
+        account: Option<AccountId>,
+        each: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.ledger.scheduled(account, each)?;
+        self.remembered(account)
+            .filter(|stored| is_scheduled(&stored.transfer))
+            .cloned()
+            .for_each(each);
+        Ok(())
+    }
+
+    fn latest_transfers(
+        &mut self,
+        account: AccountId,
+        limit: usize,
+    ) -> Result<Vec<StoredTransfer>, PortError> {
+        let stored = self.ledger.latest_transfers(account, limit)?;
+        let pretended = self
+            .remembered(Some(account))
+            .rev()
+            .filter(|stored| !is_scheduled(&stored.transfer));
+        Ok(pretended.cloned().chain(stored).take(limit).collect())
+    }
+
+    fn describe_ledger(
+        &mut self,
+        description: &LedgerDescription,
+    ) -> Result<DescribeLedgerResult, PortError> {
+        Ok(
+            match self
+                .ledger
+                .descriptions()?
+                .into_iter()
+                .find(|stored| stored.ledger == description.ledger)
+            {
+                Some(stored) if !stored.currency.is_empty() && stored.currency != description.currency => {
+                    DescribeLedgerResult::CurrencyMustNotChange
+                }
+                Some(stored) if stored.scale != description.scale => DescribeLedgerResult::ScaleMustNotChange,
+                _ => DescribeLedgerResult::Described,
+            },
+        )
+    }
+
+    fn descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
+        self.ledger.descriptions()
+    }
+
+    /// Takes no lock, but tells the node that the lookups which follow are those of an import.
+    fn lock(&mut self, _: &[u16]) -> Result<(), PortError> {
+        self.ledger
+            .lock(&[])
+            .or_else(|error| if error.is_denied { Ok(()) } else { Err(error) })
+    }
+
+    fn unlock(&mut self) {}
+}

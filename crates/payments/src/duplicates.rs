@@ -1,0 +1,173 @@
+//! The duplicate rule: compares the rows of a file with the ledger's payments as multisets.
+//!
+//! Each transfer explains at most one row of the same content and day. References and texts only decide which of several equal rows
+//! that is. All steps are joins of sorted streams, so memory does not grow with the number of payments.
+
+use crate::calendar::Calendar;
+use crate::findings::{Findings, Relation};
+use crate::fingerprint::{Counterpart, Evidence, Fingerprint, WORDS, When};
+use crate::sorter::{Reader, Sorter};
+use std::collections::BTreeMap;
+use std::io;
+
+type Payments = Sorter<WORDS>;
+
+/// Collects both sides of the comparison.
+#[derive(Default)]
+pub(crate) struct Comparison {
+    rows: Payments,
+    transfers: Payments,
+    /// Reference, day, content and position of every row.
+    row_references: Sorter<4>,
+}
+
+impl Comparison {
+    /// The same transfer may be added more than once.
+    pub(crate) fn add_transfer(&mut self, transfer: Fingerprint) {
+        self.transfers.push(transfer.to_words(Some(Evidence::Name)));
+    }
+
+    pub(crate) fn has_transfers(&self) -> bool {
+        !self.transfers.is_empty()
+    }
+
+    pub(crate) fn add_row(&mut self, row: Fingerprint) {
+        self.rows.push(row.to_words(Some(Evidence::Name)));
+        for reference in row.references.into_iter().filter(|key| *key != 0) {
+            self.row_references
+                .push([reference, row.when.to_word(), row.content, row.row]);
+        }
+    }
+
+    pub(crate) fn finish(self, calendar: &Calendar, findings: &mut Findings) -> io::Result<()> {
+        let mut transfer_references = Sorter::default();
+        let (mut rows, mut transfers) = (self.rows, self.transfers);
+        let steps = [
+            (Relation::Same, Some(Evidence::EndToEndIdAndText)),
+            (Relation::Duplicate, Some(Evidence::Text)),
+            (Relation::Duplicate, None),
+        ];
+        for (relation, next) in steps {
+            let (mut rows_left, mut transfers_left) = (Payments::default(), Payments::default());
+            pair_by_key(rows, transfers, |row, transfer| match (row, transfer) {
+                (Some(row), Some(transfer)) if row.transfer.id.0 == 0 => {
+                    findings.relate(row.row, relation, transfer.transfer)
+                }
+                (Some(row), None) if row.transfer.id.0 == 0 => rows_left.push(row.to_words(next)),
+                (None, Some(transfer)) => {
+                    transfers_left.push(transfer.to_words(next));
+                    for reference in transfer
+                        .references
+                        .into_iter()
+                        .filter(|key| *key != 0 && relation == Relation::Same)
+                    {
+                        let [high, low, at] = transfer.transfer.to_words();
+                        transfer_references.push([
+                            reference,
+                            transfer.when.to_word(),
+                            transfer.content,
+                            high,
+                            low,
+                            at,
+                        ]);
+                    }
+                }
+                // The row has a transfer under its own id.
+                _ => {}
+            })?;
+            (rows, transfers) = (rows_left, transfers_left);
+        }
+        pair_by_day(rows, transfers, calendar, findings)?;
+        find_changed(self.row_references, transfer_references, calendar, findings)
+    }
+}
+
+/// Pairs rows and transfers whose content and key are equal, one to one. Those that are left over are visited alone.
+fn pair_by_key(
+    rows: Payments,
+    transfers: Payments,
+    mut visit: impl FnMut(Option<Fingerprint>, Option<Fingerprint>),
+) -> io::Result<()> {
+    let (rows, transfers) = (rows.finish()?, transfers.finish()?);
+    let (mut rows, mut transfers) = (rows.read()?, transfers.read()?);
+    let key = |reader: &Reader<'_, WORDS>| reader.peek().map(|words| (words[0], words[1]));
+    while let Some(least) = key(&rows).into_iter().chain(key(&transfers)).min() {
+        let take = |reader: &mut Reader<'_, WORDS>| match key(reader) == Some(least) {
+            true => reader.next().map(|words| words.map(Fingerprint::from_words)),
+            false => Ok(None),
+        };
+        let (row, transfer) = (take(&mut rows)?, take(&mut transfers)?);
+        let id = |words: &[u64; WORDS]| Fingerprint::from_words(*words).transfer.id;
+        while transfer.is_some_and(|transfer| transfers.peek().map(id) == Some(transfer.transfer.id)) {
+            transfers.next()?;
+        }
+        visit(row, transfer);
+    }
+    Ok(())
+}
+
+/// Pairs the remaining rows and transfers of the same content whose days match. Dated rows choose first, and prefer dated transfers.
+fn pair_by_day(
+    rows: Payments,
+    transfers: Payments,
+    calendar: &Calendar,
+    findings: &mut Findings,
+) -> io::Result<()> {
+    let (rows, transfers) = (rows.finish()?, transfers.finish()?);
+    let (mut rows, mut transfers) = (rows.read()?, transfers.read()?);
+    while let Some(&[content, ..]) = rows.peek() {
+        let mut unpaired: BTreeMap<When, (u64, Counterpart)> = BTreeMap::new();
+        while let Some(transfer) = transfers.next_of(content)?.map(Fingerprint::from_words) {
+            unpaired.entry(transfer.when).or_insert((0, transfer.transfer)).0 += 1;
+        }
+        while let Some(row) = rows.next_of(content)?.map(Fingerprint::from_words) {
+            let found = unpaired
+                .iter_mut()
+                .find(|(when, (count, _))| *count > 0 && when.matches(row.when, calendar));
+            if let Some((_, (count, example))) = found {
+                *count -= 1;
+                findings.relate(row.row, Relation::Duplicate, *example);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Finds rows that have a transfer's reference and day, but not its content. A reference that several rows or several transfers of
+/// that day share identifies nothing.
+fn find_changed(
+    rows: Sorter<4>,
+    transfers: Sorter<6>,
+    calendar: &Calendar,
+    findings: &mut Findings,
+) -> io::Result<()> {
+    let (rows, transfers) = (rows.finish()?, transfers.finish()?);
+    let (mut rows, mut transfers) = (rows.read()?, transfers.read()?);
+    while let Some(&[reference, ..]) = transfers.peek() {
+        let mut paid: BTreeMap<When, (u64, u64, Counterpart)> = BTreeMap::new();
+        while let Some([_, when, content, high, low, at]) = transfers.next_of(reference)? {
+            paid.entry(When::from_word(when))
+                .or_insert((0, content, Counterpart::from_words([high, low, at])))
+                .0 += 1;
+        }
+        let mut in_file: BTreeMap<When, (u64, u64, u64)> = BTreeMap::new();
+        while let Some([_, when, content, row]) = rows.next_of(reference)? {
+            in_file
+                .entry(When::from_word(when))
+                .or_insert((0, content, row))
+                .0 += 1;
+        }
+        for (when, (count, content, row)) in in_file {
+            let mut same_day = paid
+                .iter()
+                .filter(|(other, _)| other.matches(when, calendar))
+                .map(|(_, paid)| *paid);
+            if let (1, Some((1, paid_content, transfer)), None) = (count, same_day.next(), same_day.next())
+                && paid_content != content
+            {
+                findings.relate(row, Relation::Changed, transfer);
+            }
+        }
+    }
+    Ok(())
+}

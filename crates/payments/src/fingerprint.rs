@@ -1,0 +1,198 @@
+//! A payment reduced to a few hashes, the form in which millions of them are sorted and compared.
+
+use crate::calendar::{Calendar, Day};
+use crate::identity::{Facts, References, hash};
+use ledger::{TimestampNs, TransferId};
+
+/// A transfer of the ledger that a row is matched with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Counterpart {
+    pub(crate) id: TransferId,
+    /// When it was booked, or is due.
+    pub(crate) at: TimestampNs,
+    pub(crate) is_scheduled: bool,
+}
+
+impl Counterpart {
+    /// Timestamps leave the highest bit free.
+    const SCHEDULED: u64 = 1 << 63;
+
+    pub(crate) fn to_words(self) -> [u64; 3] {
+        [
+            (self.id.0 >> 64) as u64,
+            self.id.0 as u64,
+            self.at.0 | if self.is_scheduled { Self::SCHEDULED } else { 0 },
+        ]
+    }
+
+    pub(crate) fn from_words([high, low, at]: [u64; 3]) -> Self {
+        Self {
+            id: TransferId(u128::from(high) << 64 | u128::from(low)),
+            at: TimestampNs(at & !Self::SCHEDULED),
+            is_scheduled: at & Self::SCHEDULED != 0,
+        }
+    }
+}
+
+/// The day by which a payment is compared. Dated payments sort before undated ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct When {
+    pub(crate) is_undated: bool,
+    pub(crate) day: Day,
+}
+
+impl When {
+    pub(crate) fn matches(self, other: Self, calendar: &Calendar) -> bool {
+        match self.is_undated || other.is_undated {
+            true => calendar.is_near(self.day, other.day),
+            false => self.day == other.day,
+        }
+    }
+
+    pub(crate) fn to_word(self) -> u64 {
+        u64::from(self.is_undated) << 32 | u64::from(self.day.0)
+    }
+
+    pub(crate) fn from_word(word: u64) -> Self {
+        Self {
+            is_undated: word >> 32 != 0,
+            day: Day(word as u32),
+        }
+    }
+}
+
+/// The ways in which a match of content is confirmed, the strongest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// All references are the same but for leading zeros, and so is the text of an undated payment.
+    Name,
+    EndToEndIdAndText,
+    Text,
+}
+
+/// How many words a sorted fingerprint has.
+pub(crate) const WORDS: usize = 14;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fingerprint {
+    pub(crate) content: u64,
+    pub(crate) when: When,
+    /// One key for each kind of [`Evidence`].
+    keys: [u64; 3],
+    /// One key for each reference, combined with the debtor. 0 stands for none.
+    pub(crate) references: [u64; 3],
+    /// The position of a row in its file, from 1.
+    pub(crate) row: u64,
+    /// Of a transfer, the transfer itself. Of a row, the transfer that stands under its own id, if any.
+    pub(crate) transfer: Counterpart,
+}
+
+/// A spreadsheet turns `0001` into `1`.
+fn without_leading_zeros(id: &str) -> &str {
+    match id.trim_start_matches('0') {
+        "" => &id[..id.len().min(1)],
+        rest => rest,
+    }
+}
+
+impl Fingerprint {
+    /// `position` is the id that a pain.001 payment without references gets from its place in the message. `undated` is the day by
+    /// which the undated rows of the imported file count.
+    pub(crate) fn new(facts: &Facts, position: TransferId, undated: Day, calendar: &Calendar) -> Self {
+        let References { message, uetr, .. } = &facts.references;
+        let References {
+            batch,
+            instruction,
+            end_to_end,
+            ..
+        } = &facts.references;
+        let [batch, instruction, end_to_end] =
+            [batch, instruction, end_to_end].map(|id| without_leading_zeros(id));
+        let when = When {
+            is_undated: facts.date.is_none(),
+            day: facts.day(),
+        };
+        let day = if when.is_undated && calendar.is_near(when.day, undated) {
+            undated
+        } else {
+            when.day
+        };
+        let content = hash(&facts.content);
+        let base = (content, when.is_undated, day);
+        let (text, no_text) = (facts.text.as_str(), "");
+        let name = match message {
+            None => [batch, instruction, "", ""],
+            Some(_) => [batch, instruction, end_to_end, uetr],
+        };
+        let reference = |scope: &str, id: &str| match id {
+            "" => 0,
+            _ => hash(&(facts.content.debtor, scope, id)),
+        };
+        // In a message, `InstrId` is often just a counter, so it only tells apart payments that share their `EndToEndId`.
+        let scope = if message.is_some() && !end_to_end.is_empty() {
+            end_to_end
+        } else {
+            batch
+        };
+        let mut references = [
+            reference(scope, instruction),
+            reference("", end_to_end),
+            reference("", uetr),
+        ];
+        if references == [0; 3] && message.is_some() {
+            references[0] = hash(&(facts.content.debtor, position));
+        }
+        if references[0] == references[1] {
+            references[1] = 0;
+        }
+        Self {
+            content,
+            when,
+            keys: [
+                hash(&(base, message, name, if when.is_undated { text } else { no_text })),
+                hash(&(base, end_to_end, text)),
+                hash(&(base, text)),
+            ],
+            references,
+            row: 0,
+            transfer: Counterpart::default(),
+        }
+    }
+
+    /// The record that sorts by content, then by this evidence or else by day. Among equals, rows with a transfer of their own come first,
+    /// and then the order is that of the file.
+    pub(crate) fn to_words(self, by: Option<Evidence>) -> [u64; WORDS] {
+        let key = by.map_or(self.when.to_word(), |evidence| self.keys[evidence as usize]);
+        let ([high, low, at], [k0, k1, k2], [r0, r1, r2]) =
+            (self.transfer.to_words(), self.keys, self.references);
+        let is_open = u64::from(self.transfer.id.0 == 0);
+        [
+            self.content,
+            key,
+            is_open,
+            self.row,
+            high,
+            low,
+            at,
+            self.when.to_word(),
+            k0,
+            k1,
+            k2,
+            r0,
+            r1,
+            r2,
+        ]
+    }
+
+    pub(crate) fn from_words(words: [u64; WORDS]) -> Self {
+        let [content, _, _, row, high, low, at, when, k0, k1, k2, r0, r1, r2] = words;
+        Self {
+            content,
+            when: When::from_word(when),
+            keys: [k0, k1, k2],
+            references: [r0, r1, r2],
+            row,
+            transfer: Counterpart::from_words([high, low, at]),
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The later passes over a file: its rows a few thousand at a time, each with everything that is known without the ledger.
+
+use crate::PaymentsError;
+use crate::calendar::Due;
+use crate::identity::Identity;
+use crate::import::{Context, LaterPayments};
+use crate::model::{Batch, Issue, Payment, Reason, Source};
+use crate::outline::Outline;
+use crate::plan::{self, PaymentPlace, Planned};
+use crate::report::{BatchReport, Outcome, Suspicion, Totals, refused};
+use crate::walk::{PaymentFile, Step};
+use ledger::TransferId;
+use std::rc::Rc;
+
+/// The most rows in a chunk.
+const CHUNK_ROWS: usize = 2_000;
+/// A chunk ends early when its texts are this long.
+const CHUNK_TEXT_BYTES: usize = 12 << 20;
+
+/// A payment of the file.
+pub(crate) struct Row {
+    /// Its position in the file, from 1.
+    pub(crate) number: u64,
+    pub(crate) batch: Rc<Batch>,
+    /// Its position in the batch, from 0.
+    pub(crate) index: usize,
+    pub(crate) payment: Payment,
+    /// Set as long as the row may still be booked.
+    pub(crate) open: Option<Open>,
+    /// Set once the row is decided.
+    pub(crate) outcome: Option<Outcome>,
+    /// Its transfer, if it got as far as the ledger.
+    pub(crate) transfer: Option<TransferId>,
+    pub(crate) suspicion: Option<Suspicion>,
+    /// The batch, if this is its last row.
+    pub(crate) ends: Option<BatchReport>,
+}
+
+/// A row that may be booked.
+pub(crate) struct Open {
+    pub(crate) plan: Planned,
+    pub(crate) identity: Identity,
+    /// When it is due, if that is still to come and the import does not book it early.
+    pub(crate) later: Option<Due>,
+}
+
+impl Open {
+    /// A scheduled row never takes its first id. That id may be another payer's too, and a cancellation would leave no trace of whose it was.
+    pub(crate) fn first_attempt(&self, context: &Context<'_>) -> u32 {
+        u32::from(self.later.is_some() && context.options.later == LaterPayments::Schedule)
+    }
+}
+
+impl Row {
+    pub(crate) fn settle(&mut self, outcome: Outcome) {
+        self.outcome = Some(outcome);
+        self.open = None;
+    }
+
+    pub(crate) fn refuse(&mut self, path: &str, reason: Reason, text: String) {
+        self.settle(refused(self.payment.line, path, reason, text));
+    }
+
+    pub(crate) fn place<'a>(&'a self, outline: &'a Outline) -> PaymentPlace<'a> {
+        PaymentPlace {
+            file: &outline.file,
+            batch: &self.batch,
+            payment: &self.payment,
+            index: self.index,
+        }
+    }
+
+    /// `repeat` is the row's rank among equal rows and the line of the first, if an earlier row has its references.
+    fn plan(
+        &self,
+        context: &Context<'_>,
+        outline: &Outline,
+        repeat: Option<(u64, u64)>,
+    ) -> Result<Open, Vec<Issue>> {
+        let (place, calendar) = (self.place(outline), &context.calendar);
+        let plan = plan::plan(context.mapping, place)?;
+        let issue = |path: &str, reason, text| {
+            vec![Issue {
+                line: self.payment.line,
+                path: path.to_owned(),
+                reason,
+                text,
+            }]
+        };
+        let identity = Identity::of(context.mapping, calendar, place);
+        let mut identity =
+            identity.ok_or_else(|| issue("amount", Reason::InvalidAmount, "is missing".to_owned()))?;
+        if let Some((number, first_line)) = repeat {
+            // An `EndToEndId` is too often shared to claim that no other payment has it.
+            let references = &identity.facts.references;
+            let is_unique = outline.file.source == Source::Csv
+                || !references.instruction.is_empty()
+                || !references.uetr.is_empty();
+            if number > 0 && is_unique {
+                return Err(issue(
+                    "PmtId",
+                    Reason::Duplicate,
+                    format!("the same identification and payment as at line {first_line}"),
+                ));
+            }
+            (identity.number, identity.may_take_first) = (number, false);
+        }
+        let due = self.batch.execution_date.and_then(|stated| calendar.due(stated));
+        let later = due.filter(|due| due.at > calendar.now && context.options.later != LaterPayments::Book);
+        Ok(Open {
+            plan,
+            identity,
+            later,
+        })
+    }
+}
+
+/// Visits all rows, in order.
+pub(crate) fn for_each_chunk(
+    context: &Context<'_>,
+    outline: &Outline,
+    file: &mut dyn PaymentFile,
+    visit: &mut dyn FnMut(Vec<Row>) -> Result<(), PaymentsError>,
+) -> Result<(), PaymentsError> {
+    let mut repeats = outline.repeats.read()?;
+    let (mut chunk, mut text_bytes, mut number) = (Vec::<Row>::new(), 0, 0);
+    let mut current: Option<(Rc<Batch>, Vec<Issue>)> = None;
+    file.walk(&mut |step| {
+        let found = match step {
+            Step::Payment(found) => found,
+            Step::BatchEnd(_, batch) => {
+                if let (Some((_, issues)), Some(last)) = (current.take(), chunk.last_mut()) {
+                    let (id, declared) = (batch.id.clone(), batch.declared);
+                    last.ends = Some(BatchReport {
+                        id,
+                        declared,
+                        issues,
+                        totals: Totals::default(),
+                        payments: Vec::new(),
+                    });
+                }
+                return Ok(());
+            }
+        };
+        if chunk.len() >= CHUNK_ROWS || text_bytes >= CHUNK_TEXT_BYTES {
+            text_bytes = 0;
+            visit(std::mem::take(&mut chunk))?;
+        }
+        let (batch, batch_issues) = current.get_or_insert_with(|| {
+            (
+                Rc::new(found.batch.clone()),
+                outline.issues_of(context.mapping, found.batch_index, found.batch),
+            )
+        });
+        number += 1;
+        text_bytes += found.payment.remittance.iter().map(String::len).sum::<usize>();
+        let mut repeat = None;
+        while let Some([_, rank, first_line]) = repeats.next_of(number)? {
+            repeat = Some((rank, first_line));
+        }
+        let (batch, index, payment) = (batch.clone(), found.index, found.payment);
+        let mut row = Row {
+            number,
+            batch,
+            index,
+            payment,
+            open: None,
+            outcome: None,
+            transfer: None,
+            suspicion: None,
+            ends: None,
+        };
+        let planned = match [outline.file.issues.as_slice(), batch_issues].concat() {
+            barring if barring.is_empty() => row.plan(context, outline, repeat),
+            barring => Err([barring, row.payment.issues.clone()].concat()),
+        };
+        match planned {
+            Ok(open) => row.open = Some(open),
+            Err(issues) => row.settle(Outcome::Refused(issues)),
+        }
+        chunk.push(row);
+        Ok(())
+    })?;
+    visit(chunk)
+}

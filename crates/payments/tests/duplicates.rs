@@ -1,0 +1,321 @@
+//! The duplicate rule, execution times, branches and totals, by example. `paid_once.rs` has the property.
+
+mod support;
+
+use ledger::CommandBody;
+use payments::{ImportOptions, LaterPayments, Mapping, import_collecting, open_payments_in};
+use support::{MemoryLedger, OVERDRAWN, own, pain001, pay, quiet, statuses};
+
+const HEADER: &str = "payment_id,debtor_account,creditor_account,amount,currency,execution_date,remittance\n";
+
+struct Bank {
+    port: MemoryLedger,
+    mapping: Mapping,
+    later: LaterPayments,
+}
+
+impl Bank {
+    fn new(repeated: &str) -> Self {
+        let text = support::MAPPING.replace("[bank]\n", "[bank]\ntime_zone = \"Asia/Almaty\"\n");
+        let mapping = Mapping::parse(
+            &format!("{text}\n[payments]\nrepeated = \"{repeated}\"\n"),
+            "mapping.toml",
+        )
+        .unwrap();
+        let mut port = MemoryLedger::default();
+        port.ledger.follow_rules(ledger::RULES_VERSION);
+        port.pass_to("2026-11-22T06:00Z");
+        Self {
+            port,
+            mapping,
+            later: LaterPayments::Schedule,
+        }
+    }
+
+    fn import(&mut self, text: &str) -> String {
+        let mut file = open_payments_in(text.into(), &self.mapping).unwrap();
+        let options = ImportOptions {
+            later: self.later,
+            ..support::options(&self.port)
+        };
+        statuses(
+            &import_collecting(
+                &self.mapping,
+                &options,
+                file.as_mut(),
+                &mut self.port,
+                &mut quiet(),
+            )
+            .unwrap(),
+        )
+        .join(" ")
+    }
+
+    /// Rows of id, creditor, amount and text.
+    fn csv(&mut self, date: &str, rows: &[(&str, u64, u32, &str)]) -> String {
+        let rows = rows.iter().map(|(id, to, amount, text)| {
+            format!("{id},{OVERDRAWN},{},{amount},EUR,{date},{text}\n", own(*to))
+        });
+        self.import(&format!("{HEADER}{}", rows.collect::<String>()))
+    }
+}
+
+fn message(id: &str, created: &str, due: &str) -> String {
+    let xml = pain001(id, OVERDRAWN, &[pay("RENT", "950", "EUR", &own(2))]);
+    xml.replace("2026-11-22T10:00:00", created)
+        .replace("<Dt>2026-11-22</Dt>", due)
+}
+
+#[test]
+fn changed_rows_and_lost_leading_zeros_are_found_under_every_mapping() {
+    for (repeated, date) in [
+        ("warn", "2026-11-22"),
+        ("warn", ""),
+        ("refuse", "2026-11-22"),
+        ("refuse", ""),
+    ] {
+        let mut bank = Bank::new(repeated);
+        assert_eq!(
+            bank.csv(
+                date,
+                &[("01", 1, 10, "a"), ("02", 2, 20, "b"), ("03", 3, 30, "c")]
+            ),
+            "ACSC ACSC ACSC"
+        );
+        assert_eq!(
+            bank.csv(
+                date,
+                &[
+                    ("1", 1, 10, "a"),
+                    ("2", 9, 20, "b"),
+                    ("03", 3, 31, "c"),
+                    ("4", 4, 40, "d")
+                ]
+            ),
+            "again AM05 AM05 ACSC"
+        );
+        assert_eq!(
+            bank.csv(date, &[("01", 2, 20, "b"), ("02", 1, 10, "a")]),
+            "AM05 AM05",
+            "sorted and renumbered"
+        );
+        assert_eq!(
+            bank.csv(date, &[("01", 5, 50, "e"), ("01", 6, 60, "f")]),
+            "ACSC ACSC",
+            "a shared reference identifies nothing"
+        );
+    }
+}
+
+#[test]
+fn of_equal_rows_the_one_with_the_paid_text_is_the_duplicate() {
+    let mut bank = Bank::new("refuse");
+    assert_eq!(bank.csv("2026-11-22", &[("A1", 1, 10, "Invoice 1")]), "ACSC");
+    assert_eq!(
+        bank.csv(
+            "2026-11-22",
+            &[("B1", 1, 10, "Invoice 2"), ("B2", 1, 10, "Invoice 1")]
+        ),
+        "ACSC AM05"
+    );
+}
+
+#[test]
+fn an_undated_row_matches_for_seven_days_and_its_own_file_for_ever() {
+    let mut bank = Bank::new("refuse");
+    assert_eq!(bank.csv("", &[("A", 1, 10, "Rent")]), "ACSC");
+    bank.port.pass_to("2026-11-29T06:00Z");
+    assert_eq!(bank.csv("", &[("B", 1, 10, "Rnet")]), "AM05");
+    assert_eq!(bank.csv("2026-11-29", &[("B", 1, 10, "Rent")]), "AM05");
+    bank.port.pass_to("2026-11-30T06:00Z");
+    assert_eq!(bank.csv("", &[("B", 1, 10, "Rent")]), "ACSC");
+    // The first row is paid under its own id, so it must not take the transfer that explains the second.
+    assert_eq!(
+        bank.csv("", &[("A", 1, 10, "Rent"), ("C", 1, 10, "Rent")]),
+        "again AM05"
+    );
+}
+
+#[test]
+fn a_payment_that_was_booked_long_before_its_day_is_found() {
+    let mut bank = Bank::new("refuse");
+    bank.later = LaterPayments::Book;
+    assert_eq!(bank.csv("2027-03-01", &[("A", 1, 10, "")]), "ACSC");
+    bank.port.pass_to("2027-03-02T06:00Z");
+    assert_eq!(
+        (
+            bank.csv("2027-03-01", &[("B", 1, 10, "")]),
+            bank.csv("", &[("C", 1, 10, "")])
+        ),
+        ("AM05".into(), "AM05".into())
+    );
+}
+
+#[test]
+fn the_date_for_at_once_is_no_date_even_under_a_reused_message_id() {
+    let mut bank = Bank::new("refuse");
+    for expected in ["ACSC", "again"] {
+        for month in ["09", "10", "11"] {
+            assert_eq!(
+                bank.import(&message(
+                    "M",
+                    &format!("2026-{month}-02T08:00:00"),
+                    "<Dt>1999-01-01</Dt>"
+                )),
+                expected
+            );
+        }
+    }
+    assert_eq!(
+        bank.import(&message("N", "2026-11-05T08:00:00", "<Dt>1999-01-01</Dt>")),
+        "AM05"
+    );
+}
+
+#[test]
+fn execution_times_keep_their_time_and_offset() {
+    for (stated, day, due) in [
+        ("2026-11-22T15:30:00", "2026-11-22", "2026-11-22T10:30:00Z"),
+        ("2026-11-24T19:00:00Z", "2026-11-25", "2026-11-24T19:00:00Z"),
+        (
+            "2026-11-22T08:00:00.5+01:00",
+            "2026-11-22",
+            "2026-11-22T07:00:00.5Z",
+        ),
+    ] {
+        let due = u64::try_from(due.parse::<jiff::Timestamp>().unwrap().as_nanosecond()).unwrap();
+        let (mut xml, mut csv) = (Bank::new("refuse"), Bank::new("refuse"));
+        assert_eq!(
+            xml.import(&message(
+                "M",
+                "2026-11-22T08:00:00",
+                &format!("<DtTm>{stated}</DtTm>")
+            )),
+            day
+        );
+        assert_eq!(csv.csv(stated, &[("1", 1, 10, "")]), day);
+        assert_eq!(
+            [xml, csv].map(|bank| bank.port.ledger.next_scheduled().unwrap().0),
+            [due; 2]
+        );
+    }
+    let mut bank = Bank::new("refuse");
+    bank.later = LaterPayments::Refuse;
+    assert_eq!(bank.csv("11/22/2026 3:00 PM", &[("1", 1, 10, "")]), "DT01");
+    assert_eq!(bank.csv("11/22/2026 12:00:00 AM", &[("1", 1, 10, "")]), "ACSC");
+}
+
+#[test]
+fn a_cancelled_payment_is_not_paid_by_its_file_and_blocks_no_other() {
+    let mut bank = Bank::new("refuse");
+    let row = [("1", 1, 10, "")];
+    assert_eq!(bank.csv("2026-12-01", &row), "2026-12-01");
+    bank.later = LaterPayments::Refuse;
+    assert_eq!(bank.csv("2026-12-01", &row), "again 2026-12-01");
+    let id = bank.port.waiting()[0].transfer.id;
+    bank.port.apply(CommandBody::CancelScheduled(vec![id])).unwrap();
+    bank.port.pass_to("2026-12-01T06:00Z");
+    assert_eq!(bank.csv("2026-12-01", &row), "NARR");
+    assert_eq!(
+        bank.csv("2026-12-01", &[("1", 2, 20, ""), ("2", 1, 10, "")]),
+        "ACSC ACSC"
+    );
+}
+
+#[test]
+fn one_account_number_at_two_branches_is_refused() {
+    let to_branch = |message: &str, branches: &[&str]| {
+        let payments: Vec<_> = branches
+            .iter()
+            .map(|branch| pay(&format!("{message}{branch}"), "1", "EUR", branch))
+            .collect();
+        branches.iter().fold(pain001(message, OVERDRAWN, &payments), |xml, branch| {
+            let account = format!("<CdtrAcct><Id><IBAN>{branch}</IBAN></Id></CdtrAcct>");
+            let agent = format!("<CdtrAgt><FinInstnId><BICFI>TULPKZKA</BICFI><ClrSysMmbId><MmbId>{branch}</MmbId></ClrSysMmbId></FinInstnId></CdtrAgt>");
+            xml.replace(&account, &format!("{agent}<CdtrAcct><Id><Othr><Id>7</Id><SchmeNm><Prtry>CUST</Prtry></SchmeNm></Othr></Id></CdtrAcct>"))
+        })
+    };
+    let mut bank = Bank::new("warn");
+    assert_eq!(bank.import(&to_branch("A", &["200001", "200002"])), "AC03 AC03");
+    assert_eq!(bank.import(&to_branch("B", &["200001"])), "ACSC");
+    assert_eq!(bank.import(&to_branch("C", &["200002", "20-00-01"])), "AC03 ACSC");
+    bank.mapping = Mapping::parse(
+        &support::MAPPING.replace("[bank]\n", "[bank]\nunique_account_numbers = true\n"),
+        "mapping.toml",
+    )
+    .unwrap();
+    assert_eq!(bank.import(&to_branch("D", &["200002"])), "ACSC");
+}
+
+#[test]
+fn a_total_must_equal_the_rows_that_it_can_stand_for() {
+    // A number is a payment of that amount, and `=` marks a total.
+    for (rows, holds) in [
+        ("1 2 =3", true),
+        ("=3 1 2", true),
+        ("1 2 =3 4 =4 =7", true),
+        ("=7 =3 1 2 =4 4", true),
+        ("1 =1 2 =2 =3 4 =4 8 =8 =12 =15", true),
+        ("1 2 =4", false),
+        ("1 2 =2", false),
+        ("1 2 =3 4 =4 =8", false),
+        ("=4 1 2", false),
+        ("1 2 =#REF!", false),
+        ("1 x =3", false),
+    ] {
+        let lines = rows
+            .split(' ')
+            .enumerate()
+            .map(|(index, cell)| match cell.strip_prefix('=') {
+                Some(total) => format!(",,,{total},,,\n"),
+                None => format!("{index},{OVERDRAWN},{},{cell},EUR,,\n", own(1)),
+            });
+        let statuses = Bank::new("refuse").import(&format!("{HEADER}{}", lines.collect::<String>()));
+        let expected = if holds { "ACSC" } else { "AM10" };
+        assert!(
+            statuses.split(' ').all(|status| status.starts_with(expected)),
+            "{rows}: {statuses}"
+        );
+    }
+}
+
+#[test]
+fn opening_balances_are_read_as_a_spreadsheet_saves_them() {
+    let amounts = [
+        "\"€1,500.50\"",
+        "\u{2212}1.00",
+        "\"(1,400.00)\"",
+        "-€2.00",
+        "4.00-",
+        "8 EUR",
+    ];
+    let accounts = [
+        "clearing:CORRESPONDENTS",
+        OVERDRAWN,
+        "CUST:1",
+        "CUST:2",
+        "CUST:3",
+        "CUST:4",
+    ];
+    let rows: String = accounts
+        .iter()
+        .zip(amounts)
+        .map(|(account, amount)| format!("{account},eur,{amount}\n"))
+        .collect();
+    let import = |total: &str| {
+        let (csv, mut port) = (
+            format!("account,currency,amount\n{rows}Total,,{total}\n"),
+            MemoryLedger::default(),
+        );
+        let done = payments::import_opening_balances(
+            csv.as_bytes(),
+            &support::mapping(),
+            &mut port,
+            &mut quiet(),
+            &mut Vec::new(),
+        );
+        (done.map(drop).map_err(|error| error.code()), port.rows.len())
+    };
+    assert_eq!(import("€101.50"), (Ok(()), 6));
+    assert_eq!(import("€101.00"), (Err("PAY-0005"), 0));
+}

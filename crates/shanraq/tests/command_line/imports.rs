@@ -1,0 +1,213 @@
+//! `shanraq import` against a real node: the plan, confirmations, the terminal, concurrency and access control.
+
+use crate::login::closed;
+use crate::support::{Node, Said, shanraq};
+use serde_json::{Value, json};
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const MAPPING: &str = "[bank]\nname = 'Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n\
+                       opened_by_payments = true\n[[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n";
+const DEBTOR: &str = "KZ719980000000009001";
+
+/// A directory with `warn.toml` and `refuse.toml`.
+struct Office(TempDir);
+
+impl Office {
+    fn new() -> Self {
+        let office = Self(tempfile::tempdir().unwrap());
+        office.write("warn.toml", MAPPING);
+        office.write(
+            "refuse.toml",
+            &format!("{MAPPING}[payments]\nrepeated = 'refuse'\n"),
+        );
+        office
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.0.path().join(name), text).unwrap();
+    }
+
+    /// Writes `NAME.csv` with one payment of each amount, under references that begin with the name.
+    fn payments(&self, name: &str, amounts: impl IntoIterator<Item = u32>) {
+        let rows = amounts
+            .into_iter()
+            .map(|amount| format!("{name}{amount},{DEBTOR},DE89370400440532013000,{amount}.00,EUR\n"));
+        let header = "payment_id,debtor_account,creditor_account,amount,currency\n".to_owned();
+        self.write(
+            &format!("{name}.csv"),
+            &std::iter::once(header).chain(rows).collect::<String>(),
+        );
+    }
+
+    fn import(&self, node: &Node, line: &str) -> Command {
+        let mut command = shanraq();
+        command
+            .arg("import")
+            .args(line.split(' '))
+            .env("SHANRAQ_ADDRESS", &node.address)
+            .current_dir(self.0.path());
+        command
+    }
+
+    /// Runs the import with a terminal as its standard output.
+    fn import_on_terminal(&self, node: &Node, line: &str) -> Said {
+        let line = format!("{} import {line}", env!("CARGO_BIN_EXE_shanraq"));
+        let mut command = Command::new("script");
+        command
+            .args(["--quiet", "--return", "--command", &line, "/dev/null"])
+            .stdin(Stdio::null());
+        Said::of(
+            command
+                .env("SHANRAQ_ADDRESS", &node.address)
+                .current_dir(self.0.path()),
+        )
+    }
+}
+
+/// How many euros have been paid.
+fn paid(node: &Node) -> u64 {
+    let account = payments::account_id(
+        payments::AccountKind::Own,
+        &payments::AccountRef::parse(DEBTOR).unwrap(),
+        "EUR",
+    );
+    node.get(&format!("/v1/accounts/{account}"))["debits_posted"]
+        .as_str()
+        .unwrap()
+        .parse::<u64>()
+        .unwrap()
+        / 100
+}
+
+fn summaries(said: &Said) -> Value {
+    serde_json::from_str(&said.out).unwrap_or_else(|_| panic!("{said:#?}"))
+}
+
+#[test]
+fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
+    let (office, node) = (Office::new(), Node::new());
+    office.payments("a", [1, 2]);
+    office.payments("b", [2, 1, 4]);
+    let height = node.get("/status")["height"].clone();
+    let plan = Said::of(&mut office.import(&node, "--mapping refuse.toml --dry-run --json a.csv b.csv"));
+    let statuses = |file: usize| {
+        summaries(&plan)[file]["payments"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|it| it["status"].clone())
+            .collect::<Value>()
+    };
+    assert_eq!(
+        (statuses(0), statuses(1)),
+        (
+            json!(["new", "new"]),
+            json!(["suspected_duplicate", "suspected_duplicate", "new"])
+        )
+    );
+    assert_eq!((plan.code, &node.get("/status")["height"]), (2, &height));
+    assert!(!office.0.path().join("a.csv.pain002.xml").exists());
+
+    assert_eq!(
+        Said::of(&mut office.import(&node, "--mapping refuse.toml a.csv b.csv")).code,
+        2
+    );
+    assert_eq!(paid(&node), 7);
+    let code = summaries(&plan)[1]["confirmation_code"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    Said::of(&mut office.import(&node, &format!("--mapping refuse.toml --confirm 1@{code} a.csv")))
+        .refuses(1, &["no file has the code"]);
+    Said::of(&mut office.import(&node, &format!("--mapping refuse.toml --confirm 4@{code} b.csv")))
+        .refuses(1, &["no payment 4"]);
+    for _ in 0..2 {
+        Said::of(&mut office.import(&node, &format!("--mapping refuse.toml --confirm 1@{code} b.csv")));
+        assert_eq!(paid(&node), 9);
+    }
+    assert_eq!(
+        Said::of(&mut office.import(
+            &node,
+            &format!("--mapping refuse.toml --confirm all@{code} b.csv")
+        ))
+        .code,
+        0
+    );
+    assert_eq!(paid(&node), 10);
+}
+
+#[test]
+fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says() {
+    let (office, node) = (Office::new(), Node::new());
+    office.payments("a", [1]);
+    office.payments("b", [2]);
+    office.payments("c", [4, 1]);
+    assert_eq!(
+        office.import_on_terminal(&node, "--mapping warn.toml a.csv").code,
+        0
+    );
+    let stopped = office.import_on_terminal(&node, "--mapping warn.toml b.csv c.csv");
+    assert!(
+        stopped.out.contains("suspected duplicate") && stopped.out.contains("nothing was booked"),
+        "{stopped:#?}"
+    );
+    assert_eq!((stopped.code, paid(&node)), (2, 1));
+    let skipped = office.import_on_terminal(&node, "--mapping warn.toml --skip-duplicates b.csv c.csv");
+    assert_eq!((skipped.code, paid(&node)), (2, 7));
+    // A script gets what the mapping says.
+    let scripted = Said::of(&mut office.import(&node, "--mapping warn.toml --json c.csv"));
+    assert_eq!(
+        (&scripted.json()[0]["suspected_duplicates"], paid(&node)),
+        (&json!(1), 8)
+    );
+}
+
+#[test]
+fn concurrent_imports_of_the_same_payments_pay_once() {
+    let (office, node) = (Office::new(), Node::new());
+    let names = ["a", "b", "c", "d"];
+    names.iter().for_each(|name| office.payments(name, 1..=5_000));
+    let running = names.map(|name| {
+        let mut command = office.import(&node, &format!("--mapping refuse.toml {name}.csv"));
+        command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap()
+    });
+    let mut codes = running.map(|mut child| child.wait().unwrap().code().unwrap());
+    codes.sort_unstable();
+    assert_eq!((codes, paid(&node)), ([0, 2, 2, 2], 5_000 * 5_001 / 2));
+}
+
+#[test]
+fn an_importer_that_may_not_read_the_debtors_history_refuses() {
+    let office = Office::new();
+    let (node, root) = closed(&office.0.path().join("data"), office.0.path());
+    let run = |line: &str| Said::of(root.command(&node, line).current_dir(office.0.path()));
+    let forbid = |condition: &str| {
+        office.write(
+            "hide.cedar",
+            &format!(
+                "forbid (principal, action in Action::\"read_books\", resource) when {{ {condition} }};"
+            ),
+        );
+        assert_eq!(run("policy apply hide.cedar").code, 0);
+    };
+    // A plan looks up more new ids than the guard against id probing allows.
+    office.payments("a", 1..=12_000);
+    assert_eq!(run("import --mapping refuse.toml a.csv").code, 0);
+    office.payments("b", [101]);
+    forbid("context.amount > 10000");
+    let denied = run("import --mapping refuse.toml b.csv");
+    assert!(denied.code == 1 && denied.out.contains("PAY-0014"), "{denied:#?}");
+    let warned = run("import --mapping warn.toml --dry-run b.csv");
+    assert!(warned.out.contains("may be incomplete"), "{warned:#?}");
+    // A policy that cannot hide this debtor's payments is no obstacle.
+    forbid("context.debit.code == 9");
+    assert_eq!(
+        summaries(&run("import --mapping refuse.toml --json b.csv"))[0]["suspected_duplicates"],
+        1
+    );
+}

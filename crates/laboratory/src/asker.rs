@@ -43,9 +43,9 @@ impl<'a> Asker<'a> {
                 let address = at(host, ports.pooler);
                 speaks_postgres(&address, ANSWER_WITHIN)
             }
-            ProcessKind::Prometheus => answers(watching.prometheus, "/-/ready"),
-            ProcessKind::PrometheusHistory => answers(watching.history, "/-/ready"),
-            ProcessKind::Alertmanager => answers(watching.alertmanager, "/-/ready"),
+            ProcessKind::Prometheus => self.runs_current_configuration(host, watching.prometheus, tls),
+            ProcessKind::PrometheusHistory => self.runs_current_configuration(host, watching.history, tls),
+            ProcessKind::Alertmanager => self.runs_current_configuration(host, watching.alertmanager, tls),
             ProcessKind::NodeExporter => answers(watching.host, "/"),
             ProcessKind::LogReader => answers(watching.logs, "/metrics"),
             ProcessKind::PostgresExporter => answers(watching.postgres, "/"),
@@ -57,6 +57,14 @@ impl<'a> Asker<'a> {
             | ProcessKind::Maintenance
             | ProcessKind::Shipper => return None,
         })
+    }
+
+    /// Prometheus and Alertmanager stay ready when they reject a configuration, and only a metric says so.
+    fn runs_current_configuration(&self, host: &Host, port: u16, tls: &Tls) -> bool {
+        let metrics = || http::get(&self.endpoint(host, port, tls), "/metrics", ANSWER_WITHIN);
+        let is_rejected =
+            |body: &[u8]| String::from_utf8_lossy(body).contains("_config_last_reload_successful 0");
+        self.answers(host, port, "/-/ready", tls) && metrics().is_ok_and(|answer| !is_rejected(&answer.body))
     }
 
     /// Whether a host's node says that it writes.

@@ -9,7 +9,8 @@ use serde::Serialize;
 use std::fmt;
 use topology::{Host, Topology};
 
-/// Prints a [`FirewallState`] and changes nothing. In every script `$1` is the directory of the host's files.
+/// Prints a [`FirewallState`] and changes nothing. In every script `$1` is the directory of the host's files. Here `$2`, if given,
+/// is the SHA-256 that the rules file must have.
 const CHECK: &str = r#"set -eu
 PATH="$PATH:/usr/sbin"
 list="nft --stateless list table inet shanraq_firewall"
@@ -17,6 +18,7 @@ command -v nft > /dev/null || { echo not_loaded; exit; }
 tables=$(nft list tables)
 echo "$tables" | grep -qx "table inet shanraq_firewall" || { echo not_loaded; exit; }
 [ -f "$1/nftables.conf" ] || { echo differs; exit; }
+[ -z "${2:-}" ] || [ "$(sha256sum < "$1/nftables.conf")" = "$2  -" ] || { echo differs; exit; }
 wanted=$(unshare --net sh -c "nft -f $1/nftables.conf && $list")
 [ "$($list)" = "$wanted" ] || { echo differs; exit; }
 systemctl --quiet is-enabled shanraq-firewall.service || { echo not_enabled; exit; }
@@ -49,7 +51,7 @@ pub enum FirewallState {
     /// The kernel has the rules of the host's file, and will load them at boot.
     Active,
     NotLoaded,
-    /// The kernel has other rules than the file.
+    /// The kernel has other rules than the file, or the file has other rules than the topology.
     Differs,
     /// The rules are loaded, but will not be after a reboot.
     NotEnabled,
@@ -62,7 +64,7 @@ impl fmt::Display for FirewallState {
         f.write_str(match self {
             Self::Active => "the firewall is active",
             Self::NotLoaded => "the firewall is not loaded",
-            Self::Differs => "the loaded firewall differs from nftables.conf",
+            Self::Differs => "the loaded firewall differs from nftables.conf or from the topology",
             Self::NotEnabled => "the firewall is not enabled, so a reboot removes it",
             Self::Unknown => "the firewall could not be checked",
         })
@@ -142,7 +144,13 @@ pub fn check_firewalls(topology: &Topology, seen: &mut Seen) {
     if topology.network.is_none() {
         return;
     }
-    let check_at = |host: &Host| check(&|script| Keeper::Systemd.run(host, script, &files_of(host), &[]));
+    let check_at = |host: &Host| {
+        let rules = topology::firewall_rules(topology, host).unwrap_or_default();
+        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, rules.as_bytes());
+        let hash: Vec<String> = hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let ([directory], hash) = (files_of(host), hash.concat());
+        check(&|script| Keeper::Systemd.run(host, script, &[directory.clone(), hash.clone()], &[]))
+    };
     let checked: Vec<_> = std::thread::scope(|scope| {
         let threads = topology
             .machines()

@@ -193,6 +193,7 @@ const CASES: &[Case] = &[
     case("AlertsAreNotDelivered", 5, &["alertmanager_notifications_failed_total{host=\"h1\"} 0+1x40"], &["alertmanager_notifications_failed_total{host=\"h1\"} 3+0x40"]),
     case("FullWithin30Days", 370, &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 20+0x1500"], &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 40+0x1500"]),
     case("UnusualActivity", 20, &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90", "shanraq_baseline_unusual{host=\"h2\", figure=\"bookings\"} 1+0x90"], &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90"]),
+    case("ConfigurationWasRejected", 3, &["alertmanager_config_last_reload_successful{host=\"h1\"} 0+0x90"], &["alertmanager_config_last_reload_successful{host=\"h1\"} 1+0x90"]),
     case("RulesFail", 12, &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 0+1x90"], &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 3+0x90"]),
 ];
 

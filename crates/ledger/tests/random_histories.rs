@@ -27,7 +27,7 @@ impl Run {
     fn new(seed: u64, shape: Shape) -> Self {
         // Half of them under the rules that know schedules.
         let knows_schedules = seed / 4 % 2 == 1;
-        let keeps_acceptance_order = knows_schedules && seed / 8 % 2 == 0;
+        let keeps_acceptance_order = knows_schedules && seed / 8 % 2 == 1;
         let mut run = Self {
             seed,
             generator: Generator::new(seed, shape),

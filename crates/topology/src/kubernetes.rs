@@ -44,9 +44,9 @@ pub struct Kubernetes {
     /// An existing service account for the nodes that may write. Default: the namespace's default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account: Option<String>,
-    /// Namespaces whose pods may call the API. Naming one shuts out every client that neither this list nor `[network]` names.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub client_namespaces: Vec<String>,
+    /// Namespaces whose pods may call the API. A list, even an empty one, shuts out every client that neither it nor `[network]` names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_namespaces: Option<Vec<String>>,
     /// Namespaces whose pods may collect metrics, like the addresses in `network.prometheus`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub monitoring_namespaces: Vec<String>,
@@ -168,7 +168,10 @@ fn check_namespaces(kubernetes: &Kubernetes) -> Result<(), TopologyError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_name = |name: &&String| (1..=63).contains(&name.len()) && name.chars().all(is_plain);
     for (field, names) in [
-        ("kubernetes.client_namespaces", &kubernetes.client_namespaces),
+        (
+            "kubernetes.client_namespaces",
+            kubernetes.client_namespaces.as_deref().unwrap_or_default(),
+        ),
         (
             "kubernetes.monitoring_namespaces",
             &kubernetes.monitoring_namespaces,

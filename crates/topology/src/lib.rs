@@ -49,8 +49,8 @@ pub use outside::check_tls12_issuers;
 pub use packed::PackedHost;
 pub use pgbackrest::PgBackRest;
 pub use render::{
-    OBJECTIVES, Objective, Objects, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, manifests, objects, probed,
-    render, server_settings,
+    OBJECTIVES, Objective, Objects, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, firewall_rules, lost_quorum,
+    manifests, objects, probed, render, server_settings,
 };
 pub use secrets::{ETCD_PASSWORD, Secrets};
 pub use sizing::{Disk, Machine, disk};

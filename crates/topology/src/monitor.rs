@@ -327,6 +327,25 @@ fn is_mail(address: &str) -> bool {
     is_plain(address) && parts.is_some_and(|(name, place)| !name.is_empty() && !place.is_empty())
 }
 
+fn is_host_and_port(place: &str) -> bool {
+    let (host, port) = place
+        .rsplit_once(':')
+        .filter(|_| !place.ends_with(']'))
+        .unwrap_or((place, "80"));
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => {
+            !host.is_empty()
+                && host
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        }
+    };
+    is_host
+        && port.bytes().all(|digit| digit.is_ascii_digit())
+        && port.parse::<u16>().is_ok_and(|port| port > 0)
+}
+
 /// With a password in it everybody could read that.
 fn check_url(name: &str, url: &str) -> Result<(), TopologyError> {
     let rest = url
@@ -334,8 +353,20 @@ fn check_url(name: &str, url: &str) -> Result<(), TopologyError> {
         .or_else(|| url.strip_prefix("http://"));
     let place = rest.map(|rest| rest.split('/').next().unwrap_or_default());
     match place {
-        Some(place) if !place.is_empty() && is_plain(url) && !place.contains('@') => Ok(()),
         Some(place) if place.contains('@') => refuse(name, "holds a password: use a token_file"),
+        Some(place) if !is_host_and_port(place.split(['?', '#']).next().unwrap_or_default()) => {
+            refuse(name, "must name a host, and a port from 1 to 65535 if any")
+        }
+        Some(_)
+            if !url.split('%').skip(1).all(|rest| {
+                rest.get(..2)
+                    .is_some_and(|hex| hex.bytes().all(|it| it.is_ascii_hexdigit()))
+            }) =>
+        {
+            refuse(name, "has a % that is not followed by two hexadecimal digits")
+        }
+        Some(_) if is_plain(url) => Ok(()),
+        Some(_) => refuse(name, "must be without spaces and quotes"),
         _ => refuse(name, "must begin with http:// or https://"),
     }
 }

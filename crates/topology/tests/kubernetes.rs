@@ -422,7 +422,9 @@ fn policies_admit_only_those_who_are_named() {
         assert_eq!(admitted(&topology, set, 7400), [""; 0]);
     }
     topology.network = None;
-    settings(&mut topology).client_namespaces = vec!["payments".to_owned()];
+    settings(&mut topology).client_namespaces = Some(Vec::new());
+    assert_eq!(admitted(&topology, "node", 7400), [""; 0]);
+    settings(&mut topology).client_namespaces = Some(vec!["payments".to_owned()]);
     assert_eq!(admitted(&topology, "node", 7400), ["payments"]);
     settings(&mut topology).monitoring_namespaces = vec!["keda".to_owned()];
     settings(&mut topology).operators = vec!["192.0.2.0/24".parse().unwrap()];
@@ -435,7 +437,7 @@ fn policies_admit_only_those_who_are_named() {
     ] {
         assert_eq!(admitted(&topology, set, port), expected, "{set}:{port}");
     }
-    settings(&mut topology).client_namespaces = vec![String::new()];
+    settings(&mut topology).client_namespaces = Some(vec![String::new()]);
     assert!(
         topology
             .check()
@@ -455,4 +457,19 @@ fn kubernetes_replaces_no_pod_of_etcd_or_postgresql_by_itself() {
         );
     }
     assert!(strategy("node").is_null());
+}
+
+#[test]
+fn manifests_that_would_remove_a_quorum_are_noticed() {
+    let topology = pods();
+    let deployed = manifests(&topology, &secrets(&topology)).pop().unwrap().text;
+    assert_eq!(topology::lost_quorum(&topology, &deployed), None);
+    assert_eq!(topology::lost_quorum(&topology, ""), None);
+    for (from, to, set) in [
+        ("replicas: 1", "replicas: 3", "etcd"),
+        ("replicas: 2", "replicas: 4", "postgres"),
+    ] {
+        let problem = topology::lost_quorum(&topology, &deployed.replacen(from, to, 1));
+        assert!(problem.is_some_and(|problem| problem.starts_with(set)), "{set}");
+    }
 }

@@ -168,6 +168,18 @@ fn what_cannot_work_is_refused_with_its_field() {
         ),
         ("receivers = [{ webhook = \"pager\" }]", "receivers[0].webhook"),
         (
+            "receivers = [{ webhook = \"http://127.0.0.1:18o38/\" }]",
+            "receivers[0].webhook",
+        ),
+        (
+            "receivers = [{ webhook = \"http://[::1/\" }]",
+            "receivers[0].webhook",
+        ),
+        (
+            "receivers = [{ webhook = \"http://[::1]:80/%zz\" }]",
+            "receivers[0].webhook",
+        ),
+        (
             "receivers = [{ webhook = \"https://me:secret@localhost/\" }]",
             "receivers[0].webhook",
         ),

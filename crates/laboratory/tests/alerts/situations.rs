@@ -134,7 +134,7 @@ impl Cluster {
         }
     }
 
-    /// A test of `promtool`: each of these alerts begins to fire exactly once, and no other does.
+    /// A test of `promtool`: each of these alerts begins to fire as often as it is listed, and no other does.
     fn test(&self, name: &str, expected: &[&str]) -> String {
         let mut text = format!("  - name: {name}\n    interval: {STEP_S}s\n    input_series:\n");
         for (series, samples) in &self.series {
@@ -151,8 +151,12 @@ impl Cluster {
             let values = samples.iter().map(word).collect::<Vec<_>>().join(" ");
             let _ = writeln!(text, "      - {{ series: '{series}', values: '{values}' }}");
         }
-        let sample = |alert: &&str| format!("{{ labels: '{{alertname=\"{alert}\"}}', value: 1 }}");
-        let samples: Vec<_> = ["Heartbeat"].iter().chain(expected).map(sample).collect();
+        let mut counts = BTreeMap::from([("Heartbeat", 1)]);
+        expected
+            .iter()
+            .for_each(|alert| *counts.entry(alert).or_default() += 1);
+        let sample = |(alert, count)| format!("{{ labels: '{{alertname=\"{alert}\"}}', value: {count} }}");
+        let samples: Vec<_> = counts.into_iter().map(sample).collect();
         let (firing, seconds) = ("ALERTS{alertstate=\"firing\"}", self.seconds);
         let _ = writeln!(
             text,
@@ -290,6 +294,34 @@ fn one_cause_fires_one_alert() {
         ("a program stays down", stopped, &["ProcessDown"]),
         ("no standby is left", outage, &["LedgerIsDown"]),
         ("three causes", worse, &["ProcessDown", "DiskFillsUp", "HostLost"]),
+    ]);
+}
+
+#[test]
+fn a_hold_never_hides_a_fault_that_nothing_else_reports() {
+    let nearly_lost = with(Cluster::old(4), |it| {
+        it.set(&of("up", "h3", "log-reader"), 0..END, 1.0);
+        it.stop_host("h3", FAULT..END);
+    });
+    let leaderless = with(Cluster::old(6), |it| {
+        it.stop_host("h3", FAULT..END);
+        it.set(&of("etcd_server_has_leader", "h1", "etcd"), 240..END, 0.0);
+    });
+    let hourly = with(Cluster::old(3), |it| {
+        it.set("up{job=\"hourly\"}", FAULT..END, 0.0)
+    });
+    check(&[
+        (
+            "all programs of a host but one stop",
+            nearly_lost,
+            &["ProcessDown"; JOBS.len()],
+        ),
+        (
+            "etcd loses its leader long after a host",
+            leaderless,
+            &["HostLost", "EtcdWithoutLeader"],
+        ),
+        ("the hourly Prometheus misses a scrape", hourly, &[]),
     ]);
 }
 

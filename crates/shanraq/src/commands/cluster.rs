@@ -309,6 +309,15 @@ fn render(args: &RenderArgs) -> Result<()> {
         );
     }
     if topology.kubernetes.is_some() {
+        let earlier = args.out.join("workloads.yaml");
+        if let Some(problem) =
+            topology::lost_quorum(&topology, &std::fs::read_to_string(&earlier).unwrap_or_default())
+        {
+            anyhow::bail!(
+                "hosts: {problem}. If {} is not deployed, delete it and render again",
+                earlier.display()
+            );
+        }
         let manifests = topology::manifests(&topology, &secrets);
         topology::write_host(&args.out, &manifests)?;
         for file in manifests {

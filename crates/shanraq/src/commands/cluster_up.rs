@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use laboratory::{ClusterError, HostMode, Local, Status, Supervisor};
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Seek, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -226,7 +226,17 @@ fn forward_localhost<'a>(runtime: &Runtime, local: &'a Local, progress: &mut Pro
 /// Starts the supervisor in a process of its own, and follows its log up to the report of a healthy cluster.
 fn detach(local: &Local, program: &Path, mut progress: Progress, within: Duration) -> Result<()> {
     let path = local.directory().join("run").join("supervisor.log");
-    let log = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
+    // A supervisor that still runs is writing to this log, so it is never truncated.
+    let opened = File::options().create(true).append(true).open(&path);
+    let log = opened.with_context(|| format!("cannot open {}", path.display()))?;
+    let mut followed = File::open(&path)?;
+    if followed.try_lock().is_err() {
+        bail!(
+            "another `shanraq cluster up --detach` is starting this cluster; its log is {}",
+            path.display()
+        );
+    }
+    followed.seek(std::io::SeekFrom::End(0))?;
     let mut command = Command::new(program);
     command
         .args(["cluster", "supervise", "--dir"])
@@ -238,7 +248,7 @@ fn detach(local: &Local, program: &Path, mut progress: Progress, within: Duratio
     // A group of its own, so that Ctrl-C in this terminal does not reach it.
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let (mut child, began) = (command.spawn()?, Instant::now());
-    let (mut log, mut line) = (BufReader::new(File::open(&path)?), String::new());
+    let (mut log, mut line) = (BufReader::new(followed), String::new());
     loop {
         let ended = child.try_wait()?;
         while log.read_line(&mut line)? > 0 && line.ends_with('\n') {

@@ -119,8 +119,7 @@ impl Alerts {
         );
         let events = events::between(&self.monitor, since, until)?;
         let is_effect = span.is_some() && EFFECTS.iter().any(|part| name.contains(part));
-        let is_here = |event: &&Event| !host.is_empty() && event.host.as_deref() == Some(host);
-        let cause = events.iter().find(is_here).or(events.first());
+        let cause = events::cause(&events, name, host, job);
         let (mut found, failover) = self.lines(since, until)?;
         let is_slow = |record: &Record| record.trace().is_some() && took_ms(record).is_some();
         let (slow, lines) = found.lines.into_iter().partition::<Vec<_>, _>(is_slow);

@@ -16,14 +16,19 @@ pub struct Event {
     pub host: Option<String>,
     /// When Prometheus first saw it; None if it was already so before.
     pub began: Option<Timestamp>,
+    /// Whether it only slows things down, and stops nothing.
+    pub is_slowdown: bool,
 }
+
+/// This many of the last kinds are slowdowns.
+const SLOWDOWNS: usize = 3;
 
 /// Conditions and their descriptions. Each can cause those below it. The first is a lost host.
 fn kinds() -> [(String, &'static str); 13] {
     let restarted = format!("{STARTS} - min_over_time({STARTS}[20s]) > 3");
     let trip = "shanraq_member_round_trip_seconds";
     [
-        ("max by (host) (up) < 1", "Host HOST stopped answering"),
+        ("max by (host) (up{host!=\"\"}) < 1", "Host HOST stopped answering"),
         (
             "max by (host) (node_filesystem_avail_bytes < 512 * 2^20 and node_filesystem_avail_bytes < 0.05 * node_filesystem_size_bytes)",
             "A disk of HOST is full",
@@ -42,7 +47,7 @@ fn kinds() -> [(String, &'static str); 13] {
             "PostgreSQL failed over to HOST",
         ),
         (
-            &format!("count by (host, job) (up < 1 or {restarted})"),
+            &format!("count by (host, job) (up{{host!=\"\"}} < 1 or {restarted})"),
             "JOB of HOST stopped answering or restarted",
         ),
         (
@@ -90,10 +95,42 @@ pub fn between(monitor: &Monitor, since: Timestamp, until: Timestamp) -> Result<
             all.push(Event {
                 text: text.replace("HOST", host.as_deref().unwrap_or_default()),
                 host,
+                is_slowdown: index >= kinds().len() - SLOWDOWNS,
                 began: began.filter(|began| began.as_second() > since.as_second() + STEP_S),
             });
         }
     }
     all.sort_by_key(|event| event.began.is_none());
     Ok(all)
+}
+
+/// The event that most likely caused an alert about this host and program. Either may be empty.
+pub fn cause<'e>(events: &'e [Event], alert: &str, host: &str, job: &str) -> Option<&'e Event> {
+    let is_here = |event: &Event| !host.is_empty() && event.host.as_deref() == Some(host);
+    // Only these programs stop or restart for what happens on other hosts.
+    let depends_on_others = ["", "node", "patroni", "postgres", "projection"].contains(&job);
+    let is_about_speed = alert.contains("Slow") || alert.contains("Network");
+    let possible = events.iter().filter(|event| depends_on_others || is_here(event));
+    possible.min_by_key(|event| (event.is_slowdown && !is_about_speed, !is_here(event)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_must_be_able_to_explain_the_alert() {
+        let event = |text: &str, host: &str, is_slowdown| Event {
+            text: text.to_owned(),
+            host: Some(host.to_owned()),
+            began: None,
+            is_slowdown,
+        };
+        let events = [event("busy", "h2", true), event("lost", "h3", false)];
+        let cause = |alert, host, job| cause(&events, alert, host, job).map(|event| event.text.as_str());
+        assert_eq!(cause("LedgerIsDown", "", ""), Some("lost"));
+        assert_eq!(cause("RequestsAreSlow", "", ""), Some("busy"));
+        assert_eq!(cause("ProcessInterrupted", "h1", "node"), Some("lost"));
+        assert_eq!(cause("ProcessInterrupted", "h1", "prometheus"), None);
+    }
 }

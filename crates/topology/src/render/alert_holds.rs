@@ -14,7 +14,7 @@ const LINGER: &str = "90s";
 /// The alerts that say that the ledger is unavailable. The first one to fire stands for all of them.
 const OUTAGES: [&str; 3] = ["LedgerIsDown", "WritesWaitForStandbys", "NobodyWrites"];
 /// Hosts on which every frequently scraped program is silent. This is known up to 15 s before `HostLost`.
-const SILENT_HOSTS: &str = "(max by (host) (up{job=~\"host|node|etcd|patroni|haproxy\"}) < 1)";
+const SILENT_HOSTS: &str = "(max by (host) (up{job=~\"host|node|etcd|patroni|haproxy|probe\"}) < 1)";
 /// `shanraq_probe_up` misses good rounds between two scrapes. A ledger that completes some is slow, which is the budgets' matter.
 const PROBE_GETS_THROUGH: &str =
     "(increase(shanraq_probe_requests_total{operation=\"read\", result=\"good\"}[15s]) > 0)";
@@ -24,7 +24,9 @@ pub fn interrupted_programs() -> String {
     let starts = "{__name__=~\"((haproxy|patroni)_)?process_start_time_seconds\"}";
     // The kernel's time of its own start is a second early or late now and then.
     let restarted = format!("{starts} - min_over_time({starts}[1m]) > 3");
-    format!("count by (host, job) (min_over_time(up[1m]) < 1 or {restarted}) and on (host, job) up > 0")
+    format!(
+        "count by (host, job) (min_over_time(up[1m]) < 1 or {restarted}) and on (host, job) up{{host!=\"\"}} > 0"
+    )
 }
 
 /// Hosts with several of them. Patroni and the exporter of PostgreSQL do not count, because they follow PostgreSQL.
@@ -57,7 +59,14 @@ fn holds(name: &str) -> Vec<String> {
     match name {
         _ if OUTAGES.contains(&name) => {
             let others: Vec<_> = OUTAGES.into_iter().filter(|other| *other != name).collect();
-            let mut holds = vec![starting(), all(&fired(&others.join("|"), "10s"))];
+            // A restarted Prometheus has forgotten which of them fired. Its samples remember, so that the same one fires again.
+            let restarted = "(time() - process_start_time_seconds{job=\"prometheus\"} < 90)";
+            let before_restart = format!("({} and {})", fired(&others.join("|"), "3m"), all(restarted));
+            let mut holds = vec![
+                starting(),
+                all(&fired(&others.join("|"), "10s")),
+                all(&before_restart),
+            ];
             holds.extend((name == "LedgerIsDown").then(|| all(PROBE_GETS_THROUGH)));
             holds
         }
@@ -73,9 +82,15 @@ fn holds(name: &str) -> Vec<String> {
             all("(shanraq:requests:rate1m{operations=\"book\"} < 5)"),
         ],
         "HostLost" => vec![starting()],
-        "ProcessDown" | "NodeBehind" => vec![starting(), same_host(&host_lost())],
+        // A host on which any program still answers is not lost, so nothing else would report the others.
+        "ProcessDown" => vec![starting(), same_host(&fired("HostLost", LINGER))],
+        "NodeBehind" => vec![starting(), same_host(&host_lost())],
         "PostgresDown" => vec![starting(), same_host(&host_lost()), same_host(patroni_down)],
-        "EtcdWithoutLeader" => vec![starting(), all(SILENT_HOSTS)],
+        "EtcdWithoutLeader" => vec![
+            starting(),
+            all(&just_lost(SILENT_HOSTS)),
+            all(&format!("(count({SILENT_HOSTS}) > 1)")),
+        ],
         "StandbyMissing" => vec![
             outage(),
             all(&fired("HostLost|PostgresDown", LINGER)),

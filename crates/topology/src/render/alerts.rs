@@ -406,7 +406,8 @@ fn programs(topology: &Topology) -> Vec<Alert> {
             Ticket,
             // Some of its programs are asked every 15 s only: it lasts already.
             "0s",
-            "max by (host) (up) < 1",
+            // The hourly Prometheus, which this one reads too, has an `up` without a host.
+            "max by (host) (up{host!=\"\"}) < 1",
             "Nothing of {{ $labels.host }} answers: if another host is lost, writes may stop",
             "host-lost",
         ),
@@ -414,7 +415,7 @@ fn programs(topology: &Topology) -> Vec<Alert> {
             "ProcessDown",
             Ticket,
             "1m",
-            "up < 1",
+            "up{host!=\"\"} < 1",
             "{{ $labels.job }} of {{ $labels.host }} does not answer",
             "restart",
         ),
@@ -609,6 +610,14 @@ fn monitor() -> Vec<Alert> {
             "3m",
             "rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0",
             "Alerts of {{ $labels.host }} do not reach people",
+            "monitor",
+        ),
+        alert(
+            "ConfigurationWasRejected",
+            Ticket,
+            "1m",
+            "alertmanager_config_last_reload_successful < 1 or prometheus_config_last_reload_successful < 1",
+            "{{ $labels.job }} of {{ $labels.host }} rejected its configuration. It runs with the previous one, and cannot start again",
             "monitor",
         ),
         alert(

@@ -47,10 +47,11 @@ use crate::files::{FileOwner, RenderedFile};
 use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 
 pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
-pub use kubernetes::{Objects, PodFiles, manifests, objects};
+pub use kubernetes::{Objects, PodFiles, lost_quorum, manifests, objects};
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
-pub(crate) use node::{FILE as NODE_FILE, LEDGER};
 /// What brings the roles' passwords up to date, for the superuser at the primary.
+pub use nftables::firewall_rules;
+pub(crate) use node::{FILE as NODE_FILE, LEDGER};
 pub use passwords::FILE as PASSWORDS_FILE;
 pub(crate) use pgbouncer::METRICS as POOLER_METRICS_FILE;
 pub use postgres::server_settings;

@@ -35,6 +35,12 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     ]
 }
 
+/// The text of a host's `nftables.conf`, if it has one.
+#[must_use]
+pub fn firewall_rules(topology: &Topology, host: &Host) -> Option<String> {
+    Some(rules(topology, host, topology.network.as_ref()?))
+}
+
 /// What the host listens on. The table in `docs/security.md` says the same for people.
 pub(super) fn services(topology: &Topology, host: &Host, network: &Network) -> Vec<Service> {
     let ports = &topology.ports;
@@ -248,6 +254,7 @@ fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
 /// stops, so this one follows it.
 fn unit(host: &Host) -> String {
     let file = host.directories.config.join(FILE);
+    let mounts = super::systemd::requires_mounts(std::slice::from_ref(&host.directories.config));
     let file = file.display();
     format!(
         "# {HEADER}
@@ -259,7 +266,7 @@ Conflicts=shutdown.target
 After=nftables.service
 PartOf=nftables.service
 ReloadPropagatedFrom=nftables.service
-DefaultDependencies=no
+{mounts}DefaultDependencies=no
 
 [Service]
 Type=oneshot

@@ -54,7 +54,7 @@ pub fn probed(name: &str, span: &str) -> String {
 }
 
 /// What books money, or makes what is booked on. As `operation` says it: REST's method and path, gRPC's name.
-pub const BOOK: [&str; 11] = [
+pub const BOOK: [&str; 12] = [
     "POST /v1/accounts",
     "POST /v1/transfers",
     "POST /v1/transfers/cancel",
@@ -65,6 +65,7 @@ pub const BOOK: [&str; 11] = [
     "CancelTransfers",
     "CreateTransaction",
     "DescribeLedger",
+    "LockImports",
     "Submit",
 ];
 

@@ -5,6 +5,7 @@ use crate::files::RenderedFile;
 use crate::processes::{Manager, ProcessSpec, directories, spec};
 use crate::{Directories, Host, ProcessKind, Topology};
 use std::fmt::Write;
+use std::path::{Component, PathBuf};
 
 /// What Linux has by itself, in nanoseconds. Some virtual machines are started with 0: a core that has nothing to do for a moment is then
 /// given back to the host, and each of the dozen hand-overs of a commit waits until it is back (`single` took 1.25 ms instead of 0.84).
@@ -62,8 +63,22 @@ fn mounts(kind: ProcessKind, of: &Directories) -> String {
         ProcessKind::Shipper => vec![of.shipper(), of.log.clone()],
         _ => return String::new(),
     };
-    let paths: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
-    format!("RequiresMountsFor={}\n", paths.join(" "))
+    requires_mounts(&paths)
+}
+
+/// systemd ignores a path with `..` in it.
+pub(super) fn requires_mounts(paths: &[PathBuf]) -> String {
+    let normalized = paths.iter().map(|path| {
+        let mut normal = PathBuf::new();
+        for part in path.components() {
+            match part {
+                Component::ParentDir => _ = normal.pop(),
+                part => normal.push(part),
+            }
+        }
+        normal.display().to_string()
+    });
+    format!("RequiresMountsFor={}\n", normalized.collect::<Vec<_>>().join(" "))
 }
 
 /// A unit's description, its type, and the units that it starts after and stops before.

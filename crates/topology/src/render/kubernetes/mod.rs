@@ -52,6 +52,36 @@ pub fn manifests(topology: &Topology, secrets: &Secrets) -> Vec<RenderedFile> {
     ]
 }
 
+/// Why applying the topology over these earlier manifests would cost etcd or PostgreSQL its quorum, if it would. Kubernetes removes
+/// surplus pods at once, whatever a set's update strategy or disruption budget says.
+#[must_use]
+pub fn lost_quorum(topology: &Topology, earlier_workloads: &str) -> Option<String> {
+    [Role::Etcd, Role::Postgres].into_iter().find_map(|role| {
+        let (set, hosts) = topology.pods(role)?;
+        let is_set = |object: &&str| {
+            object.contains("\nkind: StatefulSet\n") && object.contains(&format!("\n  name: {set}\n"))
+        };
+        let object = earlier_workloads.split("\n---").find(is_set)?;
+        let before: usize = object
+            .lines()
+            .find_map(|line| line.strip_prefix("  replicas: "))?
+            .parse()
+            .ok()?;
+        let after = hosts.len();
+        // Patroni may have made any of the servers the primary, or one that commits wait for.
+        let needed = if role == Role::Etcd {
+            before / 2 + 1
+        } else {
+            before.saturating_sub(1)
+        };
+        (after < needed).then(|| {
+            format!(
+                "{set} would go from {before} pods to {after}, and needs at least {needed} for its quorum"
+            )
+        })
+    })
+}
+
 /// What stands in the manifests.
 pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<Objects> {
     let kubernetes = topology.kubernetes.as_ref()?;

@@ -63,12 +63,16 @@ fn tcp(port: u16) -> Value {
 /// The rule for clients, which reach the node itself. There is none if no client is allowed, because an empty `from` matches every source.
 fn clients(topology: &Topology, kubernetes: &Kubernetes) -> Option<Value> {
     let ports = tcp(topology.ports.node);
-    if topology.network.is_none() && kubernetes.client_namespaces.is_empty() {
+    if topology.network.is_none() && kubernetes.client_namespaces.is_none() {
         return Some(json!({ "ports": ports }));
     }
     let networks = topology.network.iter();
     let ranges = networks.flat_map(|network| network.applications.iter().chain(&network.administrators));
-    let namespaces = kubernetes.client_namespaces.iter().map(|it| namespace(it));
+    let namespaces = kubernetes
+        .client_namespaces
+        .iter()
+        .flatten()
+        .map(|it| namespace(it));
     let from: Vec<Value> = ranges.map(range).chain(namespaces).collect();
     (!from.is_empty()).then(|| json!({ "ports": ports, "from": from }))
 }

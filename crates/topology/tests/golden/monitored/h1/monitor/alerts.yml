@@ -9,8 +9,9 @@ groups:
           ((max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys", alertstate="firing"}[10s])
+          unless on () (last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys", alertstate="firing"}[3m]) and on () (time() - process_start_time_seconds{job="prometheus"} < 90))
           or ((max(haproxy_backend_active_servers{proxy="writer"}) or vector(0)) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyWrites", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyWrites", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyWrites", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 30s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -23,9 +24,10 @@ groups:
           (max(shanraq_probe_up) < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[10s])
+          unless on () (last_over_time(ALERTS{alertname=~"WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[3m]) and on () (time() - process_start_time_seconds{job="prometheus"} < 90))
           unless on () (increase(shanraq_probe_requests_total{operation="read", result="good"}[15s]) > 0)
           or (max(shanraq_probe_up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="LedgerIsDown", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="LedgerIsDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="LedgerIsDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -36,7 +38,7 @@ groups:
       - alert: AnswersAreWrong
         expr: |-
           (sum(increase(shanraq_probe_requests_total{result="wrong"}[1h])) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="AnswersAreWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AnswersAreWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -50,11 +52,11 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
           unless on () ((up{job="node"} < 1) unless (up{job="node"} offset 90s < 1))
           unless on () (ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted", alertstate="firing"}[90s]))
           or (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WriterChanged", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="WriterChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WriterChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -67,9 +69,9 @@ groups:
           (shanraq_primary_refuses_seconds > 5)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
           or (shanraq_primary_refuses_seconds > 5) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryRefusesSessions", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -82,8 +84,9 @@ groups:
           (sum(patroni_quorum_standby) < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|NobodyWrites", alertstate="firing"}[10s])
+          unless on () (last_over_time(ALERTS{alertname=~"LedgerIsDown|NobodyWrites", alertstate="firing"}[3m]) and on () (time() - process_start_time_seconds{job="prometheus"} < 90))
           or (sum(patroni_quorum_standby) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WritesWaitForStandbys", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 30s
         keep_firing_for: 20s
         labels: { severity: page }
@@ -98,7 +101,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"HostLost|PostgresDown", alertstate="firing"}[90s])
           unless on () ALERTS{alertname="ProcessDown", job="patroni"}
           or (sum(patroni_quorum_standby) < 2) and ignoring (alertname, alertstate, severity) ALERTS{alertname="StandbyMissing", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="StandbyMissing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="StandbyMissing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -112,9 +115,9 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"} offset 90s) < 1))
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
           or (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryChanged", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -131,7 +134,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (((sum_over_time(shanraq:requests_failed:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.001440 and sum_over_time(shanraq:requests_failed:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.001440) or (sum_over_time(shanraq:requests_failed:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.000600 and sum_over_time(shanraq:requests_failed:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.000600)) and sum_over_time(shanraq:requests_failed:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.000600) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFail", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -145,7 +148,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsFail", alertstate="firing"}[6h])
           or ((sum_over_time(shanraq:requests_failed:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.000300 and sum_over_time(shanraq:requests_failed:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.000300) or (sum_over_time(shanraq:requests_failed:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.000100 and sum_over_time(shanraq:requests_failed:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.000100)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsFailNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -159,7 +162,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (((sum_over_time(shanraq:requests_slow:rate1m[1h]) / (240 * clamp_min(avg_over_time(shanraq:requests:rate1m[1h]), 10)) > 0.144000 and sum_over_time(shanraq:requests_slow:rate1m[5m]) / sum_over_time(shanraq:requests:rate1m[5m]) > 0.144000) or (sum_over_time(shanraq:requests_slow:rate1m[6h]) / (1440 * clamp_min(avg_over_time(shanraq:requests:rate1m[6h]), 10)) > 0.060000 and sum_over_time(shanraq:requests_slow:rate1m[30m]) / sum_over_time(shanraq:requests:rate1m[30m]) > 0.060000)) and sum_over_time(shanraq:requests_slow:rate1m[1m]) / sum_over_time(shanraq:requests:rate1m[1m]) > 0.060000) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlow", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -173,7 +176,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites|RequestsAreSlow", alertstate="firing"}[6h])
           or ((sum_over_time(shanraq:requests_slow:rate1m[24h]) / (5760 * clamp_min(avg_over_time(shanraq:requests:rate1m[24h]), 10)) > 0.030000 and sum_over_time(shanraq:requests_slow:rate1m[2h]) / sum_over_time(shanraq:requests:rate1m[2h]) > 0.030000) or (sum_over_time(shanraq:requests_slow:rate1m[72h]) / (17280 * clamp_min(avg_over_time(shanraq:requests:rate1m[72h]), 10)) > 0.010000 and sum_over_time(shanraq:requests_slow:rate1m[6h]) / sum_over_time(shanraq:requests:rate1m[6h]) > 0.010000)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreSlowNowAndThen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -187,7 +190,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (sum(rate(shanraq_api_requests_total{operation!="GET /readyz", code=~"429|resource_exhausted"}[5m])) / sum(rate(shanraq_api_requests_total{operation!="GET /readyz"}[5m])) > 0.01) and ignoring (alertname, alertstate, severity) ALERTS{alertname="RequestsAreRefused", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreRefused", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RequestsAreRefused", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -202,9 +205,9 @@ groups:
         expr: |-
           (shanraq_height + 1 < scalar(max(shanraq_height offset 1m)))
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (shanraq_height + 1 < scalar(max(shanraq_height offset 1m))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NodeBehind", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NodeBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NodeBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -215,7 +218,7 @@ groups:
       - alert: IndexBehind
         expr: |-
           (shanraq_index_lag_rows > 131072)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="IndexBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="IndexBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -229,7 +232,7 @@ groups:
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on () (shanraq:requests:rate1m{operations="book"} < 5)
           or (histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[5m]))) > 0.1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="JournalIsSlow", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="JournalIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="JournalIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -240,7 +243,7 @@ groups:
       - alert: CertificateEnds
         expr: |-
           (shanraq_certificate_end_timestamp_seconds - time() < 14 * 86400)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="CertificateEnds", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="CertificateEnds", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -251,7 +254,7 @@ groups:
       - alert: ErrorLogged
         expr: |-
           (increase(shanraq_log_lines_total{level="error"}[10m]) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ErrorLogged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ErrorLogged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -262,7 +265,7 @@ groups:
       - alert: VersionsDiffer
         expr: |-
           (count(count by (version, rules_known) (shanraq_build_info)) > 1)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="VersionsDiffer", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="VersionsDiffer", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -276,7 +279,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (max(shanraq_projection_lag_seconds) > 60) and ignoring (alertname, alertstate, severity) ALERTS{alertname="TablesAreOld", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="TablesAreOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="TablesAreOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -290,7 +293,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           or (sum(shanraq_projection_active) != 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NobodyMovesTheTables", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -304,7 +307,7 @@ groups:
       - alert: ArchiveBehind
         expr: |-
           (max(shanraq_archive_lag_seconds) > 900)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -315,7 +318,7 @@ groups:
       - alert: ArchiveWasRepaired
         expr: |-
           (sum(increase(shanraq_archive_repaired_blocks_total[1h]) > 0 or (shanraq_archive_repaired_blocks_total > 0 unless shanraq_archive_repaired_blocks_total offset 1h)))
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveWasRepaired", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveWasRepaired", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -326,7 +329,7 @@ groups:
       - alert: ArchiveKeepsFailing
         expr: |-
           (sum(increase(shanraq_archive_failures_total[30m])) > 0 unless max(shanraq_archive_lag_seconds) > 900)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveKeepsFailing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ArchiveKeepsFailing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 2h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -337,7 +340,7 @@ groups:
       - alert: RecoveryBundleIsOutdated
         expr: |-
           (max(shanraq_archive_bundle_missing_keys) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RecoveryBundleIsOutdated", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RecoveryBundleIsOutdated", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -348,7 +351,7 @@ groups:
       - alert: BackupIsOld
         expr: |-
           (time() - max(shanraq_archive_point_timestamp_seconds != 0) > 172800)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="BackupIsOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="BackupIsOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -359,7 +362,7 @@ groups:
       - alert: NoBackup
         expr: |-
           (max(shanraq_archive_point_timestamp_seconds) == 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NoBackup", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NoBackup", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 26h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -370,7 +373,7 @@ groups:
       - alert: DrillFailed
         expr: |-
           (shanraq_drill_failed > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillFailed", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillFailed", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -381,7 +384,7 @@ groups:
       - alert: DrillOverdue
         expr: |-
           (shanraq_drill_overdue_seconds > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillOverdue", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DrillOverdue", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 6h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -392,7 +395,7 @@ groups:
       - alert: PostgresLogNotArchived
         expr: |-
           (increase(pg_stat_archiver_failed_count[10m]) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresLogNotArchived", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresLogNotArchived", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -405,10 +408,10 @@ groups:
     rules:
       - alert: HostLost
         expr: |-
-          (max by (host) (up) < 1)
+          (max by (host) (up{host!=""}) < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          or (max by (host) (up) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostLost", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostLost", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or (max by (host) (up{host!=""}) < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostLost", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostLost", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -418,11 +421,11 @@ groups:
           cause_url: 'http://192.0.2.1:7482/alerts/HostLost?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ProcessDown
         expr: |-
-          (up < 1)
+          (up{host!=""} < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
-          or (up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessDown", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          unless on (host) last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s])
+          or (up{host!=""} < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessDown", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -434,9 +437,10 @@ groups:
         expr: |-
           (etcd_server_has_leader < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on () (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1)
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
+          unless on () (count((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1)) > 1)
           or (etcd_server_has_leader < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdWithoutLeader", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -447,7 +451,7 @@ groups:
       - alert: EtcdNearlyFull
         expr: |-
           (etcd_mvcc_db_total_size_in_bytes > 1.5e9)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="EtcdNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -459,10 +463,10 @@ groups:
         expr: |-
           (pg_up < 1)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) ALERTS{alertname="ProcessDown", job="patroni"}
           or (pg_up < 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresDown", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresDown", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -473,7 +477,7 @@ groups:
       - alert: PostgresSessionsRunOut
         expr: |-
           (sum by (host) (pg_stat_activity_count) > 160)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresSessionsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresSessionsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -484,7 +488,7 @@ groups:
       - alert: PostgresTransactionTooLong
         expr: |-
           (max by (host) (pg_stat_activity_max_tx_duration) > 21600)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresTransactionTooLong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresTransactionTooLong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -495,7 +499,7 @@ groups:
       - alert: TransactionIdsRunOut
         expr: |-
           (max by (host) (pg_transaction_ids_age) > 1e9)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="TransactionIdsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="TransactionIdsRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -506,7 +510,7 @@ groups:
       - alert: FilesRunOut
         expr: |-
           (process_open_fds > 0.8 * process_max_fds)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="FilesRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="FilesRunOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -517,7 +521,7 @@ groups:
       - alert: SqlReadersWait
         expr: |-
           (max by (host) (shanraq_pooler_wait_seconds) > 5)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="SqlReadersWait", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="SqlReadersWait", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -530,15 +534,15 @@ groups:
     rules:
       - alert: HostInterrupted
         expr: |-
-          (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1)
+          (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up{host!=""} > 0 unless on (job) up{job=~"patroni|postgres"}) > 1)
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s])
           unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
-          or (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostInterrupted", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up{host!=""} > 0 unless on (job) up{job=~"patroni|postgres"}) > 1) and ignoring (alertname, alertstate, severity) ALERTS{alertname="HostInterrupted", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="HostInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -552,11 +556,11 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) (ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted"} or last_over_time(ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted", alertstate="firing"}[90s]))
           unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
           or ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresInterrupted", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -566,18 +570,18 @@ groups:
           cause_url: 'http://192.0.2.1:7482/alerts/PostgresInterrupted?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: ProcessInterrupted
         expr: |-
-          (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0)
+          (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up{host!=""} > 0)
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
-          unless on (host) (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0 unless on (job) up{job=~"patroni|postgres"}) > 1 or (ALERTS{alertname=~"HostInterrupted"} or last_over_time(ALERTS{alertname=~"HostInterrupted", alertstate="firing"}[90s])))
+          unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on (host) (count by (host) (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up{host!=""} > 0 unless on (job) up{job=~"patroni|postgres"}) > 1 or (ALERTS{alertname=~"HostInterrupted"} or last_over_time(ALERTS{alertname=~"HostInterrupted", alertstate="firing"}[90s])))
           unless on (host, job) (ALERTS{alertname=~"ProcessDown"} or last_over_time(ALERTS{alertname=~"ProcessDown", alertstate="firing"}[90s]))
           unless on (host, job) (up{job=~"node"} and on () (ALERTS{alertname=~"PrimaryChanged|WriterChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|WriterChanged", alertstate="firing"}[90s])))
           unless on (host, job) (up{job=~"patroni|postgres|projection"} and on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s])))
           unless on (host, job) (up{job=~"node|patroni|postgres"} and on (host) (ALERTS{alertname=~"PostgresInterrupted|PostgresDown"} or last_over_time(ALERTS{alertname=~"PostgresInterrupted|PostgresDown", alertstate="firing"}[90s])))
-          or (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessInterrupted", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or (count by (host, job) (min_over_time(up[1m]) < 1 or {__name__=~"((haproxy|patroni)_)?process_start_time_seconds"} - min_over_time({__name__=~"((haproxy|patroni)_)?process_start_time_seconds"}[1m]) > 3) and on (host, job) up{host!=""} > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="ProcessInterrupted", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ProcessInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -592,9 +596,9 @@ groups:
         expr: |-
           (count(shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h])))
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (count(shanraq_member_round_trip_seconds > 0.01 and shanraq_member_round_trip_seconds > 3 * quantile_over_time(0.5, shanraq_member_round_trip_seconds[1h]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkIsSlow", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkIsSlow", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -606,9 +610,9 @@ groups:
         expr: |-
           (count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01))
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
+          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           or (count(rate(node_netstat_Tcp_RetransSegs[20s]) / rate(node_netstat_Tcp_OutSegs[20s]) > 0.01)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NetworkLosesPackets", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: notice }
@@ -619,7 +623,7 @@ groups:
       - alert: ClockIsFarOff
         expr: |-
           (abs(node_time_seconds - timestamp(node_time_seconds)) > 5 or abs(shanraq_clock_timestamp_seconds - timestamp(shanraq_clock_timestamp_seconds)) > 5)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsFarOff", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsFarOff", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -630,7 +634,7 @@ groups:
       - alert: DiskFillsUp
         expr: |-
           (node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.2)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskFillsUp", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskFillsUp", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10s
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -641,7 +645,7 @@ groups:
       - alert: DiskNearlyFull
         expr: |-
           (node_filesystem_avail_bytes / node_filesystem_size_bytes < 0.05 and node_filesystem_avail_bytes < 10e9)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="DiskNearlyFull", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -652,7 +656,7 @@ groups:
       - alert: ClockIsWrong
         expr: |-
           (abs(node_timex_offset_seconds) > 0.1 or abs(min_over_time((node_time_seconds - timestamp(node_time_seconds))[2m:15s])) > 0.1)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ClockIsWrong", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -663,7 +667,7 @@ groups:
       - alert: MemoryRunsOut
         expr: |-
           (node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="MemoryRunsOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="MemoryRunsOut", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -677,7 +681,7 @@ groups:
       - alert: Heartbeat
         expr: |-
           (vector(1))
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="Heartbeat", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="Heartbeat", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 0s
         keep_firing_for: 20s
         labels: { severity: heartbeat }
@@ -688,7 +692,7 @@ groups:
       - alert: AlertsAreNotDelivered
         expr: |-
           (rate(alertmanager_notifications_failed_total[2m]) > 0 or rate(prometheus_notifications_dropped_total[2m]) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="AlertsAreNotDelivered", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AlertsAreNotDelivered", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 3m
         keep_firing_for: 20s
         labels: { severity: page }
@@ -696,10 +700,21 @@ groups:
           summary: 'Alerts of {{ $labels.host }} do not reach people'
           runbook_url: "docs/runbooks/monitor.md"
           cause_url: 'http://192.0.2.1:7482/alerts/AlertsAreNotDelivered?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
+      - alert: ConfigurationWasRejected
+        expr: |-
+          (alertmanager_config_last_reload_successful < 1 or prometheus_config_last_reload_successful < 1)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ConfigurationWasRejected", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 1m
+        keep_firing_for: 20s
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.job }} of {{ $labels.host }} rejected its configuration. It runs with the previous one, and cannot start again'
+          runbook_url: "docs/runbooks/monitor.md"
+          cause_url: 'http://192.0.2.1:7482/alerts/ConfigurationWasRejected?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}'
       - alert: RulesFail
         expr: |-
           (rate(prometheus_rule_evaluation_failures_total[5m]) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="RulesFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="RulesFail", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -713,7 +728,7 @@ groups:
       - alert: FullWithin30Days
         expr: |-
           (shanraq:capacity:days_left < 30)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="FullWithin30Days", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="FullWithin30Days", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 6h
         keep_firing_for: 20s
         labels: { severity: ticket }
@@ -724,7 +739,7 @@ groups:
       - alert: UnusualActivity
         expr: |-
           (max by (figure) (shanraq_baseline_unusual) > 0)
-          or max without (alertname, alertstate, severity) (ALERTS{alertname="UnusualActivity", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy"}) < 1))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="UnusualActivity", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15m
         keep_firing_for: 20s
         labels: { severity: ticket }

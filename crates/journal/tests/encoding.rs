@@ -424,11 +424,13 @@ fn the_third_version_of_the_format_stands() {
             at: 0,
         },
     ];
-    let draft = drafted(&[Entry {
+    let mut draft = Draft::new();
+    draft.set_rules_version(3);
+    draft.push_entry(&Entry {
         timestamp: TimestampNs(3_000),
         command: Command::Access(access::Command { actor: 7, changes }),
         results: Results::Access(ChangeResult::LastAdministrator),
-    }]);
+    });
     let block = sealed_and_opened(&draft).unwrap();
     assert_eq!(block.rules_version, 3);
     assert_eq!(hex(draft.body()), include_str!("golden/body-3.hex").trim());
@@ -445,10 +447,10 @@ fn an_epoch_block_under_later_rules_is_read_by_programs_that_do_not_know_them() 
     };
     let mut epoch = Draft::new();
     epoch.push(TimestampNs(5), &Command::BeginEpoch, &Outcome::default());
-    assert_eq!(version(&epoch), (1, 3));
+    assert_eq!(version(&epoch), (1, 4));
     let (command, outcome) = request(7, 1);
     epoch.push(TimestampNs(6), &command, &outcome);
-    assert_eq!(version(&epoch), (3, 3));
+    assert_eq!(version(&epoch), (3, 4));
     let mut second = Draft::new();
     second.set_rules_version(2);
     second.push(TimestampNs(6), &command, &outcome);

@@ -7,13 +7,13 @@ use crate::ids::AccountKind;
 use crate::mapping::{Currency, Mapping, NamedBank};
 use crate::model::{Agent, Batch, NamedAccount, Payment, Reason};
 use crate::plan::Planned;
-use crate::port::LedgerPort;
+use crate::port::{LedgerPort, StoredTransfer};
 use crate::{AccountRef, PaymentsError, parse_bic};
 use ledger::AccountId;
 use std::collections::HashMap;
 
-/// This many of an account's latest transfers are searched for its branch.
-const TRANSFERS_READ: usize = 16;
+/// An account's latest transfers are searched for its branch: first a few, then many.
+const TRANSFERS_READ: [usize; 2] = [16, ledger::EVENTS_PER_REQUEST_MAX];
 
 /// A branch is named by a member id, such as a sort code, or by a BIC of 11 characters. Only names of the same kind are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -22,7 +22,7 @@ enum Kind {
     Bic,
 }
 
-fn names(agent: &Agent) -> impl Iterator<Item = (Kind, String)> {
+fn names(agent: &Agent) -> impl Iterator<Item = (Kind, String)> + use<> {
     let digits = |id: &String| {
         id.chars()
             .filter(|c| c.is_alphanumeric())
@@ -35,6 +35,31 @@ fn names(agent: &Agent) -> impl Iterator<Item = (Kind, String)> {
         .filter(|bic| bic.len() == 11 && !bic.ends_with("XXX"));
     let member_id = agent.member_id.as_ref().map(|id| (Kind::MemberId, digits(id)));
     member_id.into_iter().chain(bic.map(|bic| (Kind::Bic, bic)))
+}
+
+/// The branches that a transfer's metadata names for its two accounts.
+fn recorded(stored: &StoredTransfer) -> Vec<((AccountId, Kind), String)> {
+    let fields = stored.fields();
+    let sides = [
+        ("debtor", stored.transfer.debit_account_id),
+        ("creditor", stored.transfer.credit_account_id),
+    ];
+    let branches = sides.into_iter().flat_map(|(side, account)| {
+        let text = |name: &str| fields[format!("{side}_{name}")].as_str().map(str::to_owned);
+        let agent = match text("agent") {
+            Some(bic) if parse_bic(&bic).is_ok() => Agent {
+                bic: Some(bic),
+                member_id: text("member_id"),
+                ..Agent::default()
+            },
+            member_id => Agent {
+                member_id,
+                ..Agent::default()
+            },
+        };
+        names(&agent).map(move |(kind, branch)| ((account, kind), branch))
+    });
+    branches.collect()
 }
 
 enum Owner {
@@ -91,33 +116,29 @@ impl Branches {
     }
 
     pub(crate) fn read_history(&mut self, port: &mut dyn LedgerPort) -> Result<(), PaymentsError> {
-        for ((account, kind), owner) in &mut self.0 {
-            let recorded = port
-                .latest_transfers(*account, TRANSFERS_READ)?
-                .into_iter()
-                .find_map(|stored| {
-                    let side = if stored.transfer.debit_account_id == *account {
-                        "debtor"
-                    } else {
-                        "creditor"
-                    };
-                    let fields = stored.fields();
-                    let text = |name: &str| fields[format!("{side}_{name}")].as_str().map(str::to_owned);
-                    let agent = match text("agent") {
-                        Some(bic) if parse_bic(&bic).is_ok() => Agent {
-                            bic: Some(bic),
-                            member_id: text("member_id"),
-                            ..Agent::default()
-                        },
-                        member_id => Agent {
-                            member_id,
-                            ..Agent::default()
-                        },
-                    };
-                    names(&agent).find(|(other, _)| other == kind)
-                });
-            if let Some((_, branch)) = recorded {
-                *owner = Owner::Recorded(branch);
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        port.scheduled(None, &mut |stored| {
+            for (key, branch) in recorded(&stored) {
+                self.0
+                    .entry(key)
+                    .and_modify(|owner| *owner = Owner::Recorded(branch));
+            }
+        })?;
+        for (key, owner) in self
+            .0
+            .iter_mut()
+            .filter(|(_, owner)| !matches!(owner, Owner::Recorded(_)))
+        {
+            for limit in TRANSFERS_READ {
+                let latest = port.latest_transfers(key.0, limit)?;
+                if let Some((_, branch)) = latest.iter().flat_map(recorded).find(|(other, _)| other == key) {
+                    *owner = Owner::Recorded(branch);
+                }
+                if latest.len() < limit || matches!(owner, Owner::Recorded(_)) {
+                    break;
+                }
             }
         }
         Ok(())

@@ -17,8 +17,8 @@ type Payments = Sorter<WORDS>;
 pub(crate) struct Comparison {
     rows: Payments,
     transfers: Payments,
-    /// Reference, day, content and position of every row.
-    row_references: Sorter<4>,
+    /// Reference, day, content, its parts and the position of every row.
+    row_references: Sorter<5>,
 }
 
 impl Comparison {
@@ -35,7 +35,7 @@ impl Comparison {
         self.rows.push(row.to_words(Some(Evidence::Name)));
         for reference in row.references.into_iter().filter(|key| *key != 0) {
             self.row_references
-                .push([reference, row.when.to_word(), row.content, row.row]);
+                .push([reference, row.when.to_word(), row.content, row.parts, row.row]);
         }
     }
 
@@ -66,6 +66,7 @@ impl Comparison {
                             reference,
                             transfer.when.to_word(),
                             transfer.content,
+                            transfer.parts,
                             high,
                             low,
                             at,
@@ -133,39 +134,62 @@ fn pair_by_day(
     Ok(())
 }
 
-/// Finds rows that have a transfer's reference and day, but not its content. A reference that several rows or several transfers of
-/// that day share identifies nothing.
+/// The rows of one day that have one reference, and the transfers that have it too.
+#[derive(Default)]
+struct Referenced {
+    rows: u64,
+    transfers: u64,
+    /// Of the first row.
+    row: u64,
+    content: u64,
+    parts: u64,
+    /// The first transfer with other content, and the first that has the row's creditor or amount.
+    differing: Option<Counterpart>,
+    similar: Option<Counterpart>,
+    is_paid: bool,
+}
+
+/// Finds rows that have a transfer's reference and day, but not its content. A reference that several rows of that day share identifies
+/// nothing. If several transfers share it, one of them must also have the row's creditor or amount.
 fn find_changed(
-    rows: Sorter<4>,
-    transfers: Sorter<6>,
+    rows: Sorter<5>,
+    transfers: Sorter<7>,
     calendar: &Calendar,
     findings: &mut Findings,
 ) -> io::Result<()> {
     let (rows, transfers) = (rows.finish()?, transfers.finish()?);
     let (mut rows, mut transfers) = (rows.read()?, transfers.read()?);
-    while let Some(&[reference, ..]) = transfers.peek() {
-        let mut paid: BTreeMap<When, (u64, u64, Counterpart)> = BTreeMap::new();
-        while let Some([_, when, content, high, low, at]) = transfers.next_of(reference)? {
-            paid.entry(When::from_word(when))
-                .or_insert((0, content, Counterpart::from_words([high, low, at])))
-                .0 += 1;
+    while let Some(&[reference, ..]) = rows.peek() {
+        let mut days: BTreeMap<When, Referenced> = BTreeMap::new();
+        while let Some([_, when, content, parts, row]) = rows.next_of(reference)? {
+            days.entry(When::from_word(when))
+                .or_insert(Referenced {
+                    row,
+                    content,
+                    parts,
+                    ..Referenced::default()
+                })
+                .rows += 1;
         }
-        let mut in_file: BTreeMap<When, (u64, u64, u64)> = BTreeMap::new();
-        while let Some([_, when, content, row]) = rows.next_of(reference)? {
-            in_file
-                .entry(When::from_word(when))
-                .or_insert((0, content, row))
-                .0 += 1;
-        }
-        for (when, (count, content, row)) in in_file {
-            let mut same_day = paid
-                .iter()
-                .filter(|(other, _)| other.matches(when, calendar))
-                .map(|(_, paid)| *paid);
-            if let (1, Some((1, paid_content, transfer)), None) = (count, same_day.next(), same_day.next())
-                && paid_content != content
+        days.retain(|_, day| day.rows == 1);
+        while let Some([_, when, content, parts, high, low, at]) = transfers.next_of(reference)? {
+            let transfer = Some(Counterpart::from_words([high, low, at]));
+            for (_, day) in days
+                .iter_mut()
+                .filter(|(other, _)| other.matches(When::from_word(when), calendar))
             {
-                findings.relate(row, Relation::Changed, transfer);
+                let difference = day.parts ^ parts;
+                day.transfers += 1;
+                day.is_paid |= day.content == content;
+                day.differing = day.differing.or(transfer);
+                day.similar = day
+                    .similar
+                    .or(transfer.filter(|_| difference >> 32 == 0 || difference << 32 == 0));
+            }
+        }
+        for day in days.values().filter(|day| !day.is_paid) {
+            if let Some(transfer) = day.similar.or(day.differing.filter(|_| day.transfers == 1)) {
+                findings.relate(day.row, Relation::Changed, transfer);
             }
         }
     }

@@ -60,7 +60,11 @@ impl RowFindings {
         let mut findings = Self::default();
         while let Some([_, kind, a, b, c]) = reader.next_of(row)? {
             if kind == FREE_ID {
-                let obstacles = [Obstacle::Cancelled, Obstacle::RefusedByFirstRelease];
+                let obstacles = [
+                    Obstacle::Cancelled,
+                    Obstacle::RefusedByFirstRelease,
+                    Obstacle::OtherEndToEndId,
+                ];
                 findings.free = FreeId {
                     attempt: a as u32,
                     obstacle: obstacles.get(b as usize).copied(),

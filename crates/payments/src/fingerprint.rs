@@ -1,7 +1,7 @@
 //! A payment reduced to a few hashes, the form in which millions of them are sorted and compared.
 
 use crate::calendar::{Calendar, Day};
-use crate::identity::{Facts, References, hash};
+use crate::identity::{Facts, References, hash, without_leading_zeros};
 use ledger::{TimestampNs, TransferId};
 
 /// A transfer of the ledger that a row is matched with.
@@ -71,11 +71,13 @@ pub(crate) enum Evidence {
 }
 
 /// How many words a sorted fingerprint has.
-pub(crate) const WORDS: usize = 14;
+pub(crate) const WORDS: usize = 15;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fingerprint {
     pub(crate) content: u64,
+    /// A hash of the creditor in one half, and of the amount in the other.
+    pub(crate) parts: u64,
     pub(crate) when: When,
     /// One key for each kind of [`Evidence`].
     keys: [u64; 3],
@@ -85,14 +87,6 @@ pub(crate) struct Fingerprint {
     pub(crate) row: u64,
     /// Of a transfer, the transfer itself. Of a row, the transfer that stands under its own id, if any.
     pub(crate) transfer: Counterpart,
-}
-
-/// A spreadsheet turns `0001` into `1`.
-fn without_leading_zeros(id: &str) -> &str {
-    match id.trim_start_matches('0') {
-        "" => &id[..id.len().min(1)],
-        rest => rest,
-    }
 }
 
 impl Fingerprint {
@@ -110,7 +104,11 @@ impl Fingerprint {
             [batch, instruction, end_to_end].map(|id| without_leading_zeros(id));
         let when = When {
             is_undated: facts.date.is_none(),
-            day: facts.day(),
+            day: if facts.is_recent_message(calendar) {
+                undated
+            } else {
+                facts.day()
+            },
         };
         let day = if when.is_undated && calendar.is_near(when.day, undated) {
             undated
@@ -121,7 +119,7 @@ impl Fingerprint {
         let base = (content, when.is_undated, day);
         let (text, no_text) = (facts.text.as_str(), "");
         let name = match message {
-            None => [batch, instruction, "", ""],
+            None => [batch, instruction, end_to_end, ""],
             Some(_) => [batch, instruction, end_to_end, uetr],
         };
         let reference = |scope: &str, id: &str| match id {
@@ -147,6 +145,7 @@ impl Fingerprint {
         }
         Self {
             content,
+            parts: hash(&facts.content.creditor) << 32 | hash(&facts.content.amount) >> 32,
             when,
             keys: [
                 hash(&(base, message, name, if when.is_undated { text } else { no_text })),
@@ -181,13 +180,31 @@ impl Fingerprint {
             r0,
             r1,
             r2,
+            self.parts,
         ]
     }
 
     pub(crate) fn from_words(words: [u64; WORDS]) -> Self {
-        let [content, _, _, row, high, low, at, when, k0, k1, k2, r0, r1, r2] = words;
+        let [
+            content,
+            _,
+            _,
+            row,
+            high,
+            low,
+            at,
+            when,
+            k0,
+            k1,
+            k2,
+            r0,
+            r1,
+            r2,
+            parts,
+        ] = words;
         Self {
             content,
+            parts,
             when: When::from_word(when),
             keys: [k0, k1, k2],
             references: [r0, r1, r2],

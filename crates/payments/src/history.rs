@@ -48,10 +48,10 @@ pub(crate) fn read(
         let Some(facts) = Facts::of_stored(mapping, calendar, &stored).filter(|_| !moves_nothing) else {
             return;
         };
-        let (ledger, day) = (stored.transfer.ledger, facts.day().0);
+        let mut fingerprint = Fingerprint::new(&facts, stored.transfer.id, outline.undated, calendar);
+        let (ledger, day) = (stored.transfer.ledger, fingerprint.when.day.0);
         let near = (ledger, Day(day.saturating_sub(calendar.window)))..=(ledger, Day(day + calendar.window));
         if days.range(near).next().is_some() {
-            let mut fingerprint = Fingerprint::new(&facts, stored.transfer.id, outline.undated, calendar);
             fingerprint.transfer = Counterpart {
                 id: stored.transfer.id,
                 at: stored.transfer.timestamp,

@@ -26,18 +26,37 @@ pub(crate) fn hash(value: &impl Hash) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Content {
     pub(crate) debtor: AccountId,
-    creditor: AccountId,
-    amount: Amount,
+    pub(crate) creditor: AccountId,
+    pub(crate) amount: Amount,
     ledger: LedgerId,
 }
 
-fn party(account: Option<&AccountRef>, proxy: Option<&str>, currency: &Currency) -> Option<AccountId> {
-    let by_proxy = || AccountRef::Other {
-        scheme: "shanraq:proxy".to_owned(),
-        id: proxy.unwrap_or("").to_owned(),
-    };
+fn party(
+    mapping: &Mapping,
+    account: Option<&AccountRef>,
+    proxy: Option<&str>,
+    currency: &Currency,
+) -> Option<AccountId> {
     let id = |account: &AccountRef| ids::account_id(AccountKind::Own, account, &currency.code);
-    account.map(id).or_else(|| proxy.map(|_| id(&by_proxy())))
+    let of_scheme = |scheme: &str, id: String| AccountRef::Other {
+        scheme: scheme.to_owned(),
+        id,
+    };
+    Some(match account {
+        // Programs write another bank's account numbers with various schemes, separators and leading zeros.
+        Some(account @ AccountRef::Other { id: number, .. }) if !mapping.is_own(account) => {
+            let number = number
+                .chars()
+                .filter(|c| c.is_alphanumeric())
+                .skip_while(|c| *c == '0');
+            id(&of_scheme(
+                "shanraq:foreign",
+                number.flat_map(char::to_uppercase).collect(),
+            ))
+        }
+        Some(account) => id(account),
+        None => id(&of_scheme("shanraq:proxy", proxy?.to_owned())),
+    })
 }
 
 /// How the payer names a payment. A missing part is empty.
@@ -51,6 +70,14 @@ pub(crate) struct References {
     pub(crate) uetr: String,
 }
 
+/// A spreadsheet turns `0001` into `1`.
+pub(crate) fn without_leading_zeros(id: &str) -> &str {
+    match id.trim_start_matches('0') {
+        "" => &id[..id.len().min(1)],
+        rest => rest,
+    }
+}
+
 fn reference(text: Option<&str>) -> String {
     plan::provided(text).unwrap_or("").to_owned()
 }
@@ -59,7 +86,7 @@ fn reference(text: Option<&str>) -> String {
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
     pub(crate) content: Content,
-    /// The execution date, at the bank.
+    /// The execution date as it is written, so that it does not depend on the mapping's time zone.
     pub(crate) date: Option<Date>,
     /// The day on which the file of an undated payment was created, if it says so.
     pub(crate) created: Option<Date>,
@@ -80,6 +107,7 @@ impl Facts {
         let currency = mapping.currency(payment.currency.as_deref()?)?;
         let party = |named: &NamedAccount| {
             party(
+                mapping,
                 named.account.as_ref(),
                 named.proxy.as_ref().map(|proxy| proxy.id.as_str()),
                 currency,
@@ -87,8 +115,8 @@ impl Facts {
         };
         let date = batch
             .execution_date
-            .and_then(|stated| calendar.due(stated))
-            .map(|due| due.date);
+            .map(|stated| stated.date)
+            .filter(|date| *date != AT_ONCE);
         Some(Self {
             content: Content {
                 debtor: party(&batch.debtor_account)?,
@@ -122,9 +150,9 @@ impl Facts {
         let proxy = fields["creditor_proxy"]["id"].as_str();
         Some(Self {
             content: Content {
-                debtor: party(account("debtor_account").as_ref(), None, currency)
+                debtor: party(mapping, account("debtor_account").as_ref(), None, currency)
                     .unwrap_or(transfer.debit_account_id),
-                creditor: party(account("creditor_account").as_ref(), proxy, currency)
+                creditor: party(mapping, account("creditor_account").as_ref(), proxy, currency)
                     .unwrap_or(transfer.credit_account_id),
                 amount: transfer.amount,
                 ledger: transfer.ledger,
@@ -165,14 +193,22 @@ impl Facts {
         } else {
             *text == self.text
         };
-        let has_same_date = match self.date {
-            // Releases up to `3974bf1` stored the date of an execution time as it was written.
-            Some(date) => Some(date) == row.facts.date || as_number(date) == row.stated_day,
-            None => {
-                row.facts.date.is_none() && has_same_text && !self.is_of_another_run(&row.facts, calendar)
-            }
-        };
-        self.content == row.facts.content && has_same_date
+        let is_same_run = has_same_text && !self.is_of_another_run(&row.facts, calendar);
+        self.content == row.facts.content
+            && self.date == row.facts.date
+            && (self.date.is_some() || is_same_run)
+    }
+
+    /// Whether both have an `EndToEndId`, and these differ.
+    pub(crate) fn has_other_end_to_end_id(&self, other: &Self) -> bool {
+        let [one, other] = [self, other].map(|facts| without_leading_zeros(&facts.references.end_to_end));
+        !one.is_empty() && !other.is_empty() && one != other
+    }
+
+    /// Whether it came in a message whose creation time is unknown, and was booked so recently that it may be the file at hand.
+    pub(crate) fn is_recent_message(&self, calendar: &Calendar) -> bool {
+        let is_unknown = self.date.is_none() && self.created.is_none() && self.references.message.is_some();
+        is_unknown && calendar.is_near(self.day(), Day::of(calendar.today()))
     }
 }
 

@@ -137,7 +137,7 @@ impl Mapping {
     }
 
     /// All currencies, by code.
-    pub fn currencies(&self) -> impl Iterator<Item = &Currency> {
+    pub fn currencies(&self) -> impl Iterator<Item = &Currency> + Clone {
         self.currencies.values()
     }
 

@@ -85,8 +85,9 @@ impl Builder {
             .as_ref()
             .filter(|_| creditor.account.is_none())
             .map(|proxy| &proxy.id);
-        let day = due.and(batch.execution_date).map(|stated| stated.date);
-        let text = due.is_none().then_some(&payment.remittance);
+        // The ranks enter ids, so the date that means "at once" counts as a date here, as it did in earlier releases.
+        let day = batch.execution_date.map(|stated| stated.date);
+        let text = day.is_none().then_some(&payment.remittance);
         let name = hash(&plan::name_of(is_table, batch, payment, *index));
         let whole = hash(&(
             name,
@@ -115,7 +116,9 @@ impl Builder {
                 .unwrap_or_default();
             self.locks
                 .insert((crate::ids::file_reference("lock", &debtor) % LOCKS) as u16);
-            let day = due.map_or(UNDATED, |due| Day::of(due.date).0.into());
+            let day = due
+                .and(batch.execution_date)
+                .map_or(UNDATED, |stated| Day::of(stated.date).0.into());
             self.debits.push([
                 (account.0 >> 64) as u64,
                 account.0 as u64,

@@ -17,6 +17,8 @@ pub(crate) enum Obstacle {
     Cancelled,
     /// Version 0.1.0 refused it, and told the payer to send it under another reference.
     RefusedByFirstRelease,
+    /// Its id holds an equal payment, which has another `EndToEndId`.
+    OtherEndToEndId,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -102,14 +104,17 @@ impl Known {
         let facts = |id| Facts::of_stored(context.mapping, calendar, self.transfers.get(&id)?);
         let stored = |id, at, is_scheduled| Ok(Resolution::Stored(Counterpart { id, at, is_scheduled }));
         let first = (identity.number == 0).then_some(identity.first);
+        let mut free = FreeId::default();
         for id in first.into_iter().chain(identity.released_id()) {
             if let IdState::Applied(at) = self.state(id)?
-                && facts(id).is_some_and(|facts| facts.is(identity, calendar))
+                && let Some(facts) = facts(id).filter(|facts| facts.is(identity, calendar))
             {
-                return stored(id, at, false);
+                if !facts.has_other_end_to_end_id(&identity.facts) {
+                    return stored(id, at, false);
+                }
+                free.obstacle = Some(Obstacle::OtherEndToEndId);
             }
         }
-        let mut free = FreeId::default();
         let first_state = self.state(identity.first)?;
         match first_state {
             IdState::Failed(reason) if identity.may_take_first => {
@@ -127,6 +132,11 @@ impl Known {
             match self.state(id)? {
                 IdState::Applied(_)
                     if facts(id).is_some_and(|facts| facts.is_of_another_run(&identity.facts, calendar)) => {}
+                IdState::Applied(_)
+                    if facts(id).is_some_and(|facts| facts.has_other_end_to_end_id(&identity.facts)) =>
+                {
+                    free.obstacle = Some(Obstacle::OtherEndToEndId);
+                }
                 IdState::Applied(at) => return stored(id, at, false),
                 IdState::Scheduled(at) => return stored(id, at, true),
                 IdState::Failed(reason) => free.obstacle = self.obstacle(id, reason)?,

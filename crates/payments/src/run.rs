@@ -3,6 +3,7 @@
 use crate::PaymentsError;
 use crate::accounts::{Accounts, Opener};
 use crate::booking::{Booking, Sending};
+use crate::calendar::Day;
 use crate::findings::RowFindings;
 use crate::fingerprint::Counterpart;
 use crate::import::{Context, ImportFailure, LaterPayments, Tell, describe_ledger};
@@ -36,6 +37,8 @@ pub(crate) struct Run<'a> {
     alike: Count,
     renamed: Count,
     repeated: Count,
+    /// Undated rows that were paid before the window began. They may be a new run that reuses its ids.
+    old: Count,
 }
 
 /// A number of rows, and the line of the first.
@@ -78,6 +81,9 @@ fn suspicion_of(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
         (Some(Obstacle::Cancelled), ..) => {
             (SuspicionKind::Cancelled, "was scheduled and then cancelled; to pay it after all, confirm it or give it a new reference".to_owned())
         }
+        (Some(Obstacle::OtherEndToEndId), ..) => {
+            (SuspicionKind::Duplicate, "a payment with the same id, debtor, creditor, amount and day was booked under another end-to-end id".to_owned())
+        }
         (_, Some(transfer), _) => {
             (SuspicionKind::Duplicate, format!("debtor, creditor, amount and day are those of {}", described(transfer)))
         }
@@ -116,6 +122,7 @@ impl<'a> Run<'a> {
             alike: Count::default(),
             renamed: Count::default(),
             repeated: Count::default(),
+            old: Count::default(),
         }
     }
 
@@ -155,6 +162,10 @@ impl<'a> Run<'a> {
             Ok(())
         })?;
         let notes = [
+            self.old.note(
+                "undated payments were paid some time ago under the same ids and texts, and were not paid again (a new run needs a new \
+                 batch_id or an execution_date)",
+            ),
             self.alike.note("payments are the same in everything as one before them in the file, and were made as well"),
             self.renamed.note("payments have a reference that another payment had before, and were made as payments of their own"),
             self.repeated.note(
@@ -175,7 +186,7 @@ impl<'a> Run<'a> {
     }
 
     /// Settles the row, unless it is to be sent to the ledger.
-    fn decide(&self, row: &mut Row, findings: &RowFindings) {
+    fn decide(&mut self, row: &mut Row, findings: &RowFindings) {
         let Context {
             mapping,
             options,
@@ -184,6 +195,12 @@ impl<'a> Run<'a> {
         let Some(open) = &row.open else { return };
         let later = open.later;
         if let Some(transfer) = findings.same {
+            let (facts, booked) = (
+                &open.identity.facts,
+                Day::of(calendar.date_at(timestamp(transfer.at))),
+            );
+            let is_old = facts.date.or(facts.created).is_none() && !calendar.is_near(booked, facts.day());
+            self.old.add_if(is_old, row.payment.line);
             return settle_as_stored(self.context, row, transfer);
         }
         if let Some((path, reason, text)) =
@@ -204,7 +221,10 @@ impl<'a> Run<'a> {
                 .iter()
                 .any(|it| it.covers(self.outline.code, row.number, kind));
             let only_warns = mapping.repeated() == Repeated::Warn && !options.refuse_duplicates;
-            let is_tolerated = only_warns && kind == SuspicionKind::Duplicate && findings.changed.is_none();
+            let is_tolerated = only_warns
+                && kind == SuspicionKind::Duplicate
+                && findings.changed.is_none()
+                && findings.free.obstacle != Some(Obstacle::OtherEndToEndId);
             row.suspicion = Some(Suspicion {
                 kind,
                 text: text.clone(),

@@ -257,7 +257,7 @@ fn next_months_file_is_numbered_like_this_months() {
         ("", "January", "0.10", "ACSC"),
         ("", "February", "0.10", "ACSC"),
         ("", "January", "0.10", "again"),
-        ("", "January", "0.20", "ACSC"),
+        ("", "January", "0.20", "AM05"),
     ] {
         assert_eq!(import(date, text, amount), expected, "{date} {text} {amount}");
     }

@@ -237,7 +237,12 @@ fn one_account_number_at_two_branches_is_refused() {
     };
     let mut bank = Bank::new("warn");
     assert_eq!(bank.import(&to_branch("A", &["200001", "200002"])), "AC03 AC03");
-    assert_eq!(bank.import(&to_branch("B", &["200001"])), "ACSC");
+    assert_eq!(
+        bank.import(&to_branch("B", &["200001"]).replace("<Dt>2026-11-22", "<Dt>2026-12-01")),
+        "2026-12-01"
+    );
+    assert_eq!(bank.import(&to_branch("C", &["200002"])), "AC03");
+    bank.port.pass_to("2026-12-01T06:00Z");
     assert_eq!(bank.import(&to_branch("C", &["200002", "20-00-01"])), "AC03 ACSC");
     bank.mapping = Mapping::parse(
         &support::MAPPING.replace("[bank]\n", "[bank]\nunique_account_numbers = true\n"),
@@ -256,6 +261,8 @@ fn a_total_must_equal_the_rows_that_it_can_stand_for() {
         ("1 2 =3 4 =4 =7", true),
         ("=7 =3 1 2 =4 4", true),
         ("1 =1 2 =2 =3 4 =4 8 =8 =12 =15", true),
+        ("=3 1 2 =3 3", true),
+        ("1 2 =3 4", false),
         ("1 2 =4", false),
         ("1 2 =2", false),
         ("1 2 =3 4 =4 =8", false),
@@ -318,4 +325,79 @@ fn opening_balances_are_read_as_a_spreadsheet_saves_them() {
     };
     assert_eq!(import("€101.50"), (Ok(()), 6));
     assert_eq!(import("€101.00"), (Err("PAY-0005"), 0));
+}
+
+#[test]
+fn a_total_is_found_wherever_people_put_it() {
+    let row = format!("1,{OVERDRAWN},{},60.00,EUR,,\n", own(1));
+    let with_debtor = format!("Total,{OVERDRAWN},,#");
+    for total in [
+        "Total,,,#,EUR",
+        "Total,-,-,#,EUR",
+        "TOTAL,#",
+        "Total: # EUR",
+        "Total,,,,,,#",
+        &with_debtor,
+    ] {
+        for (amount, expected) in [("60.00", "ACSC"), ("6.00", "AM10")] {
+            let total = total.replace('#', amount);
+            assert_eq!(
+                Bank::new("refuse").import(&format!("{HEADER}{row}{total}\n")),
+                expected,
+                "{total}"
+            );
+            if !total.contains('-') {
+                assert_eq!(
+                    Bank::new("refuse").import(&format!("Payroll,,,2026\n{total}\n{HEADER}{row}")),
+                    expected,
+                    "{total} above"
+                );
+            }
+        }
+    }
+    assert_eq!(
+        Bank::new("refuse").import(&format!("Total payroll 2026\n{HEADER}{row}Total payments: 1\n")),
+        "ACSC"
+    );
+}
+
+#[test]
+fn another_time_zone_in_the_mapping_hides_no_match() {
+    let mut bank = Bank::new("refuse");
+    assert_eq!(bank.csv("2026-11-20T19:30:00Z", &[("A", 1, 10, "")]), "ACSC");
+    bank.mapping = Mapping::parse(
+        &format!("{}\n[payments]\nrepeated = \"refuse\"\n", support::MAPPING),
+        "mapping.toml",
+    )
+    .unwrap();
+    assert_eq!(bank.csv("2026-11-20T19:30:00Z", &[("A", 1, 10, "")]), "again");
+    assert_eq!(bank.csv("2026-11-20", &[("B", 1, 10, "")]), "AM05");
+}
+
+#[test]
+fn a_row_with_another_end_to_end_id_is_not_reported_as_paid() {
+    let csv = |invoice: &str| {
+        format!(
+            "payment_id,debtor_account,creditor_account,amount,currency,end_to_end_id\n1,{OVERDRAWN},{},5,EUR,{invoice}\n",
+            own(1)
+        )
+    };
+    for repeated in ["warn", "refuse"] {
+        let mut bank = Bank::new(repeated);
+        assert_eq!(
+            ["INV-1", "INV-2", "INV-1", ""].map(|invoice| bank.import(&csv(invoice))),
+            ["ACSC", "AM05", "again", "again"]
+        );
+    }
+}
+
+#[test]
+fn a_reference_that_paid_rows_share_still_reveals_a_correction() {
+    let mut bank = Bank::new("warn");
+    assert_eq!(
+        bank.csv("2026-11-22", &[("S", 1, 10, ""), ("S", 2, 20, "")]),
+        "ACSC ACSC"
+    );
+    assert_eq!(bank.csv("2026-11-22", &[("S", 1, 11, "")]), "AM05");
+    assert_eq!(bank.csv("2026-11-22", &[("S", 3, 30, "")]), "ACSC");
 }

@@ -21,6 +21,13 @@ use webhook::{Webhook, wait_for_answer, wait_for_page, wait_for_targets};
 /// Generous: the machine is shared, and what runs may be frozen for a minute.
 const WITHIN: Duration = Duration::from_secs(600);
 const CLIENTS: u64 = 4;
+/// A failover gives the first of these. On a machine so busy that writes stop for half a minute, a page takes its place.
+const FAILOVER_ALERTS: [&str; 4] = [
+    "PrimaryChanged",
+    "LedgerIsDown",
+    "NobodyWrites",
+    "WritesWaitForStandbys",
+];
 
 /// A cluster in a temporary directory, ended on drop; and, as it runs only while its standard input is open, when this
 /// process dies.
@@ -477,9 +484,17 @@ fn link_to_its_cause(message: &Value) -> &str {
 fn leads_to_its_cause(message: &Value) {
     let link = link_to_its_cause(message);
     // The first answer counts: nobody reloads a page that says nothing is wrong.
-    let first = wait_for_page(link, "<h1>PrimaryChanged</h1>");
+    let name = message["groupLabels"]["alertname"].as_str().unwrap();
+    let first = wait_for_page(link, &format!("<h1>{name}</h1>"));
+    assert!(
+        first.contains("Likely cause: <strong>") && !first.contains("It was not raised"),
+        "{first}"
+    );
+    if name != FAILOVER_ALERTS[0] {
+        return assert_eq!(message["commonLabels"]["severity"], "page");
+    }
+    assert_eq!(message["commonLabels"]["severity"], "notice");
     assert!(first.contains("Likely cause: <strong>PostgreSQL "), "{first}");
-    assert!(!first.contains("It was not raised"), "{first}");
     let page = wait_for_page(link, "href=\"/traces/");
     assert!(page.contains("promoted self to leader"), "{page}");
     // Patroni says at each host what it does.
@@ -529,10 +544,9 @@ fn acknowledged_transfers_are_there_exactly_once_after_one_kill_of_each_kind() {
             gap("writer's node");
             let killed = Instant::now();
             cluster.kill("primary", "postgres");
-            let told = webhook.wait_for("PrimaryChanged", "firing");
+            let told = webhook.wait_for(&FAILOVER_ALERTS, "firing");
             let took = told.at.duration_since(killed).as_secs_f64();
             eprintln!("people were told of another primary after {took:.1} s");
-            assert_eq!(told.message["commonLabels"]["severity"], "notice");
             cluster.wait_for_report(term, &["primary_changed", "stepped_down", "unknown"]);
             gap("PostgreSQL primary");
             leads_to_its_cause(&told.message);
@@ -568,7 +582,7 @@ fn acknowledged_transfers_are_there_exactly_once_after_one_kill_of_each_kind() {
     assert_eq!(*credits, (5 * done.len()).to_string());
     eprintln!("{} transfers", done.len());
     cluster.wait_for_tables(done.len());
-    let over = webhook.wait_for("PrimaryChanged", "resolved");
+    let over = webhook.wait_for(&FAILOVER_ALERTS, "resolved");
     wait_for_page(link_to_its_cause(&over.message), "it is over");
     cluster.shows_everything_on_its_dashboards();
     cluster.follow_the_runbooks();

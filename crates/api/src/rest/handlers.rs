@@ -188,13 +188,12 @@ pub(crate) async fn lookup_transfers(State(edge): State<Edge>, call: Call, reque
     let input = Input::read(&edge, &call, request).await?;
     let ids = requests::lookup(&input.body)?;
     let ids: Vec<_> = ids.into_iter().map(TransferId).collect();
-    // The schedule is read first, so that a transfer that is applied meanwhile is not missed.
-    let scheduled = edge.gateway.due_times(call.request(), ids.clone()).await?;
-    let found = edge.gateway.lookup_transfers(call.request(), ids).await?;
+    let found = edge.gateway.lookup_transfers(call.request(), ids.clone()).await?;
     let applied: HashSet<TransferId> = found.items.iter().map(|it| it.transfer.id).collect();
+    let missing: Vec<TransferId> = ids.into_iter().filter(|id| !applied.contains(id)).collect();
+    let scheduled = edge.gateway.due_times(call.request(), &missing).await?;
     let mut page = views::transfers(found)?;
-    let scheduled = scheduled.iter().filter(|(id, _)| !applied.contains(id));
-    page.scheduled = scheduled.map(|(id, _)| views::Text(id.0)).collect();
+    page.scheduled = scheduled.iter().map(|(id, _)| views::Text(id.0)).collect();
     json(&page)
 }
 
@@ -240,17 +239,20 @@ pub(crate) async fn transfer(
 ) -> Answer {
     let id = TransferId(params::id(&id)?);
     params::query(query.as_deref(), &[])?;
-    let scheduled = edge.gateway.due_times(call.request(), vec![id]).await?;
     let found = edge
         .gateway
         .lookup_transfers(call.request(), vec![id])
         .await?
         .into_inner()
         .items;
-    let view = found.into_iter().next().ok_or(match scheduled.first() {
-        Some(&(_, not_before)) => ApiError::Scheduled { not_before },
-        None => ApiError::NotFound("transfer"),
-    })?;
+    let Some(view) = found.into_iter().next() else {
+        return Err(
+            match edge.gateway.due_times(call.request(), &[id]).await?.first() {
+                Some(&(_, not_before)) => ApiError::Scheduled { not_before },
+                None => ApiError::NotFound("transfer"),
+            },
+        );
+    };
     json(&views::transfer(view)?)
 }
 

@@ -5,7 +5,9 @@ use super::accounts::transfer_event;
 use super::read_filter::Inspected;
 use crate::gateway::mismatch;
 use crate::{AuthError, Gateway, Request};
-use ledger::{AccountId, CancelTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
+use ledger::{
+    AccountId, CancelTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId,
+};
 use node::{
     Preconditions, Reply, RequestBody, ScheduledQuery, TransferRecord, TransferState, WaitingTransfer,
 };
@@ -55,22 +57,24 @@ impl Gateway {
         Ok(Filtered(states))
     }
 
-    /// Those of these transfers that are on the schedule and may be read, with their due times.
+    /// For ids that a lookup has not found: those that were on the schedule then and may be read, with their due times. One that has
+    /// been applied since comes with the time of that.
     pub async fn due_times(
         &self,
         request: Request<'_>,
-        ids: Vec<TransferId>,
+        ids: &[TransferId],
     ) -> Result<Filtered<Vec<(TransferId, TimestampNs)>>, AuthError> {
-        if !self.node.has_scheduled() {
+        if ids.is_empty() {
             return Ok(Filtered(Vec::new()));
         }
         let filter = self.read_filter(request, None)?;
-        let waiting = self
-            .fetch(request.deadline, self.node.waiting_transfers(ids))
-            .await?;
-        let transfers: Vec<Transfer> = waiting.iter().map(|waiting| waiting.transfer).collect();
-        let shown = self.shows_attempts(request.deadline, &filter, &transfers).await?;
-        let shown = transfers.iter().zip(shown).filter(|(_, is_shown)| *is_shown);
+        let records = self.records(request.deadline, ids).await?;
+        let stored = records.iter().filter_map(TransferRecord::transfer).copied();
+        let scheduled: Vec<Transfer> = stored
+            .filter(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
+            .collect();
+        let shown = self.shows_attempts(request.deadline, &filter, &scheduled).await?;
+        let shown = scheduled.iter().zip(shown).filter(|(_, is_shown)| *is_shown);
         Ok(Filtered(
             shown
                 .map(|(transfer, _)| (transfer.id, transfer.timestamp))

@@ -40,17 +40,6 @@ impl Node {
         blocking(move || node.page(&whole, &query)).await
     }
 
-    /// Whether any transfer was on the schedule when the sequencer last finished a turn. This does not wait for the sequencer.
-    #[must_use]
-    pub fn has_scheduled(&self) -> bool {
-        self.inner
-            .shared
-            .metrics
-            .scheduled
-            .load(std::sync::atomic::Ordering::Relaxed)
-            > 0
-    }
-
     /// Those of these transfers that are on the schedule; at most 8,190.
     ///
     /// # Errors

@@ -8,6 +8,9 @@ use crate::model::Issue;
 
 /// This many skipped rows are reported one by one.
 const NOTES_MAX: usize = 10;
+const TOTAL: &str = "a total";
+/// Titles are expected, so they are not reported.
+const TITLE: &str = "a title";
 
 /// How people head the sum of a column.
 const TOTALS: &[&str] = &[
@@ -51,23 +54,54 @@ fn is_remark(text: &str) -> bool {
     text.contains(char::is_whitespace) || !text.contains(char::is_alphanumeric)
 }
 
+/// The cell that calls the row a total, if the row pays nobody. A company may be called Total too.
+fn label<'r>(row: &'r CsvRow<'_>) -> Option<&'r str> {
+    // `TOTAL-001` may be an account, while `Total 2026` is a label.
+    let is_label =
+        |text: &str| is_total(text) && (text.contains(' ') || !text.contains(|c: char| c.is_ascii_digit()));
+    let is_account =
+        |text: &&str| text.contains(char::is_alphanumeric) && !is_label(text) && !has_decimals(text);
+    if !row.is_title
+        && row
+            .get("creditor_account")
+            .or(row.get("account"))
+            .filter(is_account)
+            .is_some()
+    {
+        return None;
+    }
+    let has_debtor = row.get("debtor_account").filter(is_account).is_some();
+    let may_label =
+        |column: &str| row.is_title || column != "remittance" && !(has_debtor && column.ends_with("name"));
+    row.filled()
+        .find(|(column, text)| may_label(column) && is_total(text))
+        .map(|(_, text)| text)
+}
+
+/// Whether the last number in the text has two decimals, which sets an amount apart from a count, a year or a date.
+fn has_decimals(text: &str) -> bool {
+    let number = text.trim_end_matches(|c: char| !c.is_ascii_digit());
+    let (whole, decimals) = number.rsplit_once(['.', ',']).unwrap_or_default();
+    decimals.len() == 2 && whole.ends_with(|c: char| c.is_ascii_digit())
+}
+
 /// What a row is if it books nothing. A row that may have been meant as a booking is one, and is refused for what it lacks.
 fn kind_of(row: &CsvRow<'_>) -> Option<&'static str> {
     if row.wrong.is_some() {
         return None;
     }
     let named = || row.filled().filter(|(column, _)| !column.is_empty());
-    // `TOTAL-001` may be an account, while `Total 2026` is a label.
-    let is_account =
-        |text: &str| !is_total(text) || !text.contains(' ') && text.contains(|c: char| c.is_ascii_digit());
-    let names_account = named().any(|(column, text)| column.ends_with("account") && is_account(text));
-    let is_labelled = named().any(|(column, text)| column != "remittance" && is_total(text));
-    let is_figure = |(column, text): (&str, &str)| matches!(column, "amount" | "currency") || is_total(text);
-    if !names_account && (is_labelled || named().all(is_figure)) {
-        return Some(match row.get("amount") {
-            Some(_) => "a total",
-            None => "a row without accounts and amount",
-        });
+    if label(row).is_some() {
+        return Some(TOTAL);
+    }
+    if row.is_title {
+        return Some(TITLE);
+    }
+    if named().all(|(column, _)| matches!(column, "amount" | "currency")) {
+        return Some(
+            row.get("amount")
+                .map_or("a row without accounts and amount", |_| TOTAL),
+        );
     }
     let mut named = named();
     match (named.next(), named.next()) {
@@ -89,37 +123,62 @@ pub(crate) struct Asides {
 impl Asides {
     /// Returns whether the row is to be skipped.
     pub(crate) fn skips(&mut self, row: &CsvRow<'_>, mapping: &Mapping) -> bool {
-        let (currency, text) = (
-            super::currency(row, mapping).unwrap_or_default(),
-            row.get("amount"),
-        );
-        let amount = |currency: &str| -> Option<Signed> { signed(text?, currency, mapping.csv()).ok() };
-        let Some(kind) = kind_of(row) else {
-            // A row without an amount adds nothing to a spreadsheet's sum either.
-            self.totals.add_row(
-                row.line,
-                &currency,
-                text.map_or(Some(Signed::default()), |_| amount(&currency)),
-            );
-            self.currency = currency;
-            return false;
-        };
-        if let Some(text) = text {
-            let currency = if is_total(&currency) { "" } else { &currency };
-            self.totals.add_total(
-                row.line,
-                currency,
-                text,
-                amount(currency).or_else(|| amount(&self.currency)),
-            );
+        let currency = super::currency(row, mapping).unwrap_or_default();
+        match kind_of(row) {
+            None => {
+                // A row without an amount adds nothing to a spreadsheet's sum either.
+                let amount = row.get("amount").map_or(Ok(Signed::default()), |text| {
+                    signed(text, &currency, mapping.csv())
+                });
+                self.totals.add_row(row.line, &currency, amount.ok());
+                self.currency = currency;
+                return false;
+            }
+            Some(TITLE) => {}
+            Some(kind) => {
+                self.add_total(row, &currency, mapping);
+                self.note(row.line, kind);
+            }
         }
+        true
+    }
+
+    /// Checks the row's total, if it has one. That may also stand in another column, or behind its label.
+    fn add_total(&mut self, row: &CsvRow<'_>, currency: &str, mapping: &Mapping) {
+        let currency = mapping.currency(currency).map_or("", |known| &known.code);
+        let codes = [currency, &self.currency]
+            .into_iter()
+            .chain(mapping.currencies().map(|known| known.code.as_str()));
+        let read = |text: &str| {
+            codes
+                .clone()
+                .find_map(|code| signed(text, code, mapping.csv()).ok())
+        };
+        let elsewhere = || {
+            let behind_label =
+                label(row)?.trim_start_matches(|c: char| c.is_alphabetic() || c.is_whitespace() || c == ':');
+            row.filled()
+                .map(|(_, text)| text)
+                .chain([behind_label])
+                .find(|text| has_decimals(text) && read(text).is_some())
+        };
+        let in_column = row.get("amount").filter(|_| !row.is_title);
+        let readable = row
+            .get("amount")
+            .filter(|text| read(text).is_some() && (!row.is_title || has_decimals(text)));
+        if let Some(text) = readable.or_else(elsewhere).or(in_column) {
+            let total = read(text);
+            self.totals.add_total(row.line, currency, text, total);
+        }
+    }
+
+    fn note(&mut self, line: u64, kind: &str) {
         match self.notes.len() < NOTES_MAX {
             true => self
                 .notes
-                .push(format!("line {} is {kind}, no payment: passed over", row.line)),
+                .push(format!("line {line} is {kind}, no payment: passed over")),
             false => self.more += 1,
         }
-        true
     }
 
     /// The notes, and the first total that does not hold.

@@ -23,6 +23,8 @@ pub(crate) struct Table<'a> {
     records: Records<'a>,
     columns: Vec<Column>,
     headings: Vec<String>,
+    /// The rows above the headings that have not been returned yet.
+    titles: std::vec::IntoIter<Record>,
 }
 
 /// What a column is.
@@ -44,6 +46,8 @@ pub(crate) struct CsvRow<'t> {
     pub(crate) position: u64,
     /// What is wrong with it as a whole.
     pub(crate) wrong: Option<String>,
+    /// Whether it stands above the headings.
+    pub(crate) is_title: bool,
 }
 
 /// Where a table begins, and how its cells are separated.
@@ -106,11 +110,23 @@ impl<'a> Table<'a> {
             records,
             columns,
             headings: headings.cells,
+            titles: above.into_iter(),
         })
     }
 
-    /// The next row that is not blank, if there is one.
+    /// The next row, if there is one. Titles come first; blank rows below them are left out.
     pub(crate) fn next(&mut self) -> Result<Option<CsvRow<'_>>, PaymentsError> {
+        if let Some(record) = self.titles.next() {
+            let (line, position) = (record.line, record.position);
+            return Ok(Some(CsvRow {
+                columns: &self.columns,
+                line,
+                position,
+                record,
+                wrong: None,
+                is_title: true,
+            }));
+        }
         let record = loop {
             match self.records.next()? {
                 None => return Ok(None),
@@ -131,6 +147,7 @@ impl<'a> Table<'a> {
             position: record.position,
             record,
             wrong,
+            is_title: false,
         }))
     }
 

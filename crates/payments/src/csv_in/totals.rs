@@ -1,7 +1,8 @@
 //! Checks the total rows of a table against the amounts of its other rows.
 //!
 //! A total may stand below or above its rows, and may cover the whole table, the rows so far, or one block between totals. With a
-//! currency it covers the rows in that currency. It holds if it equals any of those sums.
+//! currency it covers the rows in that currency. It holds if it equals any of those sums. Rows below the last total must be
+//! covered too.
 
 use crate::model::{Issue, Reason};
 use crate::money::Decimal;
@@ -75,6 +76,8 @@ pub(crate) struct Totals {
     /// Totals that the rows above them do not explain. The last ones may still be explained by the current block.
     unexplained: Vec<Claim>,
     heads_of_block: usize,
+    /// The last total, if the rows above it explain it.
+    last: Option<Claim>,
     /// The line of the first row whose amount cannot be added.
     without_amount: Option<u64>,
 }
@@ -108,12 +111,13 @@ impl Totals {
             total,
         };
         if claim.holds(&self.block) {
-            return;
-        }
-        if claim.holds(&self.section) || claim.holds(&self.all) {
+            self.last = Some(claim);
+        } else if claim.holds(&self.section) || claim.holds(&self.all) {
             self.section
                 .retain(|key, _| !currency.is_empty() && key != currency);
+            self.last = Some(claim);
         } else if self.unexplained.len() < TRACKED_MAX {
+            self.last = None;
             self.unexplained.push(claim);
             self.heads_of_block += 1;
         }
@@ -131,7 +135,16 @@ impl Totals {
 
     /// The first total that does not hold.
     pub(crate) fn finish(mut self) -> Option<Issue> {
+        let has_rows_below = |last: &Claim| !self.is_block_closed && self.block.contains_key(&last.currency);
+        let uncovered = self
+            .last
+            .take()
+            .filter(|last| has_rows_below(last) && !last.holds(&self.block));
         self.close_block();
+        // A total of the whole table would cover those rows.
+        if self.unexplained.is_empty() {
+            self.unexplained.extend(uncovered);
+        }
         self.all.entry(String::new()).or_default();
         let Claim {
             line,
@@ -147,7 +160,7 @@ impl Totals {
             (_, None) => {
                 let sum = self.all.get(currency).copied().unwrap_or_default().to_text();
                 format!(
-                    "this row names no account, so it is a total; it says {text}, but the amounts add up to {sum}"
+                    "this row pays nobody, so it is a total; it says {text}, but the amounts add up to {sum}"
                 )
             }
         };

@@ -85,10 +85,10 @@ fn remittance(entry: &Entry<'_>) -> String {
 }
 
 /// Keeps a spreadsheet from running payers' text as a formula. It may split lines at another separator than the comma and then ignore
-/// the quotes, so an apostrophe goes before a formula at the start of the text and after any separator.
+/// the quotes, so an apostrophe goes before a formula at the start of the text and after any such separator.
 fn defused(text: &str) -> Cow<'_, str> {
     const BEGINNINGS: &[char] = &['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-    const SEPARATORS: &[char] = &[';', ',', '|', '\t', '\r', '\n'];
+    const SEPARATORS: &[char] = &[';', '|', '\t', '\r', '\n'];
     if !text.contains(BEGINNINGS) && !text.starts_with(['\t', '\r', '\n']) {
         return Cow::Borrowed(text);
     }

@@ -18,10 +18,11 @@ use listing::Listing;
 use payments::{
     BatchReport, Confirmation, DryRun, ImportFailure, ImportOptions, ImportReport, LaterPayments, LedgerPort,
     Mapping, PaymentFile, PaymentReport, PaymentsError, StatusReportHeader, StatusReportSpool, Tell,
-    import_file, import_opening_balances, open_payments,
+    import_file, import_opening_balances, open_payments, open_payments_in,
 };
 use serde_json::Value;
-use std::io::IsTerminal;
+use std::collections::HashMap;
+use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -109,6 +110,7 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
         args,
         mapping: &mapping,
         refuse_duplicates: is_attended,
+        piped: read_pipes(args)?,
     };
     let stops_at_suspects = is_attended && !args.skip_duplicates;
     if args.dry_run || stops_at_suspects || !args.confirm.is_empty() {
@@ -190,6 +192,8 @@ struct Import<'a> {
     args: &'a ImportArgs,
     mapping: &'a Mapping,
     refuse_duplicates: bool,
+    /// The contents of inputs that are pipes. They can be read only once, but may be planned and then imported.
+    piped: HashMap<PathBuf, Vec<u8>>,
 }
 
 impl Import<'_> {
@@ -200,7 +204,8 @@ impl Import<'_> {
         let mut barrier = None;
         if let Some(path) = &self.args.opening {
             let name = file_name(path);
-            let done = read(path).and_then(|bytes| opening(&bytes, &name, self.mapping, target.port()));
+            let bytes = self.piped.get(path).cloned().map_or_else(|| read(path), Ok);
+            let done = bytes.and_then(|bytes| opening(&bytes, &name, self.mapping, target.port()));
             let mut summary = Summary::of(&name, done);
             summary.listing = matches!(target, Target::Pretended(_)).then(Listing::default);
             if summary.error.is_some() {
@@ -239,8 +244,11 @@ impl Import<'_> {
         let reports = self.args.reports.as_deref().or(beside).unwrap_or(Path::new("."));
         let reports = matches!(target, Target::Real(_)).then_some(reports);
         let bar = Bar::new(name);
-        let mut file = open_payments(path, self.mapping, &mut |progress| bar.show(progress))
-            .with_context(|| refused(name))?;
+        let file = match self.piped.get(path) {
+            Some(bytes) => open_payments_in(bytes.clone(), self.mapping),
+            None => open_payments(path, self.mapping, &mut |progress| bar.show(progress)),
+        };
+        let mut file = file.with_context(|| refused(name))?;
         drop(bar);
         let options = self.args.options(self.refuse_duplicates);
         payments_file(
@@ -323,7 +331,10 @@ pub fn payments_file(
         }
         Err(ImportFailure { error, report: None }) => {
             let is_file = error.at().is_some() || matches!(error, PaymentsError::TooLarge { .. });
-            return Err(error).context(if is_file { refused(name) } else { broke_off() });
+            // The counts still say what was booked, if the file itself became unreadable midway.
+            summary.error =
+                Some(Error::new(error).context(if is_file { refused(name) } else { broke_off() }));
+            return Ok(summary);
         }
     };
     summary.add_report(&report);
@@ -389,6 +400,23 @@ fn write_report(
         agent_bic: mapping.bank_bic().map(str::to_owned),
     };
     reports::keep(directory, name, |out| Ok(payments.write(report, &header, out)?))
+}
+
+fn read_pipes(args: &ImportArgs) -> Result<HashMap<PathBuf, Vec<u8>>> {
+    let is_pipe = |path: &&PathBuf| path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+    let pipes = args
+        .opening
+        .iter()
+        .chain(&args.files)
+        .filter(is_pipe)
+        .map(|path| {
+            let mut bytes = Vec::new();
+            let read = std::fs::File::open(path)
+                .and_then(|pipe| pipe.take(payments::FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+            read.with_context(|| format!("cannot read {}", path.display()))?;
+            Ok((path.clone(), bytes))
+        });
+    pipes.collect()
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {

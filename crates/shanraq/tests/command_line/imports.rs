@@ -54,6 +54,7 @@ impl Office {
     fn import_on_terminal(&self, node: &Node, line: &str) -> Said {
         let line = format!("{} import {line}", env!("CARGO_BIN_EXE_shanraq"));
         let mut command = Command::new("script");
+        command.env("SHELL", "/bin/bash");
         command
             .args(["--quiet", "--return", "--command", &line, "/dev/null"])
             .stdin(Stdio::null());
@@ -89,7 +90,6 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
     let (office, node) = (Office::new(), Node::new());
     office.payments("a", [1, 2]);
     office.payments("b", [2, 1, 4]);
-    let height = node.get("/status")["height"].clone();
     let plan = Said::of(&mut office.import(&node, "--mapping refuse.toml --dry-run --json a.csv b.csv"));
     let statuses = |file: usize| {
         summaries(&plan)[file]["payments"]
@@ -106,7 +106,10 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
             json!(["suspected_duplicate", "suspected_duplicate", "new"])
         )
     );
-    assert_eq!((plan.code, &node.get("/status")["height"]), (2, &height));
+    assert_eq!(
+        (plan.code, node.get("/v1/ledgers")),
+        (2, json!({ "ledgers": [] }))
+    );
     assert!(!office.0.path().join("a.csv.pain002.xml").exists());
 
     assert_eq!(
@@ -155,11 +158,14 @@ fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says(
     assert_eq!((stopped.code, paid(&node)), (2, 1));
     let skipped = office.import_on_terminal(&node, "--mapping warn.toml --skip-duplicates b.csv c.csv");
     assert_eq!((skipped.code, paid(&node)), (2, 7));
+    office.payments("d", [16]);
+    let piped = office.import_on_terminal(&node, "--mapping warn.toml --reports . <(cat d.csv)");
+    assert_eq!((piped.code, paid(&node)), (0, 23), "{piped:#?}");
     // A script gets what the mapping says.
     let scripted = Said::of(&mut office.import(&node, "--mapping warn.toml --json c.csv"));
     assert_eq!(
         (&scripted.json()[0]["suspected_duplicates"], paid(&node)),
-        (&json!(1), 8)
+        (&json!(1), 24)
     );
 }
 

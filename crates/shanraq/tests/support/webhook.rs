@@ -37,19 +37,23 @@ impl Webhook {
         Self { address, messages }
     }
 
-    /// Waits for a message of an alert that is `firing` or `resolved`.
-    pub fn wait_for(&self, alert: &str, status: &str) -> Told {
+    /// Waits for a message that says that one of these alerts is `firing` or `resolved`.
+    pub fn wait_for(&self, alerts: &[&str], status: &str) -> Told {
         let deadline = Instant::now() + WITHIN;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let told = self.messages.recv_timeout(left);
-            let told = told.unwrap_or_else(|_| panic!("{alert} is not {status}"));
+            let told = told.unwrap_or_else(|_| panic!("none of {alerts:?} is {status}"));
             let message = &told.message;
             eprintln!(
                 "told: {} is {}",
                 message["groupLabels"]["alertname"], message["status"]
             );
-            if message["groupLabels"]["alertname"] == alert && message["status"] == status {
+            if alerts
+                .iter()
+                .any(|alert| message["groupLabels"]["alertname"] == *alert)
+                && message["status"] == status
+            {
                 return told;
             }
         }

@@ -130,6 +130,7 @@ fn imported(args: &ImportArgs, port: &mut Yes) -> Vec<Summary> {
         args,
         mapping: &mapping,
         refuse_duplicates: false,
+        piped: HashMap::new(),
     }
     .all(&mut Target::Real(port))
 }

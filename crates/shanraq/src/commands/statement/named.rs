@@ -13,7 +13,7 @@ use wire::v1 as proto;
 pub struct Found {
     /// In the ledger.
     pub id: AccountId,
-    /// `None` when it was given by its id.
+    /// `None` when it has nothing but its id.
     pub identification: Option<AccountRef>,
     /// As described; empty when nobody did.
     pub ledger: proto::LedgerDescription,
@@ -52,7 +52,7 @@ pub fn find(
         if ledger.currency.is_empty() || currency.is_none_or(|currency| currency == ledger.currency) {
             return Ok(Found {
                 id,
-                identification: None,
+                identification: identification_of(remote, id, &ledger.currency)?,
                 ledger,
             });
         }
@@ -88,6 +88,21 @@ pub fn find(
         "--currency: {name} is held in {}; name one of them",
         held.join(", ")
     )
+}
+
+/// The IBAN or number under which an import opened the account. Metadata counts only if the id really follows from it.
+fn identification_of(remote: &mut Remote, id: AccountId, currency: &str) -> Result<Option<AccountRef>> {
+    let request = proto::LookupRequest {
+        ids: vec![id.0.into()],
+    };
+    let page = remote.call(request, async |client, request| {
+        client.lookup_accounts(request).await
+    })?;
+    let named = page.accounts.first().and_then(|account| {
+        let metadata: serde_json::Value = serde_json::from_str(&account.metadata_json).ok()?;
+        AccountRef::parse(metadata["account"].as_str()?).ok()
+    });
+    Ok(named.filter(|account| account_id(AccountKind::Own, account, currency) == id))
 }
 
 fn not_found(name: &str, currencies: &BTreeSet<&str>) -> String {

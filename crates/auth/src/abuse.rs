@@ -71,7 +71,7 @@ impl Abuse {
     }
 
     /// An import looks up the ids of all its payments before it books any, so its misses do not count for a while. That gives the
-    /// caller nothing new: whoever may import may also book, which offsets misses too.
+    /// caller nothing new: a user who may import may also book, which offsets misses too.
     pub(crate) fn is_importing(&self, caller: &Caller) {
         if caller.actor().is_some() {
             self.watch.is_importing(self.number(caller));

@@ -1,5 +1,5 @@
-//! Opening balances from CSV. Owns: the columns `account`, `currency`, `amount`, and that an account has one opening
-//! balance a currency, for ever. An amount of 0 opens an account that begins with nothing. `clearing:NAME` names a clearing account; a negative amount debits the account.
+//! Books opening balances from CSV with the columns `account`, `currency` and `amount`. An account has one opening balance per
+//! currency, permanently. An amount of 0 only opens the account, a negative one debits it, and `clearing:NAME` names a clearing account.
 
 use crate::accounts::{Accounts, Opener};
 use crate::csv_in::{self, Asides, Table, signed};

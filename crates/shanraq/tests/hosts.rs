@@ -220,6 +220,7 @@ fn the_firewall_is_loaded_by_install_checked_by_status_and_kept_right_by_apply()
     }
 
     host.describe("[network]\nprometheus = ['10.130.0.9']");
+    assert_eq!(host.firewall(), "differs");
     host.run(APPLY);
     let rules = host.run("nft list ruleset");
     assert!(

@@ -251,6 +251,10 @@ fn one_cause_fires_one_alert() {
         it.fail_over(FAULT + 5);
         it.stop_host("h1", FAULT..FAULT + 100);
     });
+    let briefly_lost = with(old(4), |it| {
+        it.fail_over(FAULT + 10);
+        it.stop_host("h1", FAULT..FAULT + 25);
+    });
     let rebooted = with(old(4), |it| it.stop_host("h3", FAULT..FAULT + 10));
     let rebooted_primary = with(old(4), |it| {
         it.fail_over(FAULT + 5);
@@ -281,6 +285,7 @@ fn one_cause_fires_one_alert() {
     });
     check(&[
         ("the primary's host is lost", lost_host, &["HostLost"]),
+        ("the primary's host is lost briefly", briefly_lost, &["HostLost"]),
         ("a host is back at once", rebooted, &["HostInterrupted"]),
         (
             "the primary's host is back at once",

@@ -1,7 +1,7 @@
 //! `shanraq import` against a real node: the plan, confirmations, the terminal, concurrency and access control.
 
 use crate::login::closed;
-use crate::support::{Node, Said, shanraq};
+use crate::support::{Node, Said, eventually, shanraq};
 use serde_json::{Value, json};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
@@ -185,6 +185,38 @@ fn concurrent_imports_of_the_same_payments_pay_once() {
     let mut codes = running.map(|mut child| child.wait().unwrap().code().unwrap());
     codes.sort_unstable();
     assert_eq!((codes, paid(&node)), ([0, 2, 2, 2], 5_000 * 5_001 / 2));
+}
+
+#[test]
+fn an_import_plans_again_when_its_node_is_killed_and_pays_once() {
+    let office = Office::new();
+    let serve = |address: &str| {
+        let mut command = shanraq();
+        command
+            .args(["serve", "--json", "--dir", "data", "--listen", address])
+            .current_dir(office.0.path());
+        Node::logging(&mut command, &office.0.path().join("log"))
+    };
+    let node = serve("127.0.0.1:0");
+    office.payments("a", [1]);
+    office.payments("b", 2..=30_000);
+    assert_eq!(
+        Said::of(&mut office.import(&node, "--mapping refuse.toml a.csv")).code,
+        0
+    );
+    let mut import = office.import(&node, "--mapping refuse.toml --json b.csv");
+    let import = std::thread::spawn(move || Said::of(&mut import));
+    eventually(|| paid(&node) > 1);
+    let address = node.address.clone();
+    drop(node);
+    let node = serve(&address);
+    let summary = &import.join().unwrap().json()[0];
+    let counts = ["settled", "already_settled"].map(|name| summary[name].as_u64().unwrap());
+    assert_eq!(
+        (counts[0] + counts[1], paid(&node)),
+        (29_999, 30_000 * 30_001 / 2),
+        "{summary}"
+    );
 }
 
 #[test]

@@ -119,7 +119,13 @@ fn holds(name: &str) -> Vec<String> {
 
 /// Each of these notices explains the ones after it.
 fn of_notice(name: &str, host_lost: &str) -> Vec<String> {
-    let host_just_lost = all(&just_lost(SILENT_HOSTS));
+    // A host that is back already still explains the failover that its loss caused.
+    let reported = fired("HostLost", LINGER);
+    let long_lost = "ALERTS{alertname=\"HostLost\", alertstate=\"firing\"} offset 90s";
+    let host_just_lost = all(&format!(
+        "({} or ({reported} unless on (host) {long_lost}))",
+        just_lost(SILENT_HOSTS)
+    ));
     match name {
         "PrimaryChanged" => vec![host_just_lost],
         "HostInterrupted" => vec![

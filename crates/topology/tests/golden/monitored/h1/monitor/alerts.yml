@@ -52,7 +52,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
+          unless on () (((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1)) or (last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]) unless on (host) ALERTS{alertname="HostLost", alertstate="firing"} offset 90s))
           unless on () ((up{job="node"} < 1) unless (up{job="node"} offset 90s < 1))
           unless on () (ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted"} or last_over_time(ALERTS{alertname=~"PrimaryChanged|HostInterrupted|PostgresInterrupted", alertstate="firing"}[90s]))
           or (max(shanraq_epoch) > max(min_over_time((shanraq_epoch > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WriterChanged", alertstate="firing"}
@@ -115,7 +115,7 @@ groups:
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
-          unless on () ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1))
+          unless on () (((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) unless (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"} offset 90s) < 1)) or (last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]) unless on (host) ALERTS{alertname="HostLost", alertstate="firing"} offset 90s))
           or (max(patroni_postgres_timeline) > max(min_over_time((patroni_postgres_timeline > 0)[1m:5s]))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PrimaryChanged", alertstate="firing"}
           or max without (alertname, alertstate, severity) (ALERTS{alertname="PrimaryChanged", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s

@@ -50,8 +50,19 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "state",
-        allowed: &["access", "ledger"],
+        allowed: &["access", "ledger", "records"],
         forbidden: IMPURE_CRATES,
+    },
+    Rule {
+        package: "records",
+        allowed: &["ledger"],
+        forbidden: IMPURE_CRATES,
+    },
+    // The console reaches the ledger only through the REST API.
+    Rule {
+        package: "web-console",
+        allowed: &[],
+        forbidden: &[],
     },
     Rule {
         package: "storage",
@@ -91,7 +102,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "journal",
-        allowed: &["access", "ledger", "state", "storage"],
+        allowed: &["access", "ledger", "records", "state", "storage"],
         forbidden: ASYNC_CRATES,
     },
     Rule {
@@ -99,6 +110,7 @@ const RULES: &[Rule] = &[
         allowed: &[
             "access",
             "ledger",
+            "records",
             "state",
             "storage",
             "journal",
@@ -119,7 +131,9 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "journal-postgres",
-        allowed: &["access", "ledger", "state", "storage", "journal", "connect"],
+        allowed: &[
+            "access", "ledger", "records", "state", "storage", "journal", "connect",
+        ],
         forbidden: &["axum", "tonic", "hyper"],
     },
     Rule {
@@ -161,7 +175,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "node",
         allowed: &[
-            "access", "ledger", "state", "storage", "journal", "history", "metrics",
+            "access", "ledger", "records", "state", "storage", "journal", "history", "metrics",
         ],
         forbidden: &["axum", "tonic", "hyper"],
     },
@@ -179,16 +193,31 @@ const RULES: &[Rule] = &[
     Rule {
         package: "auth",
         allowed: &[
-            "access", "policy", "ledger", "state", "wire", "storage", "journal", "history", "metrics",
-            "node", "connect", "identity",
+            "access", "policy", "ledger", "records", "state", "wire", "storage", "journal", "history",
+            "metrics", "node", "connect", "identity",
         ],
         forbidden: &["axum"],
     },
     Rule {
         package: "api",
         allowed: &[
-            "auth", "access", "policy", "ledger", "state", "wire", "storage", "journal", "history",
-            "metrics", "node", "connect", "identity", "traces",
+            "auth",
+            "access",
+            "policy",
+            "ledger",
+            "records",
+            "state",
+            "wire",
+            "storage",
+            "journal",
+            "history",
+            "metrics",
+            "node",
+            "connect",
+            "identity",
+            "traces",
+            "payments",
+            "toml-file",
         ],
         forbidden: &[],
     },
@@ -202,6 +231,7 @@ const RULES: &[Rule] = &[
         allowed: &[
             "access",
             "ledger",
+            "records",
             "state",
             "storage",
             "journal",

@@ -78,6 +78,19 @@ pub enum ApiError {
         /// When the transfer is due.
         not_before: ledger::TimestampNs,
     },
+    /// The ledger refused a transfer. `result` is the name of its result code.
+    #[error("{}", refusal_detail(.result, *.new_id_required))]
+    TransferRefused {
+        result: &'static str,
+        /// Whether the id is used up, so that repeating the request can never succeed.
+        new_id_required: bool,
+    },
+    /// The id belongs to a transfer with other content. `result` names the first difference.
+    #[error("this id already belongs to a different transfer ({result}); nothing was done")]
+    TransferConflict { result: &'static str },
+    /// An account that the body names does not exist.
+    #[error("{pointer}: the account does not exist; nothing was done")]
+    UnknownAccount { pointer: String },
     /// The lock holder named in the request has lost its import locks.
     #[error("the import lost its locks; nothing was done")]
     LockLost,
@@ -154,6 +167,22 @@ pub enum ApiError {
     TlsRequired,
 }
 
+fn refusal_detail(result: &str, new_id_required: bool) -> String {
+    let cause = match result {
+        "exceeds_credits" => "the debit account has insufficient funds".to_owned(),
+        "exceeds_debits" => "the credit account would exceed its limit".to_owned(),
+        "exceeds_refundable_amount" => "the amount is more than what remains to be refunded".to_owned(),
+        "transfer_not_refundable" => "only a transfer that has posted money can be refunded".to_owned(),
+        "transfer_is_a_refund" => "a refund cannot be refunded".to_owned(),
+        result => result.replace('_', " "),
+    };
+    let advice = match new_id_required {
+        true => "This id is used up, so a new attempt needs a new id",
+        false => "A corrected request may use the same id",
+    };
+    format!("the transfer was refused: {cause}. No money moved. {advice}")
+}
+
 /// The header's spelling in problem documents.
 const IDEMPOTENCY_KEY_HEADER: &str = "Idempotency-Key";
 
@@ -209,7 +238,7 @@ impl ApiError {
             Self::BodyTooLarge { .. } => problem_type("API-0004", "body-too-large", "The body is too large", S::PAYLOAD_TOO_LARGE, Code::OutOfRange),
             Self::NoSuchPath => problem_type("API-0005", "no-such-path", "Path not found", S::NOT_FOUND, Code::Unimplemented),
             Self::MethodNotAllowed => problem_type("API-0006", "method-not-allowed", "Method not allowed", S::METHOD_NOT_ALLOWED, Code::Unimplemented),
-            Self::AccountNotFound => problem_type("API-0007", "account-not-found", "The account does not exist", S::NOT_FOUND, Code::NotFound),
+            Self::AccountNotFound | Self::UnknownAccount { .. } => problem_type("API-0007", "account-not-found", "The account does not exist", S::NOT_FOUND, Code::NotFound),
             Self::InvalidTransaction(_) => problem_type("API-0008", "invalid-transaction", "The postings do not form a valid transaction", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
             Self::Overloaded { .. } => problem_type("API-0009", "overloaded", "Overloaded", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
             Self::Unavailable { .. } => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
@@ -229,6 +258,8 @@ impl ApiError {
             Self::Blocked { .. } => problem_type("API-0022", "kept-off", "Blocked as a suspected brute-force attempt", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
             Self::TlsRequired => problem_type("API-0020", "wants-tls", "This port accepts TLS only", S::BAD_REQUEST, Code::FailedPrecondition),
             Self::LockLost => problem_type(wire::LOCK_LOST, "lock-lost", "The import lost its locks", S::CONFLICT, Code::Aborted),
+            Self::TransferRefused { .. } => problem_type("API-0030", "transfer-refused", "The transfer was refused", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::TransferConflict { .. } => problem_type("API-0031", "transfer-conflict", "The id belongs to a different transfer", S::CONFLICT, Code::AlreadyExists),
             Self::TransferScheduled { .. } => problem_type("API-0016", "not-found", "The transfer is scheduled", S::NOT_FOUND, Code::NotFound),
             Self::NotFound(_) => problem_type("API-0016", "not-found", "Not found", S::NOT_FOUND, Code::NotFound),
         }
@@ -316,6 +347,10 @@ struct Problem<'a> {
     state: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     not_before: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    new_id_required: Option<bool>,
     outcome: &'static str,
 }
 
@@ -335,6 +370,8 @@ impl ApiError {
             column: None,
             state: None,
             not_before: None,
+            result: None,
+            new_id_required: None,
             retry_after_ms: self.retry_after_ms(),
             outcome: if self.is_outcome_unknown() {
                 "unknown"
@@ -352,6 +389,16 @@ impl ApiError {
                 problem.state = Some("scheduled");
                 problem.not_before = Some(not_before.0.to_string());
             }
+            Self::TransferRefused {
+                result,
+                new_id_required,
+            } => {
+                (problem.result, problem.new_id_required) = (Some(*result), Some(*new_id_required));
+            }
+            Self::TransferConflict { result } => {
+                (problem.result, problem.new_id_required) = (Some(*result), Some(true));
+            }
+            Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
             Self::IdempotencyKeyReused => problem.header = Some(IDEMPOTENCY_KEY_HEADER),
             Self::Syntax { line, column, .. } => {
                 problem.line = Some(*line);
@@ -444,6 +491,10 @@ impl From<SubmitError> for ApiError {
                 retry_after: READ_RETRY_AFTER,
             },
             SubmitError::IdempotencyKeyConflict => Self::IdempotencyKeyReused,
+            SubmitError::RefundRefused(refusal) => Self::TransferRefused {
+                result: refusal.name(),
+                new_id_required: false,
+            },
             SubmitError::LockLost => Self::LockLost,
             SubmitError::AccessRevoked => {
                 Self::Unauthenticated("a key is required, or yours is no longer valid")

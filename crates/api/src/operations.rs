@@ -48,6 +48,8 @@ pub(crate) struct RestBinding {
     pub response: ResponseKind,
     /// Parameter names in the OpenAPI specification.
     pub parameters: &'static [&'static str],
+    /// Success statuses in addition to 200, each with its meaning.
+    pub success_statuses: &'static [(u16, &'static str)],
     /// Error statuses in addition to those that all operations share.
     pub error_statuses: &'static [u16],
 }
@@ -174,6 +176,7 @@ impl RestBinding {
             body_schema: None,
             body_bytes_max: None,
             parameters: &[],
+            success_statuses: &[],
             error_statuses: &[],
         }
     }
@@ -196,6 +199,15 @@ impl RestBinding {
         Self { parameters, ..self }
     }
 
+    /// For an operation that books one transfer or transaction, and reports the outcome in its status.
+    const fn books(self, success_statuses: &'static [(u16, &'static str)]) -> Self {
+        Self {
+            success_statuses,
+            error_statuses: &[404, 409, 422],
+            ..self
+        }
+    }
+
     const fn error_statuses(self, error_statuses: &'static [u16]) -> Self {
         Self {
             error_statuses,
@@ -204,12 +216,17 @@ impl RestBinding {
     }
 }
 
-use Permission::{ManageAccess, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch};
+use Permission::{
+    ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch,
+};
 use RequiredNode::{AnyNode, Reader, Writer};
 use ResponseKind::{AnyObject, Metrics, Page, Redirect, Schema};
 
 /// Far more than a query filter or a ledger description needs.
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
+
+const BOOKED: (u16, &str) = (201, "This request booked or held the money.");
+const SCHEDULED: (u16, &str) = (202, "This request scheduled the transfer.");
 
 /// The filter and paging parameters of a list operation.
 const LIST_PARAMETERS: &[&str] = &[
@@ -229,7 +246,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 62] = [
+pub(crate) static OPERATIONS: [Operation; 73] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -248,8 +265,52 @@ pub(crate) static OPERATIONS: [Operation; 62] = [
     Operation::new(Writer, Post, "lockImports", "Acquire, renew or release the locks that prevent two imports from making the same payments.")
         .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
         .grpc("LockImports"),
-    Operation::new(Writer, Post, "createTransaction", "Move money between any number of accounts atomically.")
+    Operation::from_action(Writer, action::PUT_TRANSFER, "Book, hold or schedule one transfer. The status says whether it was accepted.")
+        .changes_state().audited()
+        .rest(RestBinding::new("PUT", "/v1/transfers/{id}", Schema("Booking"))
+            .request_body("NewTransfer").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId"]).books(&[BOOKED, SCHEDULED])),
+    Operation::new(Writer, Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
         .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds", Schema("Booking"))
+            .request_body("CreateRefund").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
+    Operation::new(Writer, Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal", Schema("Booking"))
+            .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
+    Operation::new(Writer, Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal", Schema("Booking"))
+            .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId"]).books(&[BOOKED])),
+    Operation::new(Reader, ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
+        .with_targets(ACCOUNTS)
+        .rest(RestBinding::new("POST", "/v1/transfers/preview", Schema("Preview"))
+            .request_body("NewTransfer").max_body_bytes(SMALL_BODY_BYTES_MAX)),
+    Operation::new(Reader, ReadBooks, "previewTransaction", "Evaluate a transaction without booking it. You must also be allowed to book it.")
+        .with_targets(ACCOUNTS)
+        .rest(RestBinding::new("POST", "/v1/transactions/preview", Schema("Preview"))
+            .request_body("CreateTransaction").error_statuses(&[422])),
+    Operation::new(Writer, ManageAccounts, "describeAccount", "Replace an account's name and aliases.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .rest(RestBinding::new("PUT", "/v1/accounts/{id}/label", Schema("AccountsDescribed"))
+            .request_body("DescribeAccount").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, ManageAccounts, "describeAccounts", "Replace the names and aliases of up to 1,000 accounts.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .rest(RestBinding::new("POST", "/v1/accounts/labels", Schema("AccountsDescribed"))
+            .request_body("DescribeAccounts").error_statuses(&[404, 422])),
+    Operation::new(Reader, ReadBooks, "searchAccounts", "Find accounts by id, IBAN, name or alias, best match first.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS)
+        .rest(RestBinding::new("POST", "/v1/accounts/search", Schema("AccountPage"))
+            .request_body("SearchAccounts").max_body_bytes(SMALL_BODY_BYTES_MAX)),
+    Operation::new(Reader, ReadBooks, "getBalanceSeries", "Get an account's balance at evenly spaced times.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::GET_ACCOUNT_BALANCE)
+        .rest(RestBinding::new("GET", "/v1/accounts/{id}/balances", Schema("BalanceSeries"))
+            .parameters(&["AccountId", "SeriesFrom", "SeriesTo", "SeriesPoints"]).error_statuses(&[404])),
+    Operation::new(Reader, ReadBooks, "listHolds", "List the open holds of an account, newest first.")
+        .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS)
+        .rest(RestBinding::new("GET", "/v1/accounts/{id}/holds", Schema("TransferPage"))
+            .parameters(&["AccountId", "Limit", "Page"]).error_statuses(&[404])),
+    Operation::from_action(Writer, action::CREATE_TRANSACTION, "Move money between any number of accounts atomically.")
+        .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/transactions", Schema("TransactionResult"))
             .request_body("CreateTransaction").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateTransaction"),
@@ -266,8 +327,7 @@ pub(crate) static OPERATIONS: [Operation; 62] = [
         .rest(RestBinding::new("POST", "/v1/transfers/lookup", Schema("TransferPage"))
             .request_body("Lookup"))
         .grpc("LookupTransfers"),
-    Operation::new(Reader, ReadBooks, "queryAccounts", "List the accounts that match all filters.")
-        .with_targets(ACCOUNTS)
+    Operation::from_action(Reader, action::QUERY_ACCOUNTS, "List the accounts that match all filters.")
         .rest(RestBinding::new("POST", "/v1/accounts/query", Schema("AccountPage"))
             .request_body("QueryAccounts").max_body_bytes(SMALL_BODY_BYTES_MAX))
         .grpc("QueryAccounts"),
@@ -283,12 +343,11 @@ pub(crate) static OPERATIONS: [Operation; 62] = [
     Operation::from_action(Reader, action::GET_ACCOUNT_TRANSFERS, "List the transfers and expiries of an account.")
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/transfers", Schema("TransferPage"))
             .parameters(LIST_PARAMETERS).error_statuses(&[404])),
-    Operation::new(Reader, ReadBooks, "getAccountBalance", "Get an account's balances, now or at a point in time.")
-        .with_targets(ACCOUNTS)
+    Operation::from_action(Reader, action::GET_ACCOUNT_BALANCE, "Get an account's balances, now or at a point in time.")
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/balance", Schema("Balance"))
             .parameters(&["AccountId", "At"]).error_statuses(&[404]))
         .grpc("AccountBalance"),
-    Operation::new(Reader, ReadBooks, "getTransfer", "Get an applied transfer.")
+    Operation::new(Reader, ReadBooks, "getTransfer", "Get an applied transfer, with its refunds or what became of the hold.")
         .with_targets(TRANSFERS)
         .rest(RestBinding::new("GET", "/v1/transfers/{id}", Schema("StoredTransfer"))
             .parameters(&["TransferId"]).error_statuses(&[404])),
@@ -556,10 +615,7 @@ mod tests {
     fn state_changing_operations_are_audited_and_need_a_write_permission() {
         for row in &OPERATIONS {
             let Action { name, permission, .. } = row.action;
-            let is_write = matches!(
-                permission,
-                Post | Permission::ManageAccounts | ManageAccess | Operate
-            );
+            let is_write = matches!(permission, Post | ManageAccounts | ManageAccess | Operate);
             assert!(row.changes_state || !is_write, "{name} has a write permission");
             assert!(
                 row.is_audited && row.required_node == Writer || !row.changes_state,
@@ -571,7 +627,7 @@ mod tests {
                 row.changes_state || row.required_node != Writer || is_read,
                 "{name}"
             );
-            let is_ledger_permission = matches!(permission, ReadBooks | Post | Permission::ManageAccounts);
+            let is_ledger_permission = matches!(permission, ReadBooks | Post | ManageAccounts);
             assert_eq!(
                 row.is_ledger_operation(),
                 is_ledger_permission,

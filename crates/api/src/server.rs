@@ -10,6 +10,7 @@ use crate::error::{error_response, is_grpc};
 use crate::grpc;
 use crate::middleware::body_deadline::with_deadline;
 use crate::middleware::browser;
+use crate::middleware::console::provide_local_api;
 use crate::middleware::cross_site;
 use crate::middleware::headers;
 use crate::middleware::read_only::reject_writes;
@@ -208,7 +209,8 @@ async fn run(
     };
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(&state);
-    let api_acceptor = Acceptor::new(&state, &router, ListenerKind::Api);
+    tokio::spawn(state.gateway.update_search_index());
+    let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
     let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
     let result = tokio::select! {
         result = api_acceptor.run(listeners.api, &graceful) => result,
@@ -256,6 +258,21 @@ fn router(state: &ApiState) -> Router {
     }
 }
 
+/// Adds the web console, whose pages are served by the node that receives them.
+fn with_console(state: &ApiState, router: &Router) -> Router {
+    let Some(console) = state.config.console.clone() else {
+        return router.clone();
+    };
+    let api = with_request_middleware(state, router, ListenerKind::Api);
+    let console = console.route_layer(from_fn_with_state(api, provide_local_api));
+    router.clone().merge(console)
+}
+
+fn with_request_middleware(state: &ApiState, router: &Router, listener_kind: ListenerKind) -> Router {
+    let middleware = from_fn_with_state((state.clone(), listener_kind), request_middleware);
+    router.clone().layer(middleware)
+}
+
 /// Accepts the connections of one listener. Each listener has its own connection limit, so that clients
 /// cannot lock members out.
 struct Acceptor {
@@ -278,10 +295,7 @@ impl Acceptor {
             ListenerKind::Members => (Vec::new(), &config.tls.members),
         };
         Self {
-            router: router.clone().layer(from_fn_with_state(
-                (state.clone(), listener_kind),
-                request_middleware,
-            )),
+            router: with_request_middleware(state, router, listener_kind),
             tls: tls.clone(),
             connection_slots: Arc::new(Semaphore::new(config.max_connections)),
             load_balancers,

@@ -140,6 +140,14 @@ pub const CREATE_ACCOUNTS: Action = Action::new(Permission::ManageAccounts, "cre
 pub const CREATE_TRANSFERS: Action = Action::new(Permission::Post, "createTransfers")
     .with_targets(TRANSFERS)
     .open_to(SpecialCredential::Monitor);
+/// Also decides who may preview a transfer.
+pub const PUT_TRANSFER: Action = Action::new(Permission::Post, "putTransfer")
+    .with_targets(TRANSFERS)
+    .equivalent_to(&CREATE_TRANSFERS);
+/// Also decides who may preview a transaction.
+pub const CREATE_TRANSACTION: Action = Action::new(Permission::Post, "createTransaction")
+    .with_targets(TRANSFERS)
+    .equivalent_to(&CREATE_TRANSFERS);
 pub const DESCRIBE_LEDGER: Action =
     Action::new(Permission::ManageAccounts, "describeLedger").with_targets(&[Target::Ledger]);
 pub const SUBMIT: Action = Action {
@@ -157,6 +165,11 @@ pub const LOOKUP_TRANSFERS: Action = Action::new(Permission::ReadBooks, "lookupT
 /// Its prohibitions also apply to any other query for the transfers of one account.
 pub const GET_ACCOUNT_TRANSFERS: Action =
     Action::new(Permission::ReadBooks, "getAccountTransfers").with_targets(ACCOUNTS_AND_TRANSFERS);
+/// Its prohibitions also apply to an account search.
+pub const QUERY_ACCOUNTS: Action = Action::new(Permission::ReadBooks, "queryAccounts").with_targets(ACCOUNTS);
+/// Its prohibitions also apply to a balance series.
+pub const GET_ACCOUNT_BALANCE: Action =
+    Action::new(Permission::ReadBooks, "getAccountBalance").with_targets(ACCOUNTS);
 /// An import must be able to read the schedule, as well as the history.
 pub const SCHEDULED_TRANSFERS: Action =
     Action::new(Permission::ReadBooks, "scheduledTransfers").with_targets(ACCOUNTS_AND_TRANSFERS);

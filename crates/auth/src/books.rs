@@ -1,23 +1,35 @@
 //! Clients' reads and writes of accounts, transfers and ledgers.
 
 mod accounts;
+mod details;
+mod documents;
 mod effects;
 mod feed;
 mod idempotency;
 mod imports;
+mod labels;
+mod preview;
 mod read_filter;
 mod reads;
+mod refunds;
 mod results;
 mod retried_chains;
 mod retried_metadata;
 mod schedule;
+mod search;
 mod writes;
 
 pub(crate) use accounts::AccountCache;
+pub use details::{HoldState, RefundState, TransferDetails};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
 pub use idempotency::RequestKey;
+pub use labels::{AccountLabel, LabeledAccount};
+pub use preview::Preview;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};
+pub use refunds::Reversal;
 pub use results::{HiddenTotals, TransferResults};
 pub use schedule::{SchedulePage, VisibleScheduledTransfer};
+pub(crate) use search::SearchIndex;
+pub use search::{AccountQuery, SearchResults};
 pub use writes::{PendingWrite, TransactionResult, Write, WriteResult};

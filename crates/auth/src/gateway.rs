@@ -4,7 +4,7 @@
 use crate::abuse::AbuseGuard;
 use crate::authenticator::Authenticator;
 use crate::authorizer::Authorizer;
-use crate::books::AccountCache;
+use crate::books::{AccountCache, SearchIndex};
 use crate::login::{LoginService, PastSignOns};
 use crate::{Action, AuthError, Caller, Identity, Request};
 use access::Access;
@@ -15,7 +15,7 @@ use node::{
     EncryptedFeed, HealthFailure, Node, NodeStatus, PendingReply, Preconditions, Reply, RequestBody,
     WriteTimes,
 };
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 /// Callbacks for request tracing. They run on the task of the request.
@@ -37,6 +37,7 @@ pub struct Gateway {
     pub(crate) logins: Arc<LoginService>,
     pub(crate) abuse: AbuseGuard,
     pub(crate) account_cache: AccountCache,
+    pub(crate) search_index: Arc<Mutex<SearchIndex>>,
     pub(crate) past_sign_ons: PastSignOns,
     is_in_cluster: bool,
     observer: Observer,
@@ -60,6 +61,7 @@ impl Gateway {
             logins: Arc::new(LoginService::new(&node, relying_party, tls12_issuers)),
             abuse: AbuseGuard::default(),
             account_cache: AccountCache::default(),
+            search_index: Arc::default(),
             past_sign_ons: PastSignOns::default(),
             node,
             is_in_cluster,

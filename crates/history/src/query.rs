@@ -23,19 +23,18 @@ pub(crate) fn find_id(
 }
 
 /// The row that resolved a pending transfer, among the rows below `before_row`.
-pub(crate) fn find_resolution(
+pub(crate) fn find_resolving_row(
     view: &View,
     pending_id: TransferId,
     before_row: u64,
-) -> Result<Option<Resolution>, HistoryError> {
+) -> Result<Option<StoredRow>, HistoryError> {
     let key = view.hasher.key(KeyKind::Resolution, pending_id.0);
     let is_match = |row: &Row| row.transfer.pending_id == pending_id && resolution_of(row).is_some();
     let in_bounds = |_: &IdRange, pendings: &IdRange| pendings.contains(pending_id.0);
-    let found = find_unique(view, key, before_row, in_bounds, is_match)?;
-    Ok(found.and_then(|stored| resolution_of(&stored.row)))
+    find_unique(view, key, before_row, in_bounds, is_match)
 }
 
-fn resolution_of(row: &Row) -> Option<Resolution> {
+pub(crate) fn resolution_of(row: &Row) -> Option<Resolution> {
     let flags = row.transfer.flags;
     match row.kind {
         RowKind::Expired => Some(Resolution::Expired),

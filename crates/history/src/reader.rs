@@ -51,6 +51,14 @@ impl Reader {
         query::find_id(&self.current_view.load(), id, u64::MAX)
     }
 
+    /// The post, void or expiry of a pending transfer, if it has one.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn find_resolving_row(&self, pending_id: TransferId) -> Result<Option<StoredRow>, HistoryError> {
+        query::find_resolving_row(&self.current_view.load(), pending_id, u64::MAX)
+    }
+
     /// Applied transfers and expiries that match.
     ///
     /// # Errors
@@ -118,7 +126,9 @@ impl Archive for Reader {
         pending_id: TransferId,
         before: RowNumber,
     ) -> Result<Option<Resolution>, ArchiveFault> {
-        query::find_resolution(&self.current_view.load(), pending_id, before.0).map_err(to_archive_fault)
+        let found = query::find_resolving_row(&self.current_view.load(), pending_id, before.0);
+        let found = found.map_err(to_archive_fault)?;
+        Ok(found.and_then(|stored| query::resolution_of(&stored.row)))
     }
 
     fn timestamp_taken(&self, timestamp: TimestampNs, before: RowNumber) -> Result<bool, ArchiveFault> {

@@ -3,15 +3,15 @@
 //! A draft must not depend on the hash chain, keys or files.
 
 use crate::codec::{
-    BODY_VERSION, BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, ByteSink, EVENTS_PER_GROUP, EventBuffer, kind,
-    put_account, put_result_codes, put_transfer,
+    BODY_VERSION, BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, ByteSink,
+    EVENTS_PER_GROUP, EventBuffer, kind, put_account, put_result_codes, put_transfer,
 };
 use crate::merkle::LeafBoundaries;
 use crate::{Block, Entry, Results};
 use ledger::{
     ACCESS_SINCE, Account, AccountReply, ActorId, CancelTransferResult, CommandBody, EVENTS_PER_REQUEST_MAX,
-    EncryptedMetadata, EventMetadata, Events, LedgerDescription, Outcome, RULES_VERSION, RULES_VERSION_FIRST,
-    TimestampNs, Transfer, TransferId, TransferReply,
+    EncryptedMetadata, EventMetadata, Events, LedgerDescription, Outcome, RECORDS_SINCE, RULES_VERSION,
+    RULES_VERSION_FIRST, TimestampNs, Transfer, TransferId, TransferReply,
 };
 use state::Command;
 
@@ -86,6 +86,8 @@ impl Draft {
             BODY_VERSION_FIRST
         } else if self.rules_version < ACCESS_SINCE {
             BODY_VERSION_SCHEDULED
+        } else if self.rules_version < RECORDS_SINCE {
+            BODY_VERSION_ACCESS
         } else {
             BODY_VERSION
         }
@@ -105,7 +107,8 @@ impl Draft {
                 let code = outcome.elsewhere.expect("an access command has a result");
                 return self.put_access_command(start, command, code);
             }
-            Command::Ledger(command) => command,
+            Command::Documents(command) => return self.put_documents(start, command),
+            Command::Ledger(command) | Command::Refund(command) => command,
         };
         match &command.body {
             CommandBody::CreateAccounts(events) => {
@@ -135,8 +138,11 @@ impl Draft {
         let start = self.begin_entry(entry.timestamp, &entry.command);
         match (entry.command.ledger_body(), &entry.results) {
             (None, Results::None) if entry.command == Command::BeginEpoch => self.leaves.add_group(start, 0),
-            (None, Results::Access(result)) => match &entry.command {
-                Command::Access(command) => self.put_access_command(start, command, result.code()),
+            (None, results) => match (&entry.command, results) {
+                (Command::Access(command), Results::Access(result)) => {
+                    self.put_access_command(start, command, result.code());
+                }
+                (Command::Documents(command), Results::Documents(_)) => self.put_documents(start, command),
                 _ => panic!("the results do not belong to the entry's command"),
             },
             (Some(CommandBody::CreateAccounts(events)), Results::Accounts(results)) => {
@@ -232,7 +238,9 @@ impl Draft {
         let start = self.body.len();
         let kind = match command.ledger_body() {
             None if *command == Command::BeginEpoch => kind::BEGIN_EPOCH,
+            None if matches!(command, Command::Documents(_)) => kind::PUT_DOCUMENTS,
             None => kind::ACCESS,
+            Some(_) if matches!(command, Command::Refund(_)) => kind::REFUND,
             Some(CommandBody::CreateAccounts(_)) => kind::CREATE_ACCOUNTS,
             Some(CommandBody::CreateTransfers(_)) => kind::CREATE_TRANSFERS,
             Some(CommandBody::ExpirePending { .. }) => kind::EXPIRE_PENDING,
@@ -355,6 +363,21 @@ impl Draft {
         self.body.put_varint(code.into());
         self.event_count += 1;
         self.leaves.add_group(start, 1);
+    }
+
+    fn put_documents(&mut self, mut start: usize, command: &records::Command) {
+        self.body.put_varint(command.documents.len() as u128);
+        self.event_count += command.documents.len() as u32;
+        for group in command.documents.chunks(EVENTS_PER_GROUP) {
+            for document in group {
+                self.body.push(document.collection as u8);
+                self.body.put(&document.key.to_le_bytes());
+                self.body.put_bytes(&document.value);
+                self.body.put_bytes(&document.attachment);
+            }
+            self.leaves.add_group(start, group.len());
+            start = self.body.len();
+        }
     }
 
     fn put_description(&mut self, start: usize, description: &LedgerDescription, code: u16) {

@@ -178,6 +178,9 @@ pub fn publish_durable_block(
     );
     shared.metrics.height.store(head.height.0, Ordering::Relaxed);
     shared.durable_height.send_replace(head.height);
+    if let Some(records) = batch.records.take() {
+        shared.records.store(Arc::new(records));
+    }
     let mut draft = std::mem::take(&mut batch.draft);
     draft.clear();
     if let Some(access) = batch.access.take() {

@@ -97,6 +97,9 @@ impl Follower {
         if shared.access.load().revision() != self.sequencer.access().revision() {
             shared.access.store(Arc::new(self.sequencer.access().clone()));
         }
+        if shared.records.load().changed_at() != self.sequencer.records().changed_at() {
+            shared.records.store(Arc::new(self.sequencer.records().clone()));
+        }
         let (head, bytes) = (Head::from_block(&block), memory_bytes(&block));
         // Cache the block before publishing its height: for a while, the change feed may find it nowhere
         // else.

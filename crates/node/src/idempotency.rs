@@ -57,6 +57,7 @@ pub fn consumes_key(reply: &Reply) -> bool {
         Reply::LedgerDescribed(_)
         | Reply::Cancelled(_)
         | Reply::Access(_)
+        | Reply::DocumentsWritten
         | Reply::RulesActivated(_)
         | Reply::ImportLocksHeld(_) => true,
     }

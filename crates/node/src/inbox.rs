@@ -407,6 +407,9 @@ fn append<T>(to: &mut VecDeque<T>, from: &mut VecDeque<T>) {
 fn checked_event_count(body: &RequestBody) -> Result<usize, SubmitError> {
     match body.events() {
         0 => Err(SubmitError::Invalid("a request must hold at least one event")),
+        n if n > records::DOCUMENTS_PER_COMMAND_MAX && matches!(body, RequestBody::PutDocuments(_)) => {
+            Err(SubmitError::Invalid("a request may hold at most 1000 documents"))
+        }
         n if n > ledger::EVENTS_PER_REQUEST_MAX => {
             Err(SubmitError::Invalid("a request may hold at most 8190 events"))
         }

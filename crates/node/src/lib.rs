@@ -54,7 +54,7 @@ pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;
 pub use messages::*;
 pub use metadata::MetadataCipher;
-pub use node::{ChangeFeed, Node};
+pub use node::{ChangeFeed, Node, run_query};
 pub use options::NodeOptions;
 pub use preconditions::Preconditions;
 pub use priority::{Priority, run_at_low_priority};

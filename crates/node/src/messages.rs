@@ -3,10 +3,11 @@
 use access::{Change, ChangeResult};
 use history::FilterError;
 use ledger::{
-    Account, AccountId, AccountReply, ActorId, Balances, CancelTransferResult, CreateTransferResult,
-    DescribeLedgerResult, Events, Height, LedgerDescription, Row, RowNumber, TimestampNs, Transfer,
-    TransferId, TransferReply,
+    Account, AccountFlags, AccountId, AccountReply, ActorId, Balances, CancelTransferResult,
+    CreateTransferResult, DescribeLedgerResult, Events, Height, LedgerDescription, Row, RowNumber,
+    TimestampNs, Transfer, TransferId, TransferReply,
 };
+use records::{PutDocument, RefundRefusal};
 use std::time::{Duration, Instant};
 
 /// A request that changes the ledger.
@@ -28,7 +29,11 @@ pub enum RequestBody {
     CreateAccounts(Events<Account>),
     /// Create transfers, in order.
     CreateTransfers(Events<Transfer>),
+    /// Create transfers that count against the refund cap of the transfers that they refund.
+    Refund(Events<Transfer>),
     DescribeLedger(LedgerDescription),
+    /// Write 1 to [`records::DOCUMENTS_PER_COMMAND_MAX`] documents.
+    PutDocuments(Vec<PutDocument>),
     /// Cancel scheduled transfers, in order.
     CancelScheduled(Vec<TransferId>),
     /// Apply access-control changes atomically.
@@ -47,7 +52,8 @@ impl RequestBody {
     pub fn events(&self) -> usize {
         match self {
             Self::CreateAccounts(events) => events.events.len(),
-            Self::CreateTransfers(events) => events.events.len(),
+            Self::CreateTransfers(events) | Self::Refund(events) => events.events.len(),
+            Self::PutDocuments(documents) => documents.len(),
             Self::DescribeLedger(_)
             | Self::ActivateRules(_)
             | Self::LockImports(_)
@@ -81,6 +87,8 @@ pub enum Reply {
     Cancelled(Vec<CancelTransferResult>),
     /// The result of an access-control change.
     Access(ChangeResult),
+    /// The documents were written.
+    DocumentsWritten,
     /// The active rules version.
     RulesActivated(u32),
     /// Whether the holder has the import locks.
@@ -127,6 +135,9 @@ pub enum SubmitError {
     /// One of the request's [`crate::Preconditions`] no longer holds. Nothing was done.
     #[error("the state changed after the request was authorized; nothing was done")]
     PreconditionFailed,
+    /// The transfers are not valid refunds. Nothing was done.
+    #[error("the refund was refused with {}; nothing was done", .0.name())]
+    RefundRefused(RefundRefusal),
     /// The request has no events or too many.
     #[error("{0}")]
     Invalid(&'static str),
@@ -179,6 +190,8 @@ pub struct BalanceAt {
     pub timestamp: TimestampNs,
     /// The totals.
     pub balances: Balances,
+    /// The account's current flags, which say on which side its balance is.
+    pub flags: AccountFlags,
 }
 
 /// One page of results.

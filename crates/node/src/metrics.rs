@@ -78,6 +78,7 @@ impl Metrics {
             crate::Reply::LedgerDescribed(_)
             | crate::Reply::Cancelled(_)
             | crate::Reply::Access(_)
+            | crate::Reply::DocumentsWritten
             | crate::Reply::RulesActivated(_)
             | crate::Reply::ImportLocksHeld(_) => {}
         }

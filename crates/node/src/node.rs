@@ -3,7 +3,9 @@
 #[cfg(test)]
 mod bounds_tests;
 mod feed;
+mod holds;
 mod journal_search;
+mod preview;
 mod queries;
 mod replication;
 mod schedule;
@@ -11,6 +13,7 @@ mod schedule;
 mod supply_tests;
 
 pub use feed::ChangeFeed;
+pub use queries::run_query;
 
 use crate::Clock as _;
 use crate::clock::SystemClock;
@@ -32,6 +35,7 @@ use access::{Access, Change, ChangeResult};
 use history::Reader;
 use journal::{BlockReader, Term, WriterId};
 use ledger::{ActorId, EncryptedMetadata, Height};
+use records::Records;
 use replication::ReceiveState;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -412,6 +416,12 @@ impl Node {
             true => Arc::new(access.with_authentication_required()),
             false => access,
         }
+    }
+
+    /// The documents and refunds as of this node's last final block.
+    #[must_use]
+    pub fn records(&self) -> Arc<Records> {
+        self.inner.shared.records.load_full()
     }
 
     /// Requires authentication even before the first administrator exists, which rejects every caller until

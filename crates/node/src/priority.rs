@@ -6,7 +6,7 @@
 //! weight, so that system work does not preempt them mid-request (P99 of `open-100k` fell by a quarter to a
 //! third).
 //!
-//! Indexing runs at a lower priority and background work at the lowest. `SCHED_IDLE` is unsuitable: a starved
+//! Indexing and queries run at a lower priority and background work at the lowest. `SCHED_IDLE` is unsuitable: a starved
 //! background thread may hold a file system lock that a commit needs (P99 rose from 1.6 to 5 ms or more). So
 //! is `SCHED_FIFO` for the request path, because other work is not moved to another core for it (P99 rose to
 //! 7 ms).
@@ -20,6 +20,8 @@ pub enum Priority {
     Critical,
     /// Queries wait for this thread, but replies to writes do not.
     Indexing,
+    /// Runs lists, totals and searches, which must not delay a commit.
+    Query,
     /// No request waits for this thread.
     Background,
 }
@@ -35,6 +37,7 @@ impl Priority {
                 set_cpu_scheduling(-20, SHORT_SLICE_NS).or_else(|_| set_cpu_scheduling(0, SHORT_SLICE_NS))
             }
             Self::Indexing => set_cpu_scheduling(5, SHORT_SLICE_NS),
+            Self::Query => set_cpu_scheduling(5, 0),
             Self::Background => set_cpu_scheduling(19, 0),
         };
         if let Err(error) = result {

@@ -7,6 +7,7 @@ use ledger::{
     Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, Ledger, LedgerDescription, LedgerId,
     ScheduledTransfer, Snapshot, TimestampNs, TransferId,
 };
+use std::any::Any;
 use tokio::sync::oneshot;
 
 /// An account from the sequencer's state.
@@ -19,6 +20,11 @@ pub struct FoundAccount {
     pub has_metadata: bool,
 }
 
+/// The result of an [`Inspection`].
+pub type Inspected = Box<dyn Any + Send>;
+/// A short function that runs on the sequencer's thread, and must leave the ledger unchanged.
+pub type Inspection = Box<dyn FnOnce(&mut Ledger, &dyn Archive) -> Inspected + Send>;
+
 /// A read that the sequencer serves.
 pub enum StateRead {
     /// Accounts by id, in the requested order, omitting missing ones.
@@ -29,6 +35,8 @@ pub enum StateRead {
     Scheduled(Vec<TransferId>, oneshot::Sender<Vec<Option<ScheduledTransfer>>>),
     /// Whether any of these transfer ids was used.
     AnyUsed(Vec<TransferId>, oneshot::Sender<Result<bool, ArchiveFault>>),
+    /// Any other read, which is not frequent enough to need a variant of its own.
+    Inspect(Inspection, oneshot::Sender<Inspected>),
 }
 
 /// A view of the whole ledger at one height. The snapshot is a cheap handle.
@@ -67,6 +75,8 @@ pub enum DeferredReply {
         Result<bool, ArchiveFault>,
         oneshot::Sender<Result<bool, ArchiveFault>>,
     ),
+    /// The result of `Inspect`.
+    Inspected(Inspected, oneshot::Sender<Inspected>),
     /// The rejection of a write, based on the ledger's state.
     Rejection(ReplySender, SubmitError),
     /// The reply to a write that added nothing to the journal.
@@ -77,7 +87,7 @@ impl StateRead {
     /// Whether the read must be served at a block boundary, because it depends on more than the accounts it
     /// names.
     pub fn needs_block_boundary(&self) -> bool {
-        matches!(self, Self::Snapshot(_) | Self::Scheduled(..))
+        matches!(self, Self::Snapshot(_) | Self::Scheduled(..) | Self::Inspect(..))
     }
 
     /// Whether the caller has stopped waiting for the result.
@@ -87,6 +97,7 @@ impl StateRead {
             Self::Snapshot(sender) => sender.is_closed(),
             Self::Scheduled(_, sender) => sender.is_closed(),
             Self::AnyUsed(_, sender) => sender.is_closed(),
+            Self::Inspect(_, sender) => sender.is_closed(),
         }
     }
 
@@ -129,6 +140,12 @@ impl StateRead {
                     state_height,
                 );
             }
+            Self::Inspect(inspect, sender) => {
+                return (
+                    DeferredReply::Inspected(inspect(ledger, history), sender),
+                    state_height,
+                );
+            }
             Self::AnyUsed(ids, sender) => {
                 let mut used = Ok(false);
                 for id in ids {
@@ -161,6 +178,7 @@ impl DeferredReply {
             Self::Snapshot(_, sender) => sender.is_closed(),
             Self::Scheduled(_, sender) => sender.is_closed(),
             Self::AnyUsed(_, sender) => sender.is_closed(),
+            Self::Inspected(_, sender) => sender.is_closed(),
             Self::Rejection(sender, _) | Self::Reply(sender, _) => sender.is_closed(),
         }
     }
@@ -172,6 +190,7 @@ impl DeferredReply {
             Self::Snapshot(view, sender) => drop(sender.send(*view)),
             Self::Scheduled(scheduled, sender) => drop(sender.send(scheduled)),
             Self::AnyUsed(used, sender) => drop(sender.send(used)),
+            Self::Inspected(result, sender) => drop(sender.send(result)),
             Self::Rejection(sender, error) => sender.send(Err(error)),
             Self::Reply(sender, reply) => sender.send(Ok(reply)),
         }

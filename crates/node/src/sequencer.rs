@@ -19,6 +19,7 @@ use crate::{NodeError, NodeOptions, Reply, Request, RequestBody, SubmitError};
 use access::{Access, ChangeResult};
 use journal::{Block, Draft};
 use ledger::{AccountNumber, ActorId, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
+use records::Records;
 use state::{Command, Snapshot, State};
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -55,6 +56,8 @@ pub struct Batch {
     pub next_row: RowNumber,
     /// The access-control state after this block, if it changed.
     pub access: Option<Access>,
+    /// The documents and refunds after this block, if they changed.
+    pub records: Option<Records>,
     /// Commit timings, set once the block is durable.
     pub times: Option<BlockTimes>,
 }
@@ -80,6 +83,8 @@ pub struct Sequencer<A: Archive> {
     open_block_is_closed: bool,
     /// The access revision as of the last sealed block.
     sealed_access_revision: u64,
+    /// When the records last changed, as of the last sealed block.
+    sealed_records_time: TimestampNs,
     committing_height: Option<Height>,
     durable_height: Height,
     reads_in_flight: VecDeque<DeferredReply>,
@@ -122,6 +127,7 @@ impl<A: Archive> Sequencer<A> {
             pending_activation: None,
             open_block_is_closed: false,
             sealed_access_revision: state.access().revision(),
+            sealed_records_time: state.records().changed_at(),
             state,
             history,
             committing_height: None,
@@ -213,6 +219,13 @@ impl<A: Archive> Sequencer<A> {
             self.send_when_durable(DeferredReply::Rejection(reply, SubmitError::PreconditionFailed));
             return Ok(());
         }
+        if let Some(refusal) = self.state.refund_refusal(&self.history, &command)? {
+            self.send_when_durable(DeferredReply::Rejection(
+                reply,
+                SubmitError::RefundRefused(refusal),
+            ));
+            return Ok(());
+        }
         let markers = match preconditions.and_then(|preconditions| preconditions.markers) {
             None => None,
             Some(markers) => match idempotency::lookup_key_use(self.state.ledger(), &self.history, &markers)?
@@ -250,10 +263,9 @@ impl<A: Archive> Sequencer<A> {
         if !self.state.is_actor_allowed(command) {
             return Some(SubmitError::AccessRevoked);
         }
-        let lacks_access_rules =
-            matches!(command, Command::Access(_)) && self.state.rules_version() < ledger::ACCESS_SINCE;
-        lacks_access_rules.then_some(SubmitError::Invalid(
-            "the active rules version does not support access control",
+        let lacks_rules = self.state.rules_version() < command.first_rules_version();
+        lacks_rules.then_some(SubmitError::Invalid(
+            "the active rules version does not support this request",
         ))
     }
 
@@ -334,6 +346,11 @@ impl<A: Archive> Sequencer<A> {
     /// The current access-control state.
     pub fn access(&self) -> &Access {
         self.state.access()
+    }
+
+    /// The current documents and refunds.
+    pub fn records(&self) -> &Records {
+        self.state.records()
     }
 
     /// Publishes frequently read values, so that other threads need not query the sequencer.
@@ -476,6 +493,9 @@ impl<A: Archive> Sequencer<A> {
         let access = self.state.access();
         batch.access = (access.revision() != self.sealed_access_revision).then(|| access.clone());
         self.sealed_access_revision = access.revision();
+        let records = self.state.records();
+        batch.records = (records.changed_at() != self.sealed_records_time).then(|| records.clone());
+        self.sealed_records_time = records.changed_at();
         for read in self.block_boundary_reads.drain(..) {
             let (response, _) = read.execute(
                 self.state.ledger_mut(),
@@ -579,6 +599,7 @@ impl<A: Archive> Sequencer<A> {
                 Some(Reply::Cancelled(std::mem::take(&mut outcome.cancelled)))
             }
             Some(CommandBody::ExpirePending { .. } | CommandBody::ApplyScheduled(_)) => None,
+            None if matches!(command, Command::Documents(_)) => Some(Reply::DocumentsWritten),
             None => outcome
                 .elsewhere
                 .and_then(ChangeResult::from_code)
@@ -618,6 +639,13 @@ fn action_for(request: Request) -> RequestAction {
         RequestBody::CreateTransfers(events) => CommandBody::CreateTransfers(events),
         RequestBody::DescribeLedger(description) => CommandBody::DescribeLedger(description),
         RequestBody::CancelScheduled(ids) => CommandBody::CancelScheduled(ids),
+        RequestBody::Refund(events) => {
+            let body = CommandBody::CreateTransfers(events);
+            return RequestAction::Command(Command::Refund(ledger::Command { actor, body }));
+        }
+        RequestBody::PutDocuments(documents) => {
+            return RequestAction::Command(Command::Documents(records::Command { actor, documents }));
+        }
         RequestBody::ActivateRules(version) => return RequestAction::ActivateRules(version),
         RequestBody::LockImports(request) => return RequestAction::AcquireLocks(request),
         RequestBody::RenewImportLocks(holder) => return RequestAction::RenewLocks(holder),
@@ -643,6 +671,7 @@ impl Batch {
             snapshot: None,
             next_row: RowNumber(0),
             access: None,
+            records: None,
             times: None,
         }
     }

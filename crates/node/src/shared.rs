@@ -11,6 +11,7 @@ use access::Access;
 use arc_swap::ArcSwap;
 use journal::Block;
 use ledger::Height;
+use records::Records;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -43,6 +44,8 @@ pub struct SharedState {
     pub rules_version: AtomicU32,
     /// The access-control state as of the last final block.
     pub access: ArcSwap<Access>,
+    /// The documents and refunds as of the last final block.
+    pub records: ArcSwap<Records>,
     /// Whether authentication is required even before the first administrator exists.
     pub requires_authentication: AtomicBool,
     /// This writer's most recent blocks in encrypted form, for its followers.
@@ -117,6 +120,7 @@ impl SharedState {
             metrics,
             rules_version: AtomicU32::new(recovered.state.rules_version()),
             access: ArcSwap::from_pointee(recovered.state.access().clone()),
+            records: ArcSwap::from_pointee(recovered.state.records().clone()),
             requires_authentication: AtomicBool::new(false),
             index_lag_rows: AtomicU64::new(0),
             limits,

@@ -7,7 +7,7 @@
 
 use crate::ProjectionError;
 use crate::error::unexpected_archive_fault;
-use journal::{Block, Command as JournalCommand, Entry, Results};
+use journal::{Block, Entry, Results};
 use ledger::{
     Account, AccountNumber, Command, CommandBody, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, Events, Height, Ledger, LedgerDescription, NoArchive, Outcome, TimestampNs,
@@ -110,7 +110,7 @@ impl Replica {
         self.ledger.follow_rules(block.rules_version);
         for (index, entry) in block.entries.iter().enumerate() {
             let location = (block.height, index);
-            let JournalCommand::Ledger(command) = &entry.command else {
+            let Some(command) = entry.command.ledger_command() else {
                 continue;
             };
             match (&command.body, &entry.results) {
@@ -195,9 +195,10 @@ impl Replica {
             while index < event_count && is_created(index) {
                 index += 1;
             }
-            if let (JournalCommand::Ledger(command), true) =
-                (&entry.command, (run_start, index) == (0, event_count))
-            {
+            if let (Some(command), true) = (
+                entry.command.ledger_command(),
+                (run_start, index) == (0, event_count),
+            ) {
                 self.apply_created(location, entry.timestamp, command, event_count)?;
                 on_outcome(&self.outcome);
             } else if run_start < index {

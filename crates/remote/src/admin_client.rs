@@ -81,7 +81,14 @@ impl AdminClient {
     pub fn is_unauthenticated(error: &Error) -> bool {
         error
             .downcast_ref::<ErrorResponse>()
-            .is_some_and(|response| response.status == 401)
+            .is_some_and(|response| response.problem["status"] == 401)
+    }
+
+    /// The problem document of an error, if the node sent one.
+    pub fn problem(error: &Error) -> Option<&Value> {
+        error
+            .downcast_ref::<ErrorResponse>()
+            .map(|response| &response.problem)
     }
 
     pub fn get(&self, path: &str) -> Result<Value> {
@@ -96,9 +103,17 @@ impl AdminClient {
         self.send(path, HttpRequest::Put(&body.to_string()))
     }
 
+    /// Sends a `POST` that only reads, so that a failure leaves no doubt about its outcome.
+    pub fn query(&self, path: &str, body: &Value) -> Result<Value> {
+        self.exchange(path, HttpRequest::Post(&body.to_string()), false)
+    }
+
     fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
+        self.exchange(path, request, !matches!(request, HttpRequest::Get))
+    }
+
+    fn exchange(&self, path: &str, request: HttpRequest<'_>, is_change: bool) -> Result<Value> {
         let started = Instant::now();
-        let is_change = !matches!(request, HttpRequest::Get);
         let with_unknown_outcome = |error: Error| {
             if is_change {
                 error.context(UNKNOWN_OUTCOME)
@@ -125,7 +140,7 @@ impl AdminClient {
                     )
                 })
                 .map_err(with_unknown_outcome)?;
-            if response.status == 200 {
+            if (200..300).contains(&response.status) {
                 return Ok(value);
             }
             if is_change && value["outcome"] == "unknown" {
@@ -145,7 +160,7 @@ impl AdminClient {
 /// An error response from a node.
 #[derive(Debug)]
 struct ErrorResponse {
-    status: u64,
+    problem: Value,
     message: String,
 }
 
@@ -164,7 +179,7 @@ fn problem_to_error(problem: &Value) -> Error {
         .find_map(|name| problem[name].as_str());
     let detail = problem["detail"].as_str().unwrap_or("the node gave no reason");
     Error::new(ErrorResponse {
-        status: problem["status"].as_u64().unwrap_or_default(),
+        problem: problem.clone(),
         message: match field.filter(|field| !detail.starts_with(field)) {
             Some(field) => format!("{}: {detail}", field.trim_start_matches('/')),
             None => detail.to_owned(),

@@ -6,6 +6,7 @@ extern crate logs;
 
 pub mod admin_client;
 pub mod amount;
+pub mod books;
 pub mod grpc;
 pub mod id;
 pub mod key_file;

@@ -123,6 +123,7 @@ pub fn serve(
     })?;
     let api = ApiConfig {
         is_read_only: true,
+        console: Some(web_console::router()),
         ..ApiConfig::default()
     };
     build_runtime()?.block_on(async {

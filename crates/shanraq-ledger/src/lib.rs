@@ -8,6 +8,7 @@
 #![deny(missing_docs)]
 
 mod accounts;
+mod balance;
 mod chain;
 mod command;
 mod cow;
@@ -21,6 +22,7 @@ mod import;
 mod invariants;
 mod outcome;
 mod pending;
+mod preview;
 mod recent;
 mod resolve;
 mod result;
@@ -32,6 +34,7 @@ mod transfers;
 mod types;
 mod undo;
 
+pub use balance::SignedAmount;
 pub use command::*;
 pub use exists::{first_account_difference, first_difference};
 pub use ids::*;
@@ -49,7 +52,7 @@ pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest rules version. Every block records the active version, so old blocks replay under the old
 /// rules.
-pub const RULES_VERSION: u32 = 4;
+pub const RULES_VERSION: u32 = 5;
 
 /// The rules version that adds scheduled transfers and records why an id failed.
 pub const SCHEDULED_SINCE: u32 = 2;
@@ -60,6 +63,10 @@ pub const ACCESS_SINCE: u32 = 3;
 /// The rules version from which scheduled transfers with the same due time are applied in the order they were
 /// accepted, instead of by id.
 pub const ACCEPTANCE_ORDER_SINCE: u32 = 4;
+
+/// The rules version that adds capped refunds and documents, such as account labels. It does not change the
+/// ledger's own rules.
+pub const RECORDS_SINCE: u32 = 5;
 
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;

@@ -257,9 +257,13 @@ impl Ledger {
         Ok(self.scheduled.get(id).is_some() || self.find_id_usage(archive, id)?.is_some())
     }
 
-    /// Looks up how an id was used, first in memory and then in the archive.
+    /// Looks up how an id was used, first in memory and then in the archive. A transfer that is still
+    /// scheduled is not found.
+    ///
+    /// # Errors
+    /// [`ArchiveFault`] as for [`Ledger::apply`], but the ledger remains usable.
     #[inline]
-    pub(crate) fn find_id_usage<A: Archive>(
+    pub fn find_id_usage<A: Archive>(
         &self,
         archive: &A,
         id: TransferId,

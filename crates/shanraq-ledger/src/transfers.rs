@@ -98,7 +98,7 @@ impl Ledger {
 
     /// Runs checks 2 to 6, which apply to every kind of transfer, then dispatches on the kind.
     #[inline]
-    fn create_transfer<A: Archive>(
+    pub(crate) fn create_transfer<A: Archive>(
         &mut self,
         archive: &A,
         context: EventContext,
@@ -271,7 +271,7 @@ impl Ledger {
     }
 
     /// Builds the reply to a retry from the original timestamp and the current balances.
-    fn exists_reply(&self, original: &OriginalTransfer) -> TransferReply {
+    pub(crate) fn exists_reply(&self, original: &OriginalTransfer) -> TransferReply {
         let balances = |id| {
             self.account(id)
                 .map(|(_, account)| account.balances)

@@ -5,7 +5,7 @@
 //! timestamp.
 
 use anyhow::{Context, Result};
-use ledger::Balances;
+use ledger::{AccountFlags, Balances};
 use remote::grpc::Descriptions;
 use serde_json::{Value, json};
 use wire::convert;
@@ -15,6 +15,8 @@ use wire::v1 as proto;
 const FIELD_ORDER: &[&str] = &[
     "result",
     "id",
+    "name",
+    "at",
     "ledger",
     "currency",
     "code",
@@ -22,6 +24,8 @@ const FIELD_ORDER: &[&str] = &[
     "debit_account_id",
     "credit_account_id",
     "amount",
+    "balance",
+    "available",
     "debits_posted",
     "credits_posted",
     "debits_pending",
@@ -42,6 +46,7 @@ pub fn account_to_json(wire: &proto::Account, descriptions: &Descriptions) -> Re
         "timestamp": account.timestamp.to_string(),
     });
     merge(&mut value, balances_to_json(&account.balances));
+    add_net_balance(&mut value, &account.balances, account.flags);
     add_currency(&mut value, account.ledger.0, descriptions);
     Ok(value)
 }
@@ -54,6 +59,12 @@ pub fn balances_to_json(balances: &Balances) -> Value {
         "credits_pending": balances.credits_pending.to_string(),
         "credits_posted": balances.credits_posted.to_string(),
     })
+}
+
+/// Adds what an account's totals amount to.
+pub fn add_net_balance(value: &mut Value, balances: &Balances, flags: AccountFlags) {
+    value["balance"] = json!(balances.balance(flags.normal_side()).to_string());
+    value["available"] = json!(balances.available(flags.normal_side()).to_string());
 }
 
 /// Converts a transfer to JSON.
@@ -104,6 +115,21 @@ pub fn print(values: &[Value], json: bool) -> Result<()> {
         text_lines(value)
             .iter()
             .for_each(|line| println!("{}", logs::escape_for_terminal(line)));
+    }
+    Ok(())
+}
+
+/// Prints the accounts that a search found, one per line.
+pub fn print_matches(accounts: &[Value], json: bool) -> Result<()> {
+    if json {
+        return print(accounts, true);
+    }
+    for account in accounts {
+        let text = |name: &str| account[name].as_str().unwrap_or_default();
+        let balance =
+            human_readable("balance", text("balance"), account).unwrap_or(text("balance").to_owned());
+        let line = format!("{:<39}  {balance:>20}  {}", text("id"), text("name"));
+        println!("{}", logs::escape_for_terminal(&line));
     }
     Ok(())
 }
@@ -193,15 +219,14 @@ impl AccountList {
 /// Formats an amount in its currency, or a timestamp as a date.
 fn human_readable(name: &str, text: &str, value: &Value) -> Option<String> {
     match name {
-        "amount" | "debits_posted" | "credits_posted" | "debits_pending" | "credits_pending" => {
+        "amount" | "balance" | "available" | "debits_posted" | "credits_posted" | "debits_pending"
+        | "credits_pending" => {
             let scale = u8::try_from(value["scale"].as_u64()?).ok()?;
-            Some(format_amount(
-                text.parse().ok()?,
-                scale,
-                value["currency"].as_str()?,
-            ))
+            let (sign, digits) = text.split_at(usize::from(text.starts_with('-')));
+            let amount = format_amount(digits.parse().ok()?, scale, value["currency"].as_str()?);
+            Some(format!("{sign}{amount}"))
         }
-        "timestamp" | "not_before" | "accepted" | "created" | "made" | "ends" => {
+        "timestamp" | "at" | "not_before" | "accepted" | "created" | "made" | "ends" => {
             let timestamp = jiff::Timestamp::from_nanosecond(text.parse().ok()?).ok()?;
             (timestamp.as_nanosecond() > 0).then(|| timestamp.to_string())
         }

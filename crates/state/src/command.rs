@@ -16,6 +16,10 @@ pub enum Command {
     Ledger(ledger::Command),
     /// An access control command.
     Access(access::Command),
+    /// A ledger command that creates transfers, all of which are refunds and count against the refund cap.
+    Refund(ledger::Command),
+    /// Writes documents.
+    Documents(records::Command),
 }
 
 impl Command {
@@ -24,17 +28,34 @@ impl Command {
     pub fn actor(&self) -> ActorId {
         match self {
             Self::BeginEpoch => ActorId(0),
-            Self::Ledger(command) => command.actor,
+            Self::Ledger(command) | Self::Refund(command) => command.actor,
+            Self::Documents(command) => command.actor,
             Self::Access(command) => ActorId(command.actor.into()),
         }
     }
 
-    /// The ledger operation, if this is a ledger command.
+    /// The part of the command that the ledger applies, if any.
+    #[must_use]
+    pub fn ledger_command(&self) -> Option<&ledger::Command> {
+        match self {
+            Self::BeginEpoch | Self::Access(_) | Self::Documents(_) => None,
+            Self::Ledger(command) | Self::Refund(command) => Some(command),
+        }
+    }
+
+    /// The operation of [`Command::ledger_command`].
     #[must_use]
     pub fn ledger_body(&self) -> Option<&CommandBody> {
+        self.ledger_command().map(|command| &command.body)
+    }
+
+    /// The first rules version that has this kind of command.
+    #[must_use]
+    pub fn first_rules_version(&self) -> u32 {
         match self {
-            Self::BeginEpoch | Self::Access(_) => None,
-            Self::Ledger(command) => Some(&command.body),
+            Self::BeginEpoch | Self::Ledger(_) => ledger::RULES_VERSION_FIRST,
+            Self::Access(_) => ledger::ACCESS_SINCE,
+            Self::Refund(_) | Self::Documents(_) => ledger::RECORDS_SINCE,
         }
     }
 
@@ -50,7 +71,7 @@ impl Command {
                 | CommandBody::CancelScheduled(_),
             ) => true,
             Some(CommandBody::ExpirePending { .. } | CommandBody::ApplyScheduled(_)) => false,
-            None => matches!(self, Self::Access(_)),
+            None => !matches!(self, Self::BeginEpoch),
         }
     }
 }
@@ -78,6 +99,8 @@ pub enum Results {
     Cancelled(Vec<CancelTransferResult>),
     /// The result of an access control command.
     Access(ChangeResult),
+    /// The number of documents that were written.
+    Documents(usize),
 }
 
 impl Results {
@@ -91,6 +114,7 @@ impl Results {
             Self::Expired(ids) => ids.len(),
             Self::Described(_) | Self::Access(_) => 1,
             Self::Cancelled(results) => results.len(),
+            Self::Documents(count) => *count,
         }
     }
 
@@ -110,6 +134,7 @@ impl Results {
             Self::Described(recorded) => outcome.described == Some(*recorded),
             Self::Cancelled(recorded) => *recorded == outcome.cancelled,
             Self::Access(recorded) => outcome.elsewhere == Some(recorded.code()),
+            Self::Documents(_) => matches!(command, Command::Documents(_)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The replicated state: a set of state machines (the ledger and access control) that share one command
+//! The replicated state: a set of state machines (the ledger, access control and records) that share one command
 //! order, one clock and one rules version.
 //!
 //! This crate routes each command to its state machine, assigns its timestamp, checks replays against the
@@ -15,13 +15,15 @@ pub use command::{Command, Results};
 pub use snapshot::Snapshot;
 
 use access::Access;
-use ledger::{Archive, ArchiveFault, Ledger, Outcome, TimestampNs};
+use ledger::{Archive, ArchiveFault, CommandBody, Ledger, Outcome, TimestampNs};
+use records::{Records, RefundRefusal};
 
 /// The current state of all state machines.
 #[derive(Debug, Default)]
 pub struct State {
     ledger: Ledger,
     access: Access,
+    records: Records,
 }
 
 /// Why a block cannot be applied.
@@ -41,7 +43,7 @@ impl State {
     pub fn with_hash_seed(seed: u64) -> Self {
         Self {
             ledger: Ledger::with_hash_seed(seed),
-            access: Access::default(),
+            ..Self::default()
         }
     }
 
@@ -61,6 +63,32 @@ impl State {
     #[must_use]
     pub fn access(&self) -> &Access {
         &self.access
+    }
+
+    /// The documents and refunds.
+    #[must_use]
+    pub fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// Why a refund command may not be applied. Such a command is never journaled.
+    ///
+    /// # Errors
+    /// [`ArchiveFault`] if a refunded transfer cannot be looked up.
+    pub fn refund_refusal<A: Archive>(
+        &self,
+        archive: &A,
+        command: &Command,
+    ) -> Result<Option<RefundRefusal>, ArchiveFault> {
+        let Command::Refund(command) = command else {
+            return Ok(None);
+        };
+        match &command.body {
+            CommandBody::CreateTransfers(refunds) => {
+                self.records.check_refunds(&self.ledger, archive, &refunds.events)
+            }
+            _ => Ok(Some(RefundRefusal::NotRefundable)),
+        }
     }
 
     /// Whether the command's actor may send commands at all. Specific permissions are checked elsewhere.
@@ -96,7 +124,8 @@ impl State {
     }
 
     /// Applies one command, clearing `outcome` first. `now` is the current time, or the journaled timestamp
-    /// during replay. The first event gets the greater of `now` and the last timestamp plus 1.
+    /// during replay. The first event gets the greater of `now` and the last timestamp plus 1. A refund
+    /// must have passed [`State::refund_refusal`].
     ///
     /// # Errors
     /// [`ArchiveFault`], as for [`Ledger::apply`]. The state must then be discarded.
@@ -117,6 +146,17 @@ impl State {
             Command::Access(command) => {
                 self.advance_time(first_timestamp, outcome);
                 outcome.elsewhere = Some(self.access.apply(first_timestamp, command).code());
+                Ok(())
+            }
+            Command::Refund(command) => {
+                self.ledger.apply(archive, first_timestamp, command, outcome)?;
+                self.records.record_refunds(outcome);
+                Ok(())
+            }
+            Command::Documents(command) => {
+                self.records.apply(first_timestamp, command);
+                self.advance_time(self.records.changed_at(), outcome);
+                outcome.timestamp = first_timestamp;
                 Ok(())
             }
         }
@@ -157,6 +197,12 @@ impl State {
             return Err(ReplayError::Diverged(format!(
                 "the journal holds a command from actor {}, who is unknown or disabled",
                 command.actor()
+            )));
+        }
+        if let Some(refusal) = self.refund_refusal(archive, command)? {
+            return Err(ReplayError::Diverged(format!(
+                "the journal holds a refund that the rules refuse with {}",
+                refusal.name()
             )));
         }
         self.apply(archive, timestamp, command, outcome)?;

@@ -6,7 +6,8 @@
 
 use crate::State;
 use access::Access;
-use ledger::{ACCESS_SINCE, Ledger, RULES_VERSION_FIRST, RestoreError};
+use ledger::{ACCESS_SINCE, Ledger, RECORDS_SINCE, RULES_VERSION_FIRST, RestoreError};
+use records::Records;
 use std::io::{self, Write};
 
 const MAGIC: [u8; 4] = *b"SHST";
@@ -15,12 +16,15 @@ const FORMAT_VERSION: u32 = 1;
 const LEDGER_SECTION: u32 = 1;
 /// Id of the access control section, present from rules version 3.
 const ACCESS_SECTION: u32 = 2;
+/// Id of the records section, present from rules version 5.
+const RECORDS_SECTION: u32 = 3;
 
 /// A point-in-time view of the state. Cheap to clone, and can be sent to another thread.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     ledger: ledger::Snapshot,
     access: Access,
+    records: Records,
 }
 
 impl State {
@@ -30,6 +34,7 @@ impl State {
         Snapshot {
             ledger: self.ledger.snapshot(),
             access: self.access.clone(),
+            records: self.records.clone(),
         }
     }
 
@@ -43,7 +48,7 @@ impl State {
             return match ledger.rules_version() {
                 RULES_VERSION_FIRST => Ok(Self {
                     ledger,
-                    access: Access::default(),
+                    ..Self::default()
                 }),
                 _ => Err(RestoreError::Contradiction(
                     "the rules version does not match the format",
@@ -69,6 +74,11 @@ impl State {
                 .map_err(|_| RestoreError::Contradiction("the access control section is invalid"))?,
             false => Access::default(),
         };
+        let records = match rules_version >= RECORDS_SINCE {
+            true => Records::decode(input.section(RECORDS_SECTION)?)
+                .map_err(|_| RestoreError::Contradiction("the records section is invalid"))?,
+            false => Records::default(),
+        };
         if !input.0.is_empty() {
             return Err(RestoreError::Length);
         }
@@ -79,7 +89,11 @@ impl State {
             ));
         }
         ledger.follow_rules(rules_version);
-        Ok(Self { ledger, access })
+        Ok(Self {
+            ledger,
+            access,
+            records,
+        })
     }
 }
 
@@ -115,12 +129,15 @@ impl Snapshot {
         if rules_version >= ACCESS_SINCE {
             write_section(out, ACCESS_SECTION, &self.access.encode())?;
         }
+        if rules_version >= RECORDS_SINCE {
+            write_section(out, RECORDS_SECTION, &self.records.encode())?;
+        }
         Ok(())
     }
 }
 
 fn section_count(rules_version: u32) -> u32 {
-    1 + u32::from(rules_version >= ACCESS_SINCE)
+    1 + u32::from(rules_version >= ACCESS_SINCE) + u32::from(rules_version >= RECORDS_SINCE)
 }
 
 fn write_section(out: &mut impl Write, section_id: u32, bytes: &[u8]) -> io::Result<()> {

@@ -139,7 +139,7 @@ impl Clients {
         {
             drop(context.node.shared.inbox.submit(make_request(duplicate)));
         }
-        let event_count = count_events(&request_payload);
+        let event_count = request_payload.events();
         match context.node.shared.inbox.submit(make_request(request_payload)) {
             Ok(receiver) => {
                 context.oracle.sent.insert(request_id, body);
@@ -348,7 +348,12 @@ impl Clients {
             Ok(Reply::Transfers(replies)) => ExpectedReply::Transfers(replies),
             Ok(Reply::LedgerDescribed(result)) => ExpectedReply::Described(result),
             Ok(Reply::Cancelled(results)) => ExpectedReply::Cancelled(results),
-            Ok(reply @ (Reply::RulesActivated(_) | Reply::Access(_) | Reply::ImportLocksHeld(_))) => {
+            Ok(
+                reply @ (Reply::RulesActivated(_)
+                | Reply::Access(_)
+                | Reply::DocumentsWritten
+                | Reply::ImportLocksHeld(_)),
+            ) => {
                 return Err(Violation(format!(
                     "request {request_id} got the unexpected reply {reply:?}"
                 )));
@@ -409,19 +414,6 @@ fn received_response<T>(
         Err(TryRecvError::Empty) => Ok(None),
         Err(TryRecvError::Closed) if node_failed => Ok(None),
         Err(TryRecvError::Closed) => Err(Violation("a running node dropped a reply".to_owned())),
-    }
-}
-
-fn count_events(body: &RequestBody) -> usize {
-    match body {
-        RequestBody::CreateAccounts(events) => events.events.len(),
-        RequestBody::CreateTransfers(events) => events.events.len(),
-        RequestBody::DescribeLedger(_)
-        | RequestBody::ActivateRules(_)
-        | RequestBody::LockImports(_)
-        | RequestBody::RenewImportLocks(_) => 1,
-        RequestBody::CancelScheduled(ids) => ids.len(),
-        RequestBody::ChangeAccess(changes) => changes.len(),
     }
 }
 

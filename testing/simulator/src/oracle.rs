@@ -138,9 +138,9 @@ impl Oracle {
             let outcome = match &entry.command {
                 Command::BeginEpoch => self.model.advance_time(entry.timestamp),
                 Command::Ledger(command) => self.model.apply(entry.timestamp, command),
-                Command::Access(_) => {
+                Command::Access(_) | Command::Refund(_) | Command::Documents(_) => {
                     return Err(Violation(format!(
-                        "block {height}, entry {index}: an access change that no client sent"
+                        "block {height}, entry {index}: a kind of command that no client sent"
                     )));
                 }
             };
@@ -254,6 +254,6 @@ fn results_match(recorded: &Results, outcome: &Outcome) -> bool {
         Results::Expired(ids) => *ids == outcome.expired,
         Results::Described(result) => outcome.described == Some(*result),
         Results::Cancelled(results) => *results == outcome.cancelled,
-        Results::Access(_) => false,
+        Results::Access(_) | Results::Documents(_) => false,
     }
 }

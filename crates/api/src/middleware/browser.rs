@@ -14,7 +14,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use std::net::IpAddr;
 
 const SESSION_HEADER_NAME: &str = "shanraq-session";
-const SESSION_HEADER: HeaderName = HeaderName::from_static(SESSION_HEADER_NAME);
+pub(super) const SESSION_HEADER: HeaderName = HeaderName::from_static(SESSION_HEADER_NAME);
 /// Browsers accept a `__Host-` cookie only from the host itself, over TLS.
 const SECURE_COOKIE: &str = "__Host-shanraq-session";
 /// The cookie name for plaintext connections to localhost.

@@ -2,6 +2,7 @@
 
 pub(crate) mod body_deadline;
 pub(crate) mod browser;
+pub(crate) mod console;
 pub(crate) mod cross_site;
 pub(crate) mod headers;
 pub(crate) mod read_only;

@@ -70,6 +70,15 @@ pub(crate) fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
         })
 }
 
+/// Removes the members of an object that are `null`, for the operations in which `null` means absent.
+pub(crate) fn without_nulls(body: &[u8]) -> Result<Vec<u8>, ApiError> {
+    let members = parse(body)?.entries(&Path::Root)?.into_iter();
+    let members = members
+        .filter(|(_, value)| value.text() != "null")
+        .map(|(name, value)| format!("{}:{}", serde_json::Value::from(name), value.text()));
+    Ok(format!("{{{}}}", members.collect::<Vec<_>>().join(",")).into_bytes())
+}
+
 /// Strips the position that `serde_json` appends, because the error has separate fields for it.
 fn without_position(error: &serde_json::Error) -> String {
     let text = error.to_string();

@@ -7,7 +7,7 @@
 //! - A struct must be an object without unknown or duplicate fields.
 //! - A `u64` may be an integer or a decimal string.
 
-use super::body::{Path, Value, parse};
+use super::body::{Path, Value, parse, without_nulls};
 use crate::error::ApiError;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
@@ -17,6 +17,11 @@ use std::marker::PhantomData;
 /// Parses and validates a whole body.
 pub(super) fn from_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     deserialize_value(PhantomData, Some(parse(body)?), Path::Root)
+}
+
+/// Like [`from_body`], but a field that is `null` counts as omitted.
+pub(super) fn from_body_with_nulls<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    from_body(&without_nulls(body)?)
 }
 
 /// The text of any JSON value, exactly as it was sent.

@@ -32,7 +32,7 @@ pub(super) fn json_response(value: &impl Serialize) -> RestResult {
     Ok(with_content_type(Body::from(body), "application/json"))
 }
 
-fn with_content_type(body: Body, content_type: &'static str) -> Response {
+pub(super) fn with_content_type(body: Body, content_type: &'static str) -> Response {
     let mut response = Response::new(body);
     response
         .headers_mut()
@@ -209,9 +209,8 @@ pub(crate) async fn lookup_accounts(
     let input = BufferedRequest::read(&state, &call, request).await?;
     let ids = requests::parse_ids(&input.body)?;
     let ids: Vec<_> = ids.into_iter().map(AccountId).collect();
-    json_response(&views::account_page(
-        state.gateway.lookup_accounts(call.auth_request(), ids).await?,
-    )?)
+    let found = state.gateway.lookup_accounts(call.auth_request(), ids).await?;
+    json_response(&views::account_page(state.gateway.with_labels(found)?)?)
 }
 
 pub(crate) async fn lookup_transfers(
@@ -241,9 +240,8 @@ pub(crate) async fn query_accounts(
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let filter = requests::parse_filter(&input.body, Kind::Accounts)?;
-    json_response(&views::account_page(
-        state.gateway.query_accounts(call.auth_request(), filter).await?,
-    )?)
+    let found = state.gateway.query_accounts(call.auth_request(), filter).await?;
+    json_response(&views::account_page(state.gateway.with_labels(found)?)?)
 }
 
 pub(crate) async fn query_transfers(
@@ -272,36 +270,10 @@ pub(crate) async fn get_account(
     let found = state
         .gateway
         .lookup_accounts(call.auth_request(), vec![id])
-        .await?
-        .into_inner()
-        .items;
+        .await?;
+    let found = state.gateway.with_labels(found)?.into_inner().items;
     let view = found.into_iter().next().ok_or(ApiError::AccountNotFound)?;
     json_response(&views::account(view)?)
-}
-
-pub(crate) async fn get_transfer(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
-    let id = TransferId(params::path_id(&id)?);
-    params::parse_query(query.as_deref(), &[])?;
-    let found = state
-        .gateway
-        .lookup_transfers(call.auth_request(), vec![id])
-        .await?
-        .into_inner()
-        .items;
-    let Some(view) = found.into_iter().next() else {
-        return Err(
-            match state.gateway.due_times(call.auth_request(), &[id]).await?.first() {
-                Some(&(_, not_before)) => ApiError::TransferScheduled { not_before },
-                None => ApiError::NotFound("transfer"),
-            },
-        );
-    };
-    json_response(&views::transfer(view)?)
 }
 
 pub(crate) async fn get_transaction(

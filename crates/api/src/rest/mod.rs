@@ -3,6 +3,7 @@
 //! parser and their schema.
 
 pub(crate) mod access;
+mod accounts;
 mod body;
 mod deserializer;
 pub(crate) mod handlers;
@@ -12,6 +13,7 @@ mod params;
 pub(crate) mod requests;
 mod routes;
 pub(crate) mod schedule;
+mod transfers;
 mod values;
 mod views;
 
@@ -48,7 +50,7 @@ async fn no_such_path(headers: HeaderMap) -> Response {
 /// Fuzzing entry point: parses a body as the routes do. `kind` selects the route and may have any value. Must
 /// not panic on any input.
 pub(crate) fn fuzz(kind: u8, bytes: &[u8]) {
-    let _: Option<ApiError> = match kind % 7 {
+    let _: Option<ApiError> = match kind % 8 {
         0 => requests::parse_accounts(bytes).err(),
         1 => requests::parse_transfers(bytes).err(),
         2 => requests::parse_ids(bytes).err(),
@@ -59,6 +61,7 @@ pub(crate) fn fuzz(kind: u8, bytes: &[u8]) {
         5 => requests::parse_description(ledger::LedgerId(1), bytes)
             .and_then(|update| update.fill_omitted(None))
             .err(),
+        7 => requests::parse_transfer(bytes).err(),
         _ => params::fuzz(bytes),
     }
     .inspect(|error| {

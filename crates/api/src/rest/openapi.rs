@@ -1,7 +1,7 @@
 //! The OpenAPI 3.1 specification of the REST API, which is committed as `openapi/shanraq.json`.
 //!
-//! The schemas of access and login operations are derived from their types. The others are written by hand
-//! because their bodies are parsed by hand. Tests check them against the parsed fields, the flags, the result
+//! The schemas of the batch path are written by hand, because its bodies are parsed by hand. The others are
+//! derived from their types. Tests check them against the parsed fields, the flags, the result
 //! codes, the routes in the metrics, and a node's responses to the examples.
 //!
 //! The specification targets client generators; see `fields` for the schema forms that all of them support.
@@ -35,7 +35,7 @@ pub(crate) fn document() -> Value {
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
             "description": "A double-entry ledger. Amounts are in minor units of their ledger: 1250 for 12.50. Ids, amounts and \
                 other numbers wider than 32 bits are decimal strings, because some languages cannot represent them as numbers; an id \
-                may also be given as a UUID. A business rejection is a result, not an error; errors are RFC 9457 problem documents.",
+                may also be given as a UUID. In a batch, a business rejection is a result, not an error. Errors are RFC 9457 problem documents.",
         },
         "servers": [{ "url": "/" }],
         "paths": paths(),
@@ -71,12 +71,22 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
     if let Some(example) = example {
         content["example"] = example.answer.clone();
     }
+    for (status, meaning) in rest.success_statuses {
+        responses.insert(
+            status.to_string(),
+            response_object(meaning, media_type, content.clone()),
+        );
+    }
+    let meaning = match rest.success_statuses {
+        [] => "Success.",
+        _ => "An earlier request with the same id and content was accepted. Nothing more was booked.",
+    };
     match rest.response {
         ResponseKind::Redirect => responses.insert(
             "303".into(),
             json!({ "description": "Redirect to the URL in `Location`." }),
         ),
-        _ => responses.insert("200".into(), response_object("Success.", media_type, content)),
+        _ => responses.insert("200".into(), response_object(meaning, media_type, content)),
     };
     let common_errors: &[u16] = if is_under_v1 { &COMMON_ERROR_STATUSES } else { &[] };
     let body_errors: &[u16] = if rest.body_schema.is_some() {
@@ -144,7 +154,7 @@ fn into_members(object: Value) -> Map<String, Value> {
     }
 }
 
-const STATUS_DESCRIPTIONS: [(u16, &str); 12] = [
+const STATUS_DESCRIPTIONS: [(u16, &str); 13] = [
     (400, "The request is invalid; the problem document says where."),
     (401, "Credentials are missing or invalid."),
     (403, "Permission denied."),
@@ -153,11 +163,12 @@ const STATUS_DESCRIPTIONS: [(u16, &str); 12] = [
         405,
         "The path does not support the method; `Allow` lists the supported methods.",
     ),
+    (409, "The id belongs to a transfer with different content."),
     (413, "The body is too large."),
     (415, "The body's Content-Type is not JSON."),
     (
         422,
-        "The postings do not form a valid transaction, or the idempotency key was used for another request.",
+        "The request is well-formed but was refused; `code` and `result` say why.",
     ),
     (429, "The node is overloaded; nothing was done."),
     (500, "Internal error."),
@@ -214,6 +225,10 @@ fn parameters() -> Value {
     let mut parameters = into_members(json!({
         "AccountId": with_example("id", id("An account's id."), examples::WALLET_ACCOUNT_ID.into()),
         "TransferId": with_example("id", id("A transfer's id."), examples::HOLD_TRANSFER_ID.into()),
+        "NewTransferId": parameter("path", "id", id("The transfer's id, chosen by the client; must not be 0 or 2^128 - 1.")),
+        "SeriesFrom": parameter("query", "from", timestamp("The time of the first point. Default: 30 days before `to`.")),
+        "SeriesTo": parameter("query", "to", timestamp("The time of the last point. Default: now.")),
+        "SeriesPoints": parameter("query", "points", fields::int32(2, 200, "The number of points. Default: 31.")),
         "TransactionId": with_example("id", id("A transaction's id."), examples::TRANSACTION_ID.into()),
         "LedgerId": with_example("ledger", uint32("A ledger's number."), examples::LEDGER_ID.into()),
         "ActorName": parameter("path", "name", fields::text("The name of a user or service account.")),

@@ -1,6 +1,6 @@
 //! Parses and validates REST request bodies into ledger types. Performs no I/O.
 
-use super::body::{Path, Value, parse};
+use super::body::{Path, Value, parse, without_nulls};
 use crate::error::ApiError;
 use crate::service::page::LIMIT_DEFAULT;
 use crate::service::page::{self, Kind};
@@ -253,30 +253,48 @@ pub(crate) fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
 
 /// `{"transfers": […]}`
 pub(crate) fn parse_transfers(body: &[u8]) -> Result<Batch<Transfer>, ApiError> {
-    parse_batch(body, "transfers", &TRANSFER_FIELDS, |fields| {
-        let flags = TransferFlags::from_bits_retain(
-            fields
-                .value("flags")
-                .map_or(Ok(0), |(value, path)| value.flags(&path, flags::transfer_names()))?,
-        );
-        Ok(Transfer {
-            id: TransferId(fields.id("id")?),
-            debit_account_id: AccountId(fields.id("debit_account_id")?),
-            credit_account_id: AccountId(fields.id("credit_account_id")?),
-            amount: requested_amount(fields, flags)?,
-            pending_id: TransferId(fields.id("pending_id")?),
-            user_data_128: fields.id("user_data_128")?,
-            user_data_64: fields.u64("user_data_64")?,
-            user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
-            timeout: fields.small_integer("timeout", u32::MAX)?,
-            ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
-            code: fields.code()?,
-            flags: match fields.value("not_before") {
-                Some(_) => flags | TransferFlags::SCHEDULED,
-                None => flags,
-            },
-            timestamp: requested_timestamp(fields, flags)?,
-        })
+    parse_batch(body, "transfers", &TRANSFER_FIELDS, read_transfer)
+}
+
+/// One transfer, with its metadata. `null` counts as absent, and the id is 0 if there is none.
+pub(crate) fn parse_transfer(body: &[u8]) -> Result<(Transfer, Option<String>), ApiError> {
+    let body = without_nulls(body)?;
+    let fields = FieldReader::new(parse(&body)?, Path::Root, &TRANSFER_FIELDS)?;
+    let transfer = read_transfer(&fields)?;
+    if transfer.flags.contains(TransferFlags::LINKED) {
+        let detail = "must not contain `linked`; use /v1/transactions or /v1/transfers for several transfers";
+        return Err(Path::Key(&Path::Root, "flags").invalid(detail));
+    }
+    let metadata = fields
+        .value("metadata")
+        .map(|(value, path)| value.metadata(&path));
+    Ok((transfer, metadata.transpose()?))
+}
+
+#[inline]
+fn read_transfer(fields: &FieldReader<'_, '_, { TRANSFER_FIELDS.len() }>) -> Result<Transfer, ApiError> {
+    let flags = TransferFlags::from_bits_retain(
+        fields
+            .value("flags")
+            .map_or(Ok(0), |(value, path)| value.flags(&path, flags::transfer_names()))?,
+    );
+    Ok(Transfer {
+        id: TransferId(fields.id("id")?),
+        debit_account_id: AccountId(fields.id("debit_account_id")?),
+        credit_account_id: AccountId(fields.id("credit_account_id")?),
+        amount: requested_amount(fields, flags)?,
+        pending_id: TransferId(fields.id("pending_id")?),
+        user_data_128: fields.id("user_data_128")?,
+        user_data_64: fields.u64("user_data_64")?,
+        user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
+        timeout: fields.small_integer("timeout", u32::MAX)?,
+        ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
+        code: fields.code()?,
+        flags: match fields.value("not_before") {
+            Some(_) => flags | TransferFlags::SCHEDULED,
+            None => flags,
+        },
+        timestamp: requested_timestamp(fields, flags)?,
     })
 }
 

@@ -1,7 +1,7 @@
 //! Binds each REST operation to its handler. The method and path come from the operation table.
 
 use super::login::{issuers, page, passkeys, sign_on};
-use super::{access, handlers, login, schedule};
+use super::{access, accounts, handlers, login, schedule, transfers};
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
 use axum::http::Method;
@@ -19,6 +19,17 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "createTransfers" => on(method, handlers::create_transfers),
         "cancelTransfers" => on(method, schedule::cancel_transfers),
         "createTransaction" => on(method, handlers::create_transaction),
+        "putTransfer" => on(method, transfers::put_transfer),
+        "refundTransfer" => on(method, transfers::refund_transfer),
+        "reverseTransfer" => on(method, transfers::reverse_transfer),
+        "reverseTransaction" => on(method, transfers::reverse_transaction),
+        "previewTransfer" => on(method, transfers::preview_transfer),
+        "previewTransaction" => on(method, transfers::preview_transaction),
+        "describeAccount" => on(method, accounts::describe_account),
+        "describeAccounts" => on(method, accounts::describe_accounts),
+        "searchAccounts" => on(method, accounts::search_accounts),
+        "getBalanceSeries" => on(method, accounts::balance_series),
+        "listHolds" => on(method, accounts::list_holds),
         "lookupAccounts" => on(method, handlers::lookup_accounts),
         "lookupTransfers" => on(method, handlers::lookup_transfers),
         "queryAccounts" => on(method, handlers::query_accounts),
@@ -26,7 +37,7 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "getAccount" => on(method, handlers::get_account),
         "getAccountTransfers" => on(method, handlers::account_transfers),
         "getAccountBalance" => on(method, handlers::account_balance),
-        "getTransfer" => on(method, handlers::get_transfer),
+        "getTransfer" => on(method, transfers::get_transfer),
         "transferStates" => on(method, schedule::transfer_states),
         "scheduledTransfers" => on(method, schedule::list_scheduled),
         "getTransaction" => on(method, handlers::get_transaction),

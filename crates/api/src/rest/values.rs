@@ -1,7 +1,9 @@
 //! Field types for the bodies that derive their parser and schema. Each type checks its limits when it is
 //! deserialized. `openapi::derived` has their schemas.
 
+use super::body::{Path, parse};
 use super::deserializer::RawJson;
+use crate::error::ApiError;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -52,6 +54,59 @@ checked_string! {
 checked_string! {
     /// The role that an identity provider's group maps to.
     MappedRole, access::is_valid_role_name => "must be a role name: letters, digits and _"
+}
+
+checked_string! {
+    /// An account's name, which may be empty.
+    AccountName, |text: &str| text.chars().count() <= 140 => "must have at most 140 characters",
+    is_printable => EXPECTED_PRINTABLE
+}
+checked_string! {
+    /// A further search term for an account.
+    Alias, |text: &str| (1..=70).contains(&text.trim().chars().count()) => "must have 1 to 70 characters",
+    is_printable => EXPECTED_PRINTABLE
+}
+
+const EXPECTED_PRINTABLE: &str = "must not contain control characters";
+
+/// Also rejects the characters that reorder the text around them, with which one name could pose as another.
+fn is_printable(text: &str) -> bool {
+    let is_bidi_control = |character| matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    !text
+        .chars()
+        .any(|character| character.is_control() || is_bidi_control(character))
+}
+
+/// Declares a type that is parsed like the field of the same kind in a batch.
+macro_rules! ledger_field {
+    ($(#[$doc:meta])* $name:ident($inner:ty), $method:ident) => {
+        $(#[$doc])*
+        pub(super) struct $name(pub $inner);
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let RawJson(text) = RawJson::deserialize(deserializer)?;
+                match parse(text.as_bytes()).and_then(|value| value.$method(&Path::Root)) {
+                    Ok(value) => Ok(Self(value)),
+                    Err(ApiError::Invalid { detail, .. }) => Err(Error::custom(detail)),
+                    Err(error) => Err(Error::custom(error)),
+                }
+            }
+        }
+    };
+}
+
+ledger_field! {
+    /// An id in a request: a number or a UUID.
+    Id(u128), id
+}
+ledger_field! {
+    /// An amount in a request, in minor units.
+    MinorUnits(u128), amount
+}
+ledger_field! {
+    /// Metadata in its stored form.
+    Metadata(String), metadata
 }
 
 /// A 64-bit number. Responses have it as a decimal string; requests may also have it as an integer.

@@ -3,9 +3,10 @@
 use crate::error::ApiError;
 use crate::service::page::{self, Kind};
 use crate::service::settings::SettingsStatus;
-use auth::{Filtered, HiddenTotals, Page, VisibleTransfer, VisibleTrialBalance};
-use ledger::{AccountReply, Balances, LedgerDescription, TransferReply};
-use node::{AccountView, BalanceAt, NodeStatus, TrialBalanceLine, WriterLocation};
+use auth::{Filtered, HiddenTotals, LabeledAccount, Page, VisibleTransfer, VisibleTrialBalance};
+use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, Side, SignedAmount, TransferReply};
+use node::{BalanceAt, NodeStatus, TrialBalanceLine, WriterLocation};
+use schemars::JsonSchema;
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 use std::collections::HashMap;
@@ -22,6 +23,41 @@ impl Serialize for Decimal {
 
 pub(super) fn decimal64(number: u64) -> Decimal {
     Decimal(u128::from(number))
+}
+
+/// A number that may be negative, as a decimal string.
+pub(crate) struct SignedDecimal(SignedAmount);
+
+impl Serialize for SignedDecimal {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
+
+/// What the four totals of an account amount to.
+#[derive(serde::Serialize, JsonSchema)]
+pub(crate) struct NetBalance {
+    /// The posted total of the account's normal side minus that of the other side, in minor units. It can be
+    /// negative.
+    balance: SignedDecimal,
+    /// The balance minus the holds that would reduce it.
+    available: SignedDecimal,
+}
+
+fn normal_side(flags: AccountFlags) -> &'static str {
+    match flags.normal_side() {
+        Side::Debit => "debit",
+        Side::Credit => "credit",
+    }
+}
+
+impl NetBalance {
+    pub(super) fn new(totals: &Balances, flags: AccountFlags) -> Self {
+        Self {
+            balance: SignedDecimal(totals.balance(flags.normal_side())),
+            available: SignedDecimal(totals.available(flags.normal_side())),
+        }
+    }
 }
 
 pub(super) struct FlagNames<I>(pub I);
@@ -135,12 +171,17 @@ pub(super) fn raw_metadata(json: Option<Vec<u8>>) -> Result<Option<Box<RawValue>
 }
 
 /// An account as JSON.
-pub(crate) fn account(view: AccountView) -> Result<impl Serialize, ApiError> {
+pub(crate) fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Account<F: Serialize> {
         id: Decimal,
         #[serde(flatten)]
         totals: Totals,
+        #[serde(flatten)]
+        net: NetBalance,
+        normal_side: &'static str,
+        #[serde(flatten)]
+        label: auth::AccountLabel,
         user_data_128: Decimal,
         user_data_64: Decimal,
         user_data_32: u32,
@@ -155,6 +196,9 @@ pub(crate) fn account(view: AccountView) -> Result<impl Serialize, ApiError> {
     Ok(Account {
         id: Decimal(account.id.0),
         totals: Totals::from(&account.balances),
+        net: NetBalance::new(&account.balances, account.flags),
+        normal_side: normal_side(account.flags),
+        label,
         user_data_128: Decimal(account.user_data_128),
         user_data_64: decimal64(account.user_data_64),
         user_data_32: account.user_data_32,
@@ -290,17 +334,20 @@ pub(crate) fn transaction(
 pub(crate) struct AccountPage<A> {
     accounts: Vec<A>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_more: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     next_page: Option<String>,
 }
 
 /// A page of accounts with its continuation token.
 pub(crate) fn account_page(
-    page: Filtered<Page<AccountView>>,
+    page: Filtered<Page<LabeledAccount>>,
 ) -> Result<AccountPage<impl Serialize>, ApiError> {
     let page = page.into_inner();
     let next_page = page.next.map(|after| page::format_token(Kind::Accounts, after));
     Ok(AccountPage {
         accounts: page.items.into_iter().map(account).collect::<Result<_, _>>()?,
+        has_more: None,
         next_page,
     })
 }
@@ -335,6 +382,9 @@ pub(crate) struct Balance {
     timestamp: Decimal,
     #[serde(flatten)]
     totals: Totals,
+    #[serde(flatten)]
+    net: NetBalance,
+    normal_side: &'static str,
 }
 
 pub(crate) fn balance(account_id: u128, balance_at: &Filtered<BalanceAt>) -> Balance {
@@ -342,6 +392,8 @@ pub(crate) fn balance(account_id: u128, balance_at: &Filtered<BalanceAt>) -> Bal
         account_id: Decimal(account_id),
         timestamp: decimal64(balance_at.timestamp.0),
         totals: Totals::from(&balance_at.balances),
+        net: NetBalance::new(&balance_at.balances, balance_at.flags),
+        normal_side: normal_side(balance_at.flags),
     }
 }
 

@@ -45,6 +45,8 @@ pub struct ApiConfig {
     pub collectors: Vec<Arc<dyn Collector>>,
     /// Whether to serve a read-only, point-in-time view that rejects all changes. Default: false.
     pub is_read_only: bool,
+    /// The routes of the web console. Default: none.
+    pub console: Option<axum::Router>,
 }
 
 /// A node's TLS configuration.
@@ -75,6 +77,7 @@ impl Default for ApiConfig {
             traces: None,
             collectors: Vec::new(),
             is_read_only: false,
+            console: None,
         }
     }
 }

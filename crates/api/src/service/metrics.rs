@@ -20,8 +20,9 @@ const LATENCY_BOUNDS_US: [u64; 14] = [
 ];
 
 /// HTTP statuses that get their own label value. All others count as `other`.
-const HTTP_STATUSES: [&str; 14] = [
-    "200", "400", "404", "405", "413", "415", "422", "429", "500", "503", "504", "401", "403", "other",
+const HTTP_STATUSES: [&str; 17] = [
+    "200", "400", "404", "405", "413", "415", "422", "429", "500", "503", "504", "401", "403", "201", "202",
+    "409", "other",
 ];
 
 /// gRPC codes by number.

@@ -10,7 +10,7 @@ use crate::service::idempotency::idempotency_key;
 use crate::service::metrics::Metrics;
 use auth::{Gateway, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
-use ledger::{Posting, TransactionError, TransactionHead, TransferId};
+use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
 use node::NodeStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -92,15 +92,7 @@ impl ApiState {
         metadata: Option<String>,
         key: Option<&RequestKey>,
     ) -> Result<(Vec<TransferId>, TransactionResult), ApiError> {
-        let transfers = ledger::split(head, postings, derive_leg_id).map_err(|error| {
-            ApiError::InvalidTransaction(match error {
-                // A missing id has been replaced by 0 at this point.
-                TransactionError::NoId => {
-                    "id: is missing and there is no Idempotency-Key, or it is 0 or 2^128 - 1".to_owned()
-                }
-                error => error.to_string(),
-            })
-        })?;
+        let transfers = split_transaction(head, postings)?;
         let ids = transfers.iter().map(|transfer| transfer.id).collect();
         let legs = self
             .gateway
@@ -112,6 +104,22 @@ impl ApiState {
                 .await?,
         ))
     }
+}
+
+/// Splits postings into linked transfers.
+pub(crate) fn split_transaction(
+    head: &TransactionHead,
+    postings: &[Posting],
+) -> Result<Vec<Transfer>, ApiError> {
+    ledger::split(head, postings, derive_leg_id).map_err(|error| {
+        ApiError::InvalidTransaction(match error {
+            // A missing id has been replaced by 0 at this point.
+            TransactionError::NoId => {
+                "id: is missing and there is no Idempotency-Key, or it is 0 or 2^128 - 1".to_owned()
+            }
+            error => error.to_string(),
+        })
+    })
 }
 
 /// Checks that a request has 1 to 8,190 events.

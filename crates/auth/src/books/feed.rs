@@ -189,10 +189,14 @@ impl<'a> BlockFilter<'a> {
 
     async fn readable_entries(mut self, block: &Block) -> Result<Vec<FeedEntry>, AuthError> {
         let mut entries = Vec::new();
-        // Entries that only record an idempotency key, or that change users and policies, are not part of the
-        // feed.
+        // Entries that only record an idempotency key, or that change users, policies or documents, are not
+        // part of the feed.
         let belongs_in_feed = |entry: &&Entry| {
-            !node::is_marker_command(&entry.command) && !matches!(entry.command, state::Command::Access(_))
+            !node::is_marker_command(&entry.command)
+                && !matches!(
+                    entry.command,
+                    state::Command::Access(_) | state::Command::Documents(_)
+                )
         };
         for entry in block.entries.iter().filter(belongs_in_feed) {
             let bodies = self.readable_runs(entry).await?;

@@ -87,6 +87,10 @@ impl ReadFilter {
         allows(self.records.as_ref(), &account_event(account))
     }
 
+    pub(super) fn shows_facts(&self, id: AccountId, facts: AccountFacts) -> bool {
+        allows(self.records.as_ref(), &facts.read_event(id))
+    }
+
     /// Whether a write's result may describe this stored account.
     pub(super) fn shows_totals(&self, id: AccountId, facts: Option<AccountFacts>) -> bool {
         self.shows_all_totals()
@@ -142,7 +146,7 @@ impl Gateway {
         id: AccountId,
     ) -> Result<bool, AuthError> {
         let facts = self.account_facts(deadline, &[id]).await?;
-        Ok(facts[0].is_some_and(|facts| allows(filter.records.as_ref(), &facts.read_event(id))))
+        Ok(facts[0].is_some_and(|facts| filter.shows_facts(id, facts)))
     }
 
     /// For each row, what the caller may see of it.

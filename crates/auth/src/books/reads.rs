@@ -93,7 +93,7 @@ impl Gateway {
         Ok(Filtered(Page::single(found)))
     }
 
-    async fn visible_transfers(
+    pub(super) async fn visible_transfers(
         &self,
         request: Request<'_>,
         filter: &ReadFilter,
@@ -207,7 +207,47 @@ impl Gateway {
         ))
     }
 
-    async fn require_account(
+    /// An account's totals at each of several points in time.
+    pub async fn balance_series(
+        &self,
+        request: Request<'_>,
+        id: AccountId,
+        times: Vec<TimestampNs>,
+    ) -> Result<Filtered<Vec<BalanceAt>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        self.require_account(request, &filter, id).await?;
+        let read = self.node.balances_at(id, times);
+        Ok(Filtered(self.await_read(request.deadline, read).await?))
+    }
+
+    /// The open holds of an account that were created before `before`, newest first.
+    pub async fn open_holds(
+        &self,
+        request: Request<'_>,
+        account: AccountId,
+        mut before: TimestampNs,
+        limit: usize,
+    ) -> Result<Filtered<Page<VisibleTransfer>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        self.require_account(request, &filter, account).await?;
+        let mut items = Vec::new();
+        let mut read_count = (limit + 1).min(EVENTS_PER_REQUEST_MAX);
+        // As in `Pager`, the token must not reveal a hidden hold, so this reads one item beyond the page.
+        while items.len() <= limit {
+            let read = self.node.open_holds(account, before, read_count);
+            let holds = self.await_read(request.deadline, read).await?;
+            let oldest = holds.get(read_count - 1).map(|view| view.row.transfer.timestamp);
+            let visible = self.filter_rows(request.deadline, &filter, holds).await?;
+            items.extend(visible.into_iter().flatten());
+            let Some(oldest) = oldest else { break };
+            (before, read_count) = (oldest, (2 * read_count).min(EVENTS_PER_REQUEST_MAX));
+        }
+        let next = (items.len() > limit).then(|| PageToken::Time(items[limit - 1].transfer.timestamp));
+        items.truncate(limit);
+        Ok(Filtered(Page { items, next }))
+    }
+
+    pub(super) async fn require_account(
         &self,
         request: Request<'_>,
         filter: &ReadFilter,

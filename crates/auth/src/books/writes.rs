@@ -28,6 +28,23 @@ pub enum Write {
     Ledger(LedgerDescription),
 }
 
+/// What a request needs in addition to its events.
+#[derive(Default)]
+struct WriteOptions {
+    preconditions: Preconditions,
+    /// Whether the transfers are refunds.
+    is_refund: bool,
+}
+
+impl From<Preconditions> for WriteOptions {
+    fn from(preconditions: Preconditions) -> Self {
+        Self {
+            preconditions,
+            is_refund: false,
+        }
+    }
+}
+
 /// The result of a [`Write`] of the same kind.
 #[derive(Debug)]
 pub enum WriteResult {
@@ -87,8 +104,9 @@ impl Write {
         }
     }
 
-    fn into_body(self) -> RequestBody {
+    fn into_body(self, is_refund: bool) -> RequestBody {
         match self {
+            Self::Transfers(events) if is_refund => RequestBody::Refund(events),
             Self::Accounts(events) => RequestBody::CreateAccounts(events),
             Self::Transfers(events) => RequestBody::CreateTransfers(events),
             Self::Ledger(description) => RequestBody::DescribeLedger(description),
@@ -123,7 +141,7 @@ impl Gateway {
         self.authorize_and_enqueue(
             request,
             write,
-            Preconditions::default(),
+            WriteOptions::default(),
             Some(earlier_requests_done),
         )
         .await
@@ -133,7 +151,7 @@ impl Gateway {
         &self,
         request: Request<'_>,
         write: Write,
-        required_preconditions: Preconditions,
+        options: WriteOptions,
         mut earlier_requests_done: Option<impl Future<Output = ()>>,
     ) -> Result<PendingWrite, AuthError> {
         let (deadline, actor) = (request.deadline, request.caller.actor_id());
@@ -178,17 +196,23 @@ impl Gateway {
                 restriction,
             };
             let preconditions = Preconditions {
-                markers: required_preconditions.markers,
-                import_lock_holder: required_preconditions.import_lock_holder,
+                markers: options.preconditions.markers,
+                import_lock_holder: options.preconditions.import_lock_holder,
                 ..preconditions
             };
             if !preconditions.can_be_outdated() {
-                let reply = self.enqueue(request, actor, write.into_body(), preconditions)?;
+                let reply =
+                    self.enqueue(request, actor, write.into_body(options.is_refund), preconditions)?;
                 return Ok(pending_write(Progress::Queued(reply)));
             }
             // The write may need to be authorized again, so no later request of the stream may be queued
             // until it completes.
-            let reply = self.enqueue(request, actor, write.clone().into_body(), preconditions)?;
+            let reply = self.enqueue(
+                request,
+                actor,
+                write.clone().into_body(options.is_refund),
+                preconditions,
+            )?;
             match self.await_reply(reply, deadline).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
                 reply => return Ok(pending_write(Progress::Done(reply?))),
@@ -303,15 +327,10 @@ impl Gateway {
         &self,
         request: Request<'_>,
         write: Write,
-        required_preconditions: Preconditions,
+        options: WriteOptions,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
         let pending = self
-            .authorize_and_enqueue(
-                request,
-                write,
-                required_preconditions,
-                None::<std::future::Ready<()>>,
-            )
+            .authorize_and_enqueue(request, write, options, None::<std::future::Ready<()>>)
             .await?;
         self.await_unfiltered_result(pending).await
     }
@@ -324,10 +343,12 @@ impl Gateway {
         key: Option<(&RequestKey, RequestKind)>,
         import_lock: Option<u128>,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
-        let preconditions_with = |markers| Preconditions {
-            markers,
-            import_lock_holder: import_lock,
-            ..Preconditions::default()
+        let preconditions_with = |markers| {
+            WriteOptions::from(Preconditions {
+                markers,
+                import_lock_holder: import_lock,
+                ..Preconditions::default()
+            })
         };
         let Some((key, kind)) = key else {
             return self.execute_write(request, write, preconditions_with(None)).await;
@@ -389,6 +410,27 @@ impl Gateway {
         let key = key.map(|key| (key, RequestKind::Transfers));
         match self
             .execute_write_with_key(request, Write::Transfers(events), key, import_lock)
+            .await?
+        {
+            (Reply::Transfers(replies), restriction) => Ok(self
+                .filter_transfer_replies(request.deadline, restriction, replies)
+                .await),
+            (other, _) => Err(unexpected_reply(&other)),
+        }
+    }
+
+    /// Books transfers that count against the refund cap of their originals.
+    pub(super) async fn create_refunds(
+        &self,
+        request: Request<'_>,
+        refunds: Events<Transfer>,
+    ) -> Result<Filtered<TransferResults>, AuthError> {
+        let options = WriteOptions {
+            is_refund: true,
+            ..WriteOptions::default()
+        };
+        match self
+            .execute_write(request, Write::Transfers(refunds), options)
             .await?
         {
             (Reply::Transfers(replies), restriction) => Ok(self
@@ -469,7 +511,7 @@ impl Gateway {
         description: LedgerDescription,
     ) -> Result<DescribeLedgerResult, AuthError> {
         match self
-            .execute_write(request, Write::Ledger(description), Preconditions::default())
+            .execute_write(request, Write::Ledger(description), WriteOptions::default())
             .await?
         {
             (Reply::LedgerDescribed(result), _) => Ok(result),

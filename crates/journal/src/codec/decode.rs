@@ -2,7 +2,10 @@
 //!
 //! The decoder must not panic on any input, or allocate more than the input's size justifies.
 
-use super::{BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, EVENTS_PER_GROUP, account, kind, transfer};
+use super::{
+    BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, EVENTS_PER_GROUP, account, kind,
+    transfer,
+};
 use crate::Entry;
 use crate::merkle::LeafBoundaries;
 use access::ChangeResult;
@@ -12,6 +15,7 @@ use ledger::{
     EncryptedMetadata, EventMetadata, Events, LedgerDescription, LedgerId, TimestampNs, Transfer,
     TransferFlags, TransferId,
 };
+use records::{Collection, DOCUMENTS_PER_COMMAND_MAX, PutDocument};
 use state::{Command, Results};
 
 /// The body is not a canonical encoding.
@@ -63,6 +67,9 @@ pub enum DecodeErrorKind {
     /// An access command is malformed or not canonical.
     #[error("an access command is not in canonical form")]
     InvalidAccessCommand,
+    /// This version does not support the kind of document.
+    #[error("document collection {0} is not supported by this version")]
+    UnknownCollection(u8),
     /// The header's event count does not match the body.
     #[error("the header declares {header} events, but the body holds {body}")]
     EventCountMismatch {
@@ -181,12 +188,23 @@ impl Reader<'_> {
                     results: Results::Access(result),
                 });
             }
+            kind::PUT_DOCUMENTS if self.body_version > BODY_VERSION_ACCESS => {
+                let (actor, documents) = (ActorId(actor), self.read_documents(start)?);
+                return Ok(Entry {
+                    timestamp,
+                    results: Results::Documents(documents.len()),
+                    command: Command::Documents(records::Command { actor, documents }),
+                });
+            }
+            kind::REFUND if self.body_version <= BODY_VERSION_ACCESS => {
+                return Err(DecodeErrorKind::UnknownKind(kind));
+            }
             kind::CREATE_ACCOUNTS => {
                 let (events, results) =
                     self.read_event_groups(start, Self::read_account, CreateAccountResult::from_code)?;
                 (CommandBody::CreateAccounts(events), Results::Accounts(results))
             }
-            kind::CREATE_TRANSFERS => {
+            kind::CREATE_TRANSFERS | kind::REFUND => {
                 let (events, results) =
                     self.read_event_groups(start, Self::read_transfer, CreateTransferResult::from_code)?;
                 (CommandBody::CreateTransfers(events), Results::Transfers(results))
@@ -210,10 +228,14 @@ impl Reader<'_> {
             }
             _ => return Err(DecodeErrorKind::UnknownKind(kind)),
         };
-        let command = Command::Ledger(ledger::Command {
+        let command = ledger::Command {
             actor: ActorId(actor),
             body,
-        });
+        };
+        let command = match kind {
+            kind::REFUND => Command::Refund(command),
+            _ => Command::Ledger(command),
+        };
         Ok(Entry {
             timestamp,
             command,
@@ -315,6 +337,31 @@ impl Reader<'_> {
         self.leaves.add_group(start, 1);
         self.add_events(1)?;
         Ok((command, result))
+    }
+
+    fn read_documents(&mut self, mut start: usize) -> Result<Vec<PutDocument>, DecodeErrorKind> {
+        let count = match self.varint(DOCUMENTS_PER_COMMAND_MAX as u64) {
+            Ok(count @ 1..) => count as usize,
+            _ => return Err(DecodeErrorKind::InvalidCount),
+        };
+        let mut documents = Vec::new();
+        while documents.len() < count {
+            let group_len = (count - documents.len()).min(EVENTS_PER_GROUP);
+            for _ in 0..group_len {
+                let [code] = self.read_array()?;
+                documents.push(PutDocument {
+                    collection: Collection::from_code(code)
+                        .ok_or(DecodeErrorKind::UnknownCollection(code))?,
+                    key: u128::from_le_bytes(self.read_array()?),
+                    value: self.length_prefixed()?.into(),
+                    attachment: self.length_prefixed()?.into(),
+                });
+            }
+            self.leaves.add_group(start, group_len);
+            start = self.position;
+        }
+        self.add_events(count)?;
+        Ok(documents)
     }
 
     fn read_describe_ledger(&mut self, start: usize) -> Result<(CommandBody, Results), DecodeErrorKind> {

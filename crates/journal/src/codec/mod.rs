@@ -14,8 +14,10 @@ pub(crate) use encode::{ByteSink, EventBuffer, put_account, put_result_codes, pu
 pub const BODY_VERSION_FIRST: u16 = 1;
 /// The encoding version that supports entry kinds up to `CANCEL_SCHEDULED`.
 pub const BODY_VERSION_SCHEDULED: u16 = 2;
+/// The encoding version that supports entry kinds up to `ACCESS`.
+pub const BODY_VERSION_ACCESS: u16 = 3;
 /// The latest encoding version, which supports all entry kinds. A block's version is covered by its hash.
-pub const BODY_VERSION: u16 = 3;
+pub const BODY_VERSION: u16 = 4;
 /// The maximum size of a body. A request of 8,190 events with 4 KiB of metadata each takes about 35 MB.
 pub const BODY_BYTES_MAX: usize = 256 << 20;
 
@@ -33,6 +35,8 @@ pub(crate) mod kind {
     pub(crate) const APPLY_SCHEDULED: u8 = 6;
     pub(crate) const CANCEL_SCHEDULED: u8 = 7;
     pub(crate) const ACCESS: u8 = 8;
+    pub(crate) const REFUND: u8 = 9;
+    pub(crate) const PUT_DOCUMENTS: u8 = 10;
     pub(crate) const HAS_ACTOR: u8 = 0x80;
 }
 

@@ -1,15 +1,17 @@
 //! Searches the journal for facts that neither the state nor the history index stores: who scheduled a
-//! transfer, and the fields of a failed transfer. Blocks are located by timestamp, so this works for data
+//! transfer, the fields of a failed transfer, and a document's attachment. Blocks are located by timestamp, so this works for data
 //! from every release.
 
 use super::Node;
 use super::feed::BlockSources;
-use super::queries::run_blocking;
+use super::queries::{run_blocking, run_query};
 use crate::ReadError;
 use journal::{Block, Entry, Results};
 use ledger::{
-    ActorId, CommandBody, CreateTransferResult, Height, TimestampNs, Transfer, TransferFlags, TransferId,
+    ActorId, CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer,
+    TransferFlags, TransferId,
 };
+use state::Command;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -67,6 +69,27 @@ impl Node {
     ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
         let mut search = self.start_search();
         run_blocking(move || search.find_failed_transfers(failed)).await
+    }
+
+    /// The encrypted attachment of the document that was written at this time.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn attachment(&self, written_at: TimestampNs) -> Result<EncryptedMetadata, ReadError> {
+        let mut search = self.start_search();
+        run_query(move || {
+            let height = search.height_at(written_at)?;
+            let block = search.read_block(height)?;
+            let attachment = block.entries.iter().find_map(|entry| match &entry.command {
+                Command::Documents(command) => {
+                    let index = usize::try_from(written_at.0.checked_sub(entry.timestamp.0)?).ok()?;
+                    Some(command.documents.get(index)?.attachment.clone())
+                }
+                _ => None,
+            });
+            attachment.ok_or(ReadError::Unavailable)
+        })
+        .await
     }
 
     fn start_search(&self) -> JournalSearch {

@@ -4,7 +4,8 @@
 use super::Node;
 use crate::reads::{FoundAccount, LedgerView, StateRead};
 use crate::{
-    AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, TransferView, TrialBalance, trial_balance,
+    AccountEntryFilter, AccountView, BalanceAt, Page, Priority, ReadError, TransferView, TrialBalance,
+    trial_balance,
 };
 use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
 use ledger::{
@@ -12,6 +13,8 @@ use ledger::{
     LedgerId, RowNumber, TimestampNs, TransferId,
 };
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 impl Node {
@@ -69,7 +72,7 @@ impl Node {
             credits,
         }) = account_filter
         {
-            let account = self.account_number(account).await?;
+            let account = self.find_account(account).await?.number;
             filter.account = Some(AccountSide {
                 account,
                 include_debits: debits,
@@ -78,7 +81,7 @@ impl Node {
         }
         filter.validate()?;
         let matches = self
-            .query_history(move |reader| reader.query_transfers(&filter))
+            .scan_history(move |reader| reader.query_transfers(&filter))
             .await?;
         let next_cursor = matches
             .items
@@ -100,7 +103,7 @@ impl Node {
     pub async fn query_accounts(&self, filter: Filter) -> Result<Page<AccountView>, ReadError> {
         filter.validate()?;
         let matches = self
-            .query_history(move |reader| reader.query_accounts(&filter))
+            .scan_history(move |reader| reader.query_accounts(&filter))
             .await?;
         let last = matches.items.last().filter(|_| matches.has_more);
         let next_cursor = last.map(|number| RowNumber(u64::from(number.0)));
@@ -113,21 +116,40 @@ impl Node {
         })
     }
 
-    /// An account's totals after all entries with a timestamp at or before `at`.
+    /// An account's totals at each of the times: after all entries with a timestamp at or before it.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn balances_at(
+        &self,
+        account: AccountId,
+        times: Vec<TimestampNs>,
+    ) -> Result<Vec<BalanceAt>, ReadError> {
+        let FoundAccount { number, account, .. } = self.find_account(account).await?;
+        let is_single = times.len() == 1;
+        let query = move |reader: &Reader| {
+            let balances = times.into_iter().map(|at| {
+                let (_, timestamp, balances) = reader.balance_at(number, at)?.unwrap_or_default();
+                Ok(BalanceAt {
+                    timestamp,
+                    balances,
+                    flags: account.flags,
+                })
+            });
+            balances.collect()
+        };
+        match is_single {
+            true => self.query_history(query).await,
+            false => self.scan_history(query).await,
+        }
+    }
+
+    /// Like [`Node::balances_at`], for one time.
     ///
     /// # Errors
     /// [`ReadError`].
     pub async fn balance_at(&self, account: AccountId, at: TimestampNs) -> Result<BalanceAt, ReadError> {
-        let number = self.account_number(account).await?;
-        let found = self
-            .query_history(move |reader| reader.balance_at(number, at))
-            .await?;
-        Ok(
-            found.map_or_else(BalanceAt::default, |(_, timestamp, balances)| BalanceAt {
-                timestamp,
-                balances,
-            }),
-        )
+        Ok(self.balances_at(account, vec![at]).await?[0])
     }
 
     /// The totals of a ledger at one consistent height.
@@ -148,7 +170,7 @@ impl Node {
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<TrialBalance, ReadError> {
         let view = self.read_state(StateRead::Snapshot).await?;
-        run_blocking(move || Ok(trial_balance::compute(&view, ledger, include))).await
+        run_query(move || Ok(trial_balance::compute(&view, ledger, include))).await
     }
 
     /// A ledger's description, if it has one.
@@ -169,7 +191,7 @@ impl Node {
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<Vec<LedgerDescription>, ReadError> {
         let view: LedgerView = self.read_state(StateRead::Snapshot).await?;
-        run_blocking(move || {
+        run_query(move || {
             let mut ledgers = BTreeMap::new();
             for account in view.snapshot.accounts() {
                 if !ledgers.contains_key(&account.ledger) && include(account) {
@@ -200,14 +222,11 @@ impl Node {
         receiver.await.map_err(|_| ReadError::Unavailable)
     }
 
-    async fn account_number(&self, id: AccountId) -> Result<AccountNumber, ReadError> {
+    async fn find_account(&self, id: AccountId) -> Result<FoundAccount, ReadError> {
         let found = self
             .read_state(|sender| StateRead::Accounts(vec![id], sender))
             .await?;
-        found
-            .first()
-            .map(|found| found.number)
-            .ok_or(ReadError::AccountNotFound(id))
+        found.first().copied().ok_or(ReadError::AccountNotFound(id))
     }
 
     /// Queries the history index once it contains everything that was final at the time of the call.
@@ -215,14 +234,27 @@ impl Node {
         &self,
         query: impl FnOnce(&Reader) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ReadError> {
+        let reader = self.up_to_date_history().await?;
+        run_blocking(move || query(&reader).map_err(to_read_error)).await
+    }
+
+    /// Like [`Node::query_history`], for a query that reads many rows. It runs below commit priority.
+    async fn scan_history<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Reader) -> Result<T, HistoryError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let reader = self.up_to_date_history().await?;
+        run_query(move || query(&reader).map_err(to_read_error)).await
+    }
+
+    async fn up_to_date_history(&self) -> Result<Reader, ReadError> {
         let final_height = *self.inner.shared.durable_height.borrow();
         let mut indexed = self.inner.shared.indexed_height.subscribe();
         indexed
             .wait_for(|height| *height >= final_height)
             .await
             .map_err(|_| ReadError::Unavailable)?;
-        let reader = self.inner.history.clone();
-        run_blocking(move || query(&reader).map_err(to_read_error)).await
+        Ok(self.inner.history.clone())
     }
 
     async fn account_views(&self, found: Vec<FoundAccount>) -> Result<Vec<AccountView>, ReadError> {
@@ -257,7 +289,7 @@ impl Node {
         found.into_iter().map(to_view).collect()
     }
 
-    fn transfer_view(&self, stored: StoredRow) -> Result<TransferView, ReadError> {
+    pub(super) fn transfer_view(&self, stored: StoredRow) -> Result<TransferView, ReadError> {
         let metadata = self.decrypt_metadata(stored.metadata)?;
         Ok(TransferView {
             number: stored.number,
@@ -309,6 +341,26 @@ pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
     tokio::task::spawn_blocking(work)
+        .await
+        .unwrap_or(Err(ReadError::Unavailable))
+}
+
+/// Like [`run_blocking`], on threads that run below commit priority. They form a pool of their own, because an
+/// unprivileged thread cannot raise its priority again.
+///
+/// # Errors
+/// The error of `work`.
+pub async fn run_query<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
+    static POOL: LazyLock<Runtime> = LazyLock::new(|| {
+        Builder::new_current_thread()
+            .thread_name("query")
+            .on_thread_start(|| Priority::Query.apply())
+            .build()
+            .expect("a runtime without drivers needs no resources")
+    });
+    POOL.spawn_blocking(work)
         .await
         .unwrap_or(Err(ReadError::Unavailable))
 }

@@ -2,7 +2,7 @@
 //! history.
 
 use super::Node;
-use super::queries::{check_id_count, run_blocking};
+use super::queries::{check_id_count, run_query};
 use crate::ReadError;
 use crate::messages::{ScheduledPage, ScheduledQuery, ScheduledTransferView, TransferRecord};
 use crate::reads::{LedgerView, StateRead};
@@ -45,7 +45,7 @@ impl Node {
         check_id_count(query.limit)?;
         let view = self.read_state(StateRead::Snapshot).await?;
         let node = self.clone();
-        run_blocking(move || node.scheduled_page(&view, &query)).await
+        run_query(move || node.scheduled_page(&view, &query)).await
     }
 
     /// Looks up at most 8,190 ids and returns the transfers that are still scheduled.

@@ -367,6 +367,7 @@ impl Config {
             max_connections: self.server.connections_max,
             load_balancers: self.server.balancers.clone(),
             tls: self.loaded_tls.server_tls(callers),
+            console: Some(web_console::router()),
             relying_party: self.server.public_url.clone(),
             tls12_issuers: self.access.tls12_issuers.clone(),
             collectors: CertificateExpiry::from_config(self)

@@ -4,13 +4,14 @@ use crate::output;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
+use remote::books::BooksClient;
 use remote::grpc::{GrpcClient, RemoteArgs};
 use remote::id;
 use serde_json::json;
 use wire::convert;
 use wire::v1 as proto;
 
-/// Create and list accounts, and show their transfers and balances.
+/// Create, name and find accounts, and show their transfers, holds and balances.
 #[derive(Debug, Args)]
 pub struct AccountArgs {
     #[command(flatten)]
@@ -35,6 +36,53 @@ enum Action {
         /// An account flag, such as debits_must_not_exceed_credits. May be repeated.
         #[arg(long = "flag")]
         flags: Vec<String>,
+    },
+    /// Set an account's name, its aliases or both.
+    #[command(group = clap::ArgGroup::new("label").required(true).multiple(true))]
+    Describe {
+        /// Account id.
+        #[arg(value_parser = id::parse)]
+        id: u128,
+        /// The new name. An empty name removes it.
+        #[arg(long, group = "label")]
+        name: Option<String>,
+        /// A further search term, such as an IBAN. May be repeated, and replaces all earlier aliases. An empty
+        /// alias only removes them.
+        #[arg(long = "alias", group = "label")]
+        aliases: Option<Vec<String>>,
+    },
+    /// Find accounts by id, IBAN, name or alias. Exits with 2 if none matches.
+    Search {
+        /// What to look for. Case, accents and word order do not matter.
+        #[arg(required = true)]
+        words: Vec<String>,
+        /// Find only accounts in this ledger.
+        #[arg(long)]
+        ledger: Option<u32>,
+        /// Maximum number of accounts, up to 200.
+        #[arg(long, default_value_t = 20)]
+        limit: u32,
+    },
+    /// Show an account's open holds, newest first.
+    Holds {
+        /// Account id.
+        #[arg(value_parser = id::parse)]
+        id: u128,
+    },
+    /// Show an account's balance at evenly spaced times.
+    Balances {
+        /// Account id.
+        #[arg(value_parser = id::parse)]
+        id: u128,
+        /// The first time, as RFC 3339 or nanoseconds since 1970. Default: 30 days before the last.
+        #[arg(long, value_parser = parse_timestamp)]
+        from: Option<u64>,
+        /// The last time. Default: now.
+        #[arg(long, value_parser = parse_timestamp)]
+        to: Option<u64>,
+        /// The number of times, from 2 to 200.
+        #[arg(long, default_value_t = 31)]
+        points: u32,
     },
     /// List accounts, oldest first.
     List {
@@ -63,7 +111,7 @@ enum Action {
         #[arg(long, default_value_t = 20)]
         limit: u32,
     },
-    /// Show an account's totals, now or at a point in time.
+    /// Show an account's balance and totals, now or at a point in time.
     Balance {
         /// Account id.
         #[arg(value_parser = id::parse)]
@@ -78,7 +126,30 @@ enum Action {
 pub fn run(args: &AccountArgs) -> Result<bool> {
     let json = args.remote.json;
     let connect = || args.remote.connect();
+    let books = || BooksClient::new(&args.remote);
     match &args.action {
+        Action::Describe { id, name, aliases } => {
+            let mut aliases = aliases.clone();
+            aliases
+                .iter_mut()
+                .for_each(|aliases| aliases.retain(|alias| !alias.is_empty()));
+            let label = books()?.describe_account(*id, name.as_deref(), aliases.as_deref())?;
+            output::print(&[label], json).map(|()| true)
+        }
+        Action::Search { words, ledger, limit } => {
+            let (accounts, has_more) = books()?.search(&words.join(" "), *ledger, *limit)?;
+            output::print_matches(&accounts, json)?;
+            match (accounts.is_empty(), has_more) {
+                (true, _) => eprintln!("shanraq: no account matches"),
+                (_, true) => eprintln!("shanraq: more accounts match; add a word, or use a larger --limit"),
+                _ => {}
+            }
+            Ok(!accounts.is_empty())
+        }
+        Action::Holds { id } => output::print(&books()?.holds(*id)?, json).map(|()| true),
+        &Action::Balances { id, from, to, points } => {
+            output::print(&books()?.balance_series(id, [from, to], points)?, json).map(|()| true)
+        }
         Action::Create {
             id,
             ledger,
@@ -206,6 +277,7 @@ fn show_balance(remote: &mut GrpcClient, id: u128, at: u64, json: bool) -> Resul
     let balances = convert::balances_from_wire(reply.balances.as_ref());
     output::merge(&mut value, output::balances_to_json(&balances));
     if let Some(account) = lookup_accounts(remote, &[id])?.first() {
+        output::add_net_balance(&mut value, &balances, convert::account_from_wire(account)?.flags);
         output::add_currency(&mut value, account.ledger, &remote.ledger_descriptions()?);
     }
     output::print(&[value], json)?;

@@ -112,7 +112,11 @@ fn print_block(args: &InspectArgs, location: &Value, block: &Block) {
 fn entry_json(entry: &journal::Entry) -> Value {
     let (kind, event_count) = match entry.command.ledger_body() {
         None if entry.command == Command::BeginEpoch => ("begin_epoch", 0),
+        None if matches!(entry.command, Command::Documents(_)) => {
+            ("put_documents", entry.results.event_count())
+        }
         None => ("change_access", 1),
+        Some(_) if matches!(entry.command, Command::Refund(_)) => ("refund", entry.results.event_count()),
         Some(CommandBody::CreateAccounts(events)) => ("create_accounts", events.events.len()),
         Some(CommandBody::CreateTransfers(events)) => ("create_transfers", events.events.len()),
         Some(CommandBody::ExpirePending { .. }) => ("expire_pending", 0),
@@ -121,7 +125,7 @@ fn entry_json(entry: &journal::Entry) -> Value {
         Some(CommandBody::CancelScheduled(ids)) => ("cancel_scheduled", ids.len()),
     };
     let results = match &entry.results {
-        Results::None => json!({}),
+        Results::None | Results::Documents(_) => json!({}),
         Results::Accounts(results) => count_by_name(results.iter().map(|result| result.name())),
         Results::Transfers(results) => count_by_name(results.iter().map(|result| result.name())),
         Results::Expired(ids) => json!({ "expired": ids.len() }),

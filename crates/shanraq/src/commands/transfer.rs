@@ -12,6 +12,7 @@ use ledger::{
 };
 use proto::transfer_state::State;
 use remote::amount::AmountArg;
+use remote::books::{BooksClient, Refund};
 use remote::grpc::{GrpcClient, RemoteArgs};
 use remote::id;
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ use std::path::PathBuf;
 use wire::convert;
 use wire::v1 as proto;
 
-/// Create, show, cancel and replay transfers.
+/// Create, preview, show, refund, cancel and replay transfers.
 #[derive(Debug, Args)]
 pub struct TransferArgs {
     #[command(flatten)]
@@ -32,6 +33,38 @@ pub struct TransferArgs {
 enum Action {
     /// Create a transfer. Exits with 2 if the ledger rejects it.
     Create(Box<CreateTransferArgs>),
+    /// Show what creating a transfer would do, without creating it. Exits with 2 if it would be rejected.
+    Preview(Box<CreateTransferArgs>),
+    /// Refund part of a transfer. Exits with 2 if the ledger rejects it.
+    Refund {
+        /// The transfer to refund.
+        #[arg(value_parser = id::parse)]
+        transfer: u128,
+        /// A unique id for the refund. Running the command again with it books nothing more.
+        #[arg(long, value_parser = id::parse)]
+        id: u128,
+        /// The amount, in minor units (1250) or with all of the currency's decimals (12.50).
+        #[arg(long, allow_negative_numbers = true)]
+        amount: AmountArg,
+    },
+    /// Refund all of a transfer that has not been refunded yet. Exits with 2 if the ledger rejects it.
+    Reverse {
+        /// The transfer to reverse.
+        #[arg(value_parser = id::parse)]
+        transfer: u128,
+        /// A unique id for the reversal. Running the command again with it books nothing more.
+        #[arg(long, value_parser = id::parse)]
+        id: u128,
+        /// The argument is the id of a multi-leg transaction. All its transfers are reversed atomically.
+        #[arg(long)]
+        transaction: bool,
+    },
+    /// Show one transfer with its refunds, or what became of a hold.
+    Details {
+        /// Transfer id.
+        #[arg(value_parser = id::parse)]
+        id: u128,
+    },
     /// Show transfers. Exits with 2 if any is not found or is still scheduled.
     Get {
         /// Transfer ids.
@@ -110,12 +143,29 @@ struct CreateTransferArgs {
 pub fn run(args: &TransferArgs) -> Result<bool> {
     let json = args.remote.json;
     match &args.action {
-        Action::Create(create) => {
+        Action::Create(create) | Action::Preview(create) => {
             let flags = create.flags()?;
             let amount = create.amount(flags);
             let mut remote = args.remote.connect()?;
             let amount = create.minor_units(amount, &mut remote)?;
-            create_transfer(&mut remote, &create.to_transfer(flags, amount)?, json)
+            let transfer = create.to_transfer(flags, amount)?;
+            if matches!(args.action, Action::Create(_)) {
+                return create_transfer(&mut remote, &transfer, json);
+            }
+            let preview = [BooksClient::new(&args.remote)?.preview(&transfer)?];
+            output::print(&preview, json).map(|()| preview[0]["accepted"] == true)
+        }
+        &Action::Refund { transfer, id, amount } => refund(&args.remote, id, Refund::Part(transfer, amount)),
+        &Action::Reverse {
+            transfer,
+            id,
+            transaction,
+        } => match transaction {
+            true => refund(&args.remote, id, Refund::Transaction(transfer)),
+            false => refund(&args.remote, id, Refund::Transfer(transfer)),
+        },
+        Action::Details { id } => {
+            output::print(&[BooksClient::new(&args.remote)?.transfer_details(*id)?], json).map(|()| true)
         }
         Action::State { ids } => print_states(&mut args.remote.connect()?, ids, json),
         Action::Scheduled { account, limit } => {
@@ -180,6 +230,15 @@ fn create_transfer(remote: &mut GrpcClient, transfer: &Transfer, json: bool) -> 
     }
     output::print(&[value], json)?;
     Ok(is_booked)
+}
+
+fn refund(remote: &RemoteArgs, id: u128, refund: Refund) -> Result<bool> {
+    let result = BooksClient::new(remote)?.refund(id, refund)?;
+    let is_booked = result.is_ok();
+    let value = result.unwrap_or_else(|problem| {
+        json!({ "result": problem["result"], "detail": problem["detail"], "new_id_required": problem["new_id_required"] })
+    });
+    output::print(&[value], remote.json).map(|()| is_booked)
 }
 
 fn amount_and_ledger(remote: &mut GrpcClient, transfer: &Transfer, is_booked: bool) -> Result<(Amount, u32)> {

@@ -58,12 +58,18 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 12] = [
+pub const WRITE_OPERATIONS: [&str; 18] = [
     "POST /v1/accounts",
     "POST /v1/transfers",
     "POST /v1/transfers/cancel",
     "POST /v1/transactions",
     "PUT /v1/ledgers/{ledger}",
+    "PUT /v1/transfers/{id}",
+    "POST /v1/transfers/{id}/refunds",
+    "POST /v1/transfers/{id}/reversal",
+    "POST /v1/transactions/{id}/reversal",
+    "PUT /v1/accounts/{id}/label",
+    "POST /v1/accounts/labels",
     "CreateAccounts",
     "CreateTransfers",
     "CancelTransfers",
@@ -74,7 +80,7 @@ pub const WRITE_OPERATIONS: [&str; 12] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 22] = [
+pub const READ_OPERATIONS: [&str; 27] = [
     "POST /v1/accounts/lookup",
     "POST /v1/accounts/query",
     "GET /v1/accounts/{id}",
@@ -88,6 +94,11 @@ pub const READ_OPERATIONS: [&str; 22] = [
     "GET /v1/transactions/{id}",
     "GET /v1/ledgers",
     "GET /v1/ledgers/{ledger}/trial-balance",
+    "POST /v1/accounts/search",
+    "GET /v1/accounts/{id}/balances",
+    "GET /v1/accounts/{id}/holds",
+    "POST /v1/transfers/preview",
+    "POST /v1/transactions/preview",
     "LookupAccounts",
     "LookupTransfers",
     "QueryAccounts",

@@ -484,7 +484,12 @@ impl World {
             Ok(Reply::Transfers(replies)) => ExpectedReply::Transfers(replies),
             Ok(Reply::LedgerDescribed(result)) => ExpectedReply::Described(result),
             Ok(Reply::Cancelled(results)) => ExpectedReply::Cancelled(results),
-            Ok(reply @ (Reply::RulesActivated(_) | Reply::Access(_) | Reply::ImportLocksHeld(_))) => {
+            Ok(
+                reply @ (Reply::RulesActivated(_)
+                | Reply::Access(_)
+                | Reply::DocumentsWritten
+                | Reply::ImportLocksHeld(_)),
+            ) => {
                 return Err(Violation(format!(
                     "request {request_id} got the unexpected reply {reply:?}"
                 )));

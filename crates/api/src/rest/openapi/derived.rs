@@ -1,10 +1,14 @@
-//! OpenAPI schemas of the access and login operations, derived from their body types and converted to the
+//! OpenAPI schemas that are derived from the body types of their operations, and converted to the
 //! forms that `fields` describes.
 
 use super::fields;
 use crate::rest::access::{self, requests as access_requests};
 use crate::rest::login::{self, issuers, passkeys, requests as login_requests};
-use crate::rest::values::{self, RawObject, ShortText, Timestamp, Uint64};
+use crate::rest::values::{
+    self, AccountName, Id, Metadata, MinorUnits, RawObject, ShortText, Timestamp, Uint64,
+};
+use crate::rest::views::{Decimal, SignedDecimal};
+use crate::rest::{accounts, transfers};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -31,11 +35,15 @@ pub(super) fn all() -> Map<String, Value> {
         access_requests::SetPolicies, login_requests::Login, login_requests::SetOwnLogin,
         login_requests::BeginPasskeyLogin, login_requests::LoginWithPasskey,
         login_requests::CreateOwnPasskey, login_requests::RedeemTicket, issuers::SetIssuer,
+        accounts::DescribeAccount, accounts::DescribeAccounts, accounts::SearchAccounts,
+        transfers::CreateRefund, transfers::CreateReversal,
     );
     all.extend(schemas!(settings.for_serialize();
         access::ActorList, access::KeyList, access::GivenKey, access::GivenInvitation, access::AccessChanged,
         access::PoliciesInForce, access::Me, login::GivenSession, login::BegunFactor, issuers::IssuerList,
         passkeys::PasskeyList, passkeys::PasskeyQuestion,
+        accounts::AccountsDescribed, accounts::BalanceSeries, transfers::Booking, transfers::Preview,
+        transfers::HoldStatus, transfers::RefundStatus,
     ));
     all
 }
@@ -67,6 +75,9 @@ fn simplify(schema: &mut Schema) {
     // An optional field is omitted, never null.
     for property in optional.values_mut() {
         if property["type"][1] == "null" {
+            if let Some(names) = property.get_mut("enum").and_then(Value::as_array_mut) {
+                names.retain(|name| !name.is_null());
+            }
             property["type"] = property["type"][0].take();
         }
     }
@@ -104,6 +115,12 @@ macro_rules! field_schemas {
 
 field_schemas! {
     [] ShortText => fields::text("");
+    [] AccountName => fields::text("");
+    [] Id => fields::id("");
+    [] MinorUnits => fields::uint128("");
+    [] Metadata => fields::any_object("");
+    [] Decimal => fields::uint128("");
+    [] SignedDecimal => fields::int129("");
     [] Uint64 => fields::uint64("");
     [] Timestamp => fields::timestamp("");
     [] RawObject => fields::any_object("");

@@ -37,6 +37,11 @@ pub(super) fn uint128(description: &str) -> Value {
     string_matching(&format!("^{DECIMAL_128_PATTERN}$"), description)
 }
 
+/// A number of up to 128 bits that may be negative.
+pub(super) fn int129(description: &str) -> Value {
+    string_matching(&format!("^-?{DECIMAL_128_PATTERN}$"), description)
+}
+
 /// A number of up to 64 bits.
 pub(super) fn uint64(description: &str) -> Value {
     string_matching(&format!("^{DECIMAL_64_PATTERN}$"), description)

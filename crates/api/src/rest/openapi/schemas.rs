@@ -4,9 +4,9 @@
 //! with a schema `NewX`.
 
 use super::fields::{
-    Field, any_object, array_of, code, flag_array, id, int32, page_token, reference, request_array_of,
-    request_schema, response_schema, string_array, string_enum, text, text_or_null, timestamp, uint32,
-    uint64, uint128,
+    Field, any_object, array_of, code, flag_array, id, int32, int129, page_token, reference,
+    request_array_of, request_schema, response_schema, string_array, string_enum, text, text_or_null,
+    timestamp, uint32, uint64, uint128,
 };
 use crate::service::page::Kind;
 use ledger::{
@@ -251,6 +251,22 @@ fn totals_fields() -> Vec<Field> {
     ]
 }
 
+/// The four totals, and what they amount to.
+fn balance_fields() -> Vec<Field> {
+    let balance = "The posted total of the normal side minus that of the other side, in minor units. It can be negative.";
+    let normal_side = "The side that increases the balance: `debit` if the account has the flag \
+        `credits_must_not_exceed_debits`, and otherwise `credit`.";
+    let net = vec![
+        ("balance", int129(balance)),
+        (
+            "available",
+            int129("The balance minus the holds that would reduce it."),
+        ),
+        ("normal_side", string_enum(&["credit", "debit"], normal_side)),
+    ];
+    join_fields(totals_fields(), net)
+}
+
 fn join_fields(mut first: Vec<Field>, rest: Vec<Field>) -> Vec<Field> {
     first.extend(rest);
     first
@@ -314,10 +330,14 @@ fn account_schemas() -> Vec<Field> {
             response_schema(
                 "The current state of an account.",
                 join_fields(
-                    join_fields(account_fields, totals_fields()),
+                    join_fields(account_fields, balance_fields()),
                     user_data_fields(uint128),
                 ),
-                vec![("metadata", any_object(METADATA_DESCRIPTION))],
+                vec![
+                    ("metadata", any_object(METADATA_DESCRIPTION)),
+                    ("name", text("The account's name, if it has one.")),
+                    ("aliases", string_array("Further search terms, if it has any.")),
+                ],
             ),
         ),
         (
@@ -325,7 +345,13 @@ fn account_schemas() -> Vec<Field> {
             response_schema(
                 "A page of accounts.",
                 vec![("accounts", array_of("StoredAccount", "The accounts."))],
-                next_page_field(),
+                join_fields(
+                    next_page_field(),
+                    vec![(
+                        "has_more",
+                        json!({ "type": "boolean", "description": "In a search: whether further accounts match." }),
+                    )],
+                ),
             ),
         ),
         (
@@ -357,7 +383,7 @@ fn account_schemas() -> Vec<Field> {
                             ),
                         ),
                     ],
-                    totals_fields(),
+                    balance_fields(),
                 ),
                 vec![],
             ),
@@ -427,11 +453,16 @@ fn transfer_schemas() -> Vec<Field> {
         (
             "StoredTransfer",
             response_schema(
-                "An applied transfer, with the resulting totals of each account that you may read.",
+                "An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`.",
                 join_fields(transfer_fields, user_data_fields(uint128)),
                 join_fields(
                     account_totals_fields(),
-                    vec![("metadata", any_object(METADATA_DESCRIPTION))],
+                    vec![
+                        ("metadata", any_object(METADATA_DESCRIPTION)),
+                        ("hold", reference("HoldStatus")),
+                        ("refunds", reference("RefundStatus")),
+                        ("refund_of", uint128("The transfer that this one refunds.")),
+                    ],
                 ),
             ),
         ),
@@ -902,6 +933,14 @@ fn problem_schema() -> Value {
             (
                 "not_before",
                 text("The due time of that transfer, in nanoseconds since 1970."),
+            ),
+            (
+                "result",
+                text("For a refused or conflicting transfer: the result code, such as `exceeds_credits`."),
+            ),
+            (
+                "new_id_required",
+                json!({ "type": "boolean", "description": "Whether the transfer's id is used up, so that another attempt needs a new one." }),
             ),
             ("line", number("The 1-based line of the JSON syntax error.")),
             ("column", number("The 1-based column of the JSON syntax error.")),

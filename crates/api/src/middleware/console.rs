@@ -1,0 +1,57 @@
+//! Lets the web console call the REST API in process, as its visitor.
+//!
+//! Each request for a page carries a [`LocalApi`] that adds the visitor's credentials, address and trace id.
+//! The console has no other way to the ledger, so it can show nothing that REST hides.
+
+use super::browser::SESSION_HEADER;
+use crate::error::ApiError;
+use crate::net::proxy_protocol::ClientAddress;
+use crate::service::call::RequestContext;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use connect::tls::PeerCertificate;
+use std::convert::Infallible;
+use tower::ServiceExt as _;
+use tower::util::BoxCloneSyncService;
+
+/// The REST API as one visitor. The console finds it among the extensions of a request.
+type LocalApi = BoxCloneSyncService<Request, Response, Infallible>;
+
+/// Middleware for the console's routes. `api` is the router of the API listener.
+pub(crate) async fn provide_local_api(State(api): State<Router>, mut page: Request, next: Next) -> Response {
+    // The session cookie is honoured without the custom header here, so a form must prove its origin instead.
+    let is_own_form = page
+        .headers()
+        .get("sec-fetch-site")
+        .is_some_and(|site| site == "same-origin");
+    if !page.method().is_safe() && !is_own_form {
+        return ApiError::Forbidden("only a page of the console may send this request").into_response();
+    }
+    let mut credentials = axum::http::HeaderMap::new();
+    for name in [header::AUTHORIZATION, header::COOKIE, header::HOST] {
+        for value in page.headers().get_all(&name) {
+            credentials.append(&name, value.clone());
+        }
+    }
+    credentials.insert(SESSION_HEADER, HeaderValue::from_static("cookie"));
+    if let Some(context) = page.extensions().get::<RequestContext>() {
+        context.trace.propagate(&mut credentials);
+    }
+    let address = page.extensions().get::<ClientAddress>().cloned();
+    let certificate = page.extensions().get::<PeerCertificate>().cloned();
+    let as_visitor = api.map_request(move |mut request: Request| {
+        request.headers_mut().extend(credentials.clone());
+        if let Some(address) = &address {
+            request.extensions_mut().insert(address.clone());
+        }
+        if let Some(certificate) = &certificate {
+            request.extensions_mut().insert(certificate.clone());
+        }
+        request
+    });
+    page.extensions_mut().insert(LocalApi::new(as_visitor));
+    next.run(page).await
+}

@@ -1,0 +1,412 @@
+//! Handlers for one transfer at a time: booking, preview, refund, reversal and details. Unlike in a batch, the
+//! HTTP status says whether money moved.
+//!
+//! The names and doc comments of the body types are published in the OpenAPI specification.
+
+use super::body::{Path as BodyPath, without_nulls};
+use super::deserializer::from_body_with_nulls;
+use super::handlers::{BufferedRequest, RestResult, json_response};
+use super::values::{Id, Metadata, MinorUnits};
+use super::views::{self, Decimal, NetBalance, decimal64};
+use super::{params, requests};
+use crate::error::ApiError;
+use crate::service::call::Call;
+use crate::service::state::{ApiState, split_transaction};
+use auth::action::{CREATE_TRANSACTION, PUT_TRANSFER};
+use auth::{Action, HoldState, Reversal, TransferDetails};
+use axum::extract::{Path, RawQuery, Request, State};
+use axum::http::StatusCode;
+use ledger::{
+    Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// A transfer that the ledger has accepted.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Booking {
+    /// The id of the transfer, or of the transaction that reverses another.
+    id: Decimal,
+    /// What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided
+    /// hold.
+    #[schemars(extend("enum" = ["booked", "held", "released", "scheduled"]))]
+    status: &'static str,
+    /// When the transfer was applied or scheduled, in nanoseconds since 1970.
+    timestamp: Decimal,
+    /// Whether an earlier request had already done this.
+    repeated: bool,
+    /// For a refund or the reversal of a transfer: the amount refunded, in minor units.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<Decimal>,
+}
+
+impl Booking {
+    fn into_response(self) -> RestResult {
+        let mut response = json_response(&self)?;
+        *response.status_mut() = match self {
+            Self { repeated: true, .. } => StatusCode::OK,
+            Self {
+                status: "scheduled", ..
+            } => StatusCode::ACCEPTED,
+            _ => StatusCode::CREATED,
+        };
+        Ok(response)
+    }
+}
+
+/// The error for a result other than `created` and `exists`. A repeat gets the reason of the first attempt.
+fn rejection(result: CreateTransferResult, reason: Option<CreateTransferResult>) -> ApiError {
+    if result.name().starts_with("exists_with_different_") {
+        return ApiError::TransferConflict {
+            result: result.name(),
+        };
+    }
+    ApiError::TransferRefused {
+        result: reason.unwrap_or(result).name(),
+        new_id_required: result.burns_id() || result == CreateTransferResult::IdAlreadyFailed,
+    }
+}
+
+fn is_accepted(reply: &TransferReply) -> bool {
+    matches!(
+        reply.result,
+        CreateTransferResult::Created | CreateTransferResult::Exists
+    )
+}
+
+pub(super) async fn put_transfer(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(id): Path<String>,
+    request: Request,
+) -> RestResult {
+    let id = TransferId(params::path_id(&id)?);
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let (transfer, metadata) = requests::parse_transfer(&input.body)?;
+    if ![TransferId(0), id].contains(&transfer.id) {
+        return Err(
+            BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
+        );
+    }
+    let (gateway, transfer) = (&state.gateway, Transfer { id, ..transfer });
+    let events = gateway.build_events(
+        vec![transfer],
+        metadata.into_iter().map(|json| (0, json)).collect(),
+    );
+    let results = gateway
+        .create_transfers(call.auth_request(), events, None, None)
+        .await?;
+    let (reply, _) = results.iter().next().ok_or(ApiError::Internal)?;
+    if !is_accepted(reply) {
+        return Err(rejection(reply.result, reply.reason));
+    }
+    let repeated = reply.result == CreateTransferResult::Exists;
+    let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED)
+        && (!repeated || gateway.is_still_scheduled(call.auth_request(), id).await?);
+    let status = match transfer.flags {
+        _ if is_scheduled => "scheduled",
+        flags if flags.contains(TransferFlags::PENDING) => "held",
+        flags if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) => "released",
+        _ => "booked",
+    };
+    Booking {
+        id: Decimal(id.0),
+        status,
+        timestamp: decimal64(reply.timestamp.0),
+        repeated,
+        amount: None,
+    }
+    .into_response()
+}
+
+/// A partial or full refund.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CreateRefund {
+    /// The id of the refund, chosen by the client. A retry with the same id books nothing more.
+    id: Id,
+    /// In minor units. Together, a transfer's refunds never exceed the amount that it posted.
+    amount: MinorUnits,
+    /// Any JSON object of at most 4096 bytes. Stored encrypted.
+    metadata: Option<Metadata>,
+}
+
+/// A refund of all that has not been refunded yet.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CreateReversal {
+    /// The id of the reversal, chosen by the client. A retry with the same id books nothing more.
+    id: Id,
+    /// Any JSON object of at most 4096 bytes. Stored encrypted.
+    metadata: Option<Metadata>,
+}
+
+fn refund_id(Id(id): Id) -> Result<u128, ApiError> {
+    match id {
+        0 | u128::MAX => Err(BodyPath::Key(&BodyPath::Root, "id").invalid("must not be 0 or 2^128 - 1")),
+        id => Ok(id),
+    }
+}
+
+/// `id` is that of the refund, or of the transaction that the refunds form.
+fn refund_response(id: u128, reversal: &Reversal) -> RestResult {
+    let reply_at = |index| reversal.results.iter().nth(index).ok_or(ApiError::Internal);
+    if let TransactionOutcome::Refused { index, result } = reversal.outcome {
+        return Err(rejection(result, reply_at(index)?.0.reason));
+    }
+    let own_transfer = reversal.transfers.iter().find(|transfer| transfer.id.0 == id);
+    Booking {
+        id: Decimal(id),
+        status: "booked",
+        timestamp: decimal64(reply_at(0)?.0.timestamp.0),
+        repeated: reversal.outcome == TransactionOutcome::AlreadyCommitted,
+        amount: own_transfer.map(|transfer| Decimal(transfer.amount.0)),
+    }
+    .into_response()
+}
+
+pub(super) async fn refund_transfer(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(original): Path<String>,
+    request: Request,
+) -> RestResult {
+    let original = TransferId(params::path_id(&original)?);
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let CreateRefund { id, amount, metadata } = from_body_with_nulls(&input.body)?;
+    if amount.0 == 0 {
+        return Err(BodyPath::Key(&BodyPath::Root, "amount").invalid("must be above 0"));
+    }
+    let (id, amount, metadata) = (
+        refund_id(id)?,
+        Some(Amount(amount.0)),
+        metadata.map(|json| json.0),
+    );
+    let refund =
+        state
+            .gateway
+            .refund_transfer(call.auth_request(), original, TransferId(id), amount, metadata);
+    refund_response(id, &refund.await?)
+}
+
+pub(super) async fn reverse_transfer(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(original): Path<String>,
+    request: Request,
+) -> RestResult {
+    let original = TransferId(params::path_id(&original)?);
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let CreateReversal { id, metadata } = from_body_with_nulls(&input.body)?;
+    let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
+    let reversal =
+        state
+            .gateway
+            .refund_transfer(call.auth_request(), original, TransferId(id), None, metadata);
+    refund_response(id, &reversal.await?)
+}
+
+pub(super) async fn reverse_transaction(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(original): Path<String>,
+    request: Request,
+) -> RestResult {
+    let original = params::path_id(&original)?;
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let CreateReversal { id, metadata } = from_body_with_nulls(&input.body)?;
+    let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
+    let reversal = state
+        .gateway
+        .reverse_transaction(call.auth_request(), original, id, metadata);
+    refund_response(id, &reversal.await?)
+}
+
+/// What the ledger would answer now. Nothing was booked or reserved, so a later request may get another
+/// result.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Preview {
+    /// Whether the request would be accepted, or already was.
+    accepted: bool,
+    /// The result code, as in a batch: `created`, `exists`, or the reason for the refusal.
+    result: &'static str,
+    /// For a refused transaction: the position of the transfer that would fail, from 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_transfer: Option<u32>,
+    /// If the result is `created`: each account's balance afterwards. A scheduled transfer changes none.
+    accounts: Vec<PreviewedAccount>,
+}
+
+/// An account's balance after a previewed request.
+#[derive(Serialize, JsonSchema)]
+struct PreviewedAccount {
+    /// The account.
+    account_id: Decimal,
+    #[serde(flatten)]
+    net: NetBalance,
+}
+
+/// An id that no transfer has, for a preview that names none.
+fn unused_id() -> u128 {
+    rand::random_range(1 << 64..u128::MAX)
+}
+
+pub(super) async fn preview_transfer(
+    State(state): State<ApiState>,
+    call: Call,
+    request: Request,
+) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let (mut transfer, metadata) = requests::parse_transfer(&input.body)?;
+    if transfer.id.0 == 0 {
+        transfer.id.0 = unused_id();
+    }
+    let preview = preview(&state, &call, &PUT_TRANSFER, vec![transfer], metadata).await?;
+    json_response(&Preview {
+        failed_transfer: None,
+        ..preview
+    })
+}
+
+pub(super) async fn preview_transaction(
+    State(state): State<ApiState>,
+    call: Call,
+    request: Request,
+) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let mut parsed = requests::parse_transaction(&without_nulls(&input.body)?)?;
+    if !parsed.has_id {
+        parsed.head.id = unused_id();
+    }
+    let transfers = split_transaction(&parsed.head, &parsed.postings)?;
+    json_response(&preview(&state, &call, &CREATE_TRANSACTION, transfers, parsed.metadata).await?)
+}
+
+async fn preview(
+    state: &ApiState,
+    call: &Call,
+    booked_by: &Action,
+    transfers: Vec<Transfer>,
+    metadata: Option<String>,
+) -> Result<Preview, ApiError> {
+    let metadata = metadata.into_iter().map(|json| (0, json)).collect();
+    let chain = state.gateway.build_events(transfers, metadata);
+    let preview = state
+        .gateway
+        .preview(call.auth_request(), booked_by, chain)
+        .await?;
+    let (index, reply) = preview.deciding_reply;
+    let accounts = preview.accounts.iter().map(|account| PreviewedAccount {
+        account_id: Decimal(account.id.0),
+        net: NetBalance::new(&account.balances, account.flags),
+    });
+    Ok(Preview {
+        accepted: is_accepted(&reply),
+        result: reply.result.name(),
+        failed_transfer: (!is_accepted(&reply)).then_some(index as u32),
+        accounts: accounts.collect(),
+    })
+}
+
+/// What became of a hold.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct HoldStatus {
+    /// `open` while the amount is reserved.
+    #[schemars(extend("enum" = ["open", "posted", "voided", "expired"]))]
+    state: &'static str,
+    /// When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<Decimal>,
+    /// When the hold was posted, voided or expired, in nanoseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resolved_at: Option<Decimal>,
+    /// The id of the transfer that posted or voided the hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resolved_by: Option<Decimal>,
+    /// The part of the hold that was posted, in minor units. The rest was released.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    posted_amount: Option<Decimal>,
+}
+
+impl HoldStatus {
+    fn new(hold: &Transfer, state: &HoldState) -> Self {
+        let (state, resolution) = match state {
+            HoldState::Open => ("open", None),
+            HoldState::Resolved(row) if row.is_expiry => ("expired", Some(row.transfer)),
+            HoldState::Resolved(row) if records::is_refundable(&row.transfer) => {
+                ("posted", Some(row.transfer))
+            }
+            HoldState::Resolved(row) => ("voided", Some(row.transfer)),
+        };
+        let timeout_ns = u64::from(hold.timeout) * SECOND_NS;
+        Self {
+            state,
+            expires_at: (timeout_ns > 0).then(|| decimal64(hold.timestamp.0 + timeout_ns)),
+            resolved_at: resolution.map(|row| decimal64(row.timestamp.0)),
+            resolved_by: resolution
+                .filter(|_| state != "expired")
+                .map(|row| Decimal(row.id.0)),
+            posted_amount: resolution
+                .filter(|_| state == "posted")
+                .map(|row| Decimal(row.amount.0)),
+        }
+    }
+}
+
+/// The refunds of a transfer, as far as you may read them.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RefundStatus {
+    /// The sum of the refunds, in minor units.
+    refunded: Decimal,
+    /// How much more can be refunded, in minor units.
+    refundable: Decimal,
+    /// The ids of up to 1,000 refunds, oldest first.
+    ids: Vec<Decimal>,
+}
+
+pub(super) async fn get_transfer(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    #[derive(Serialize)]
+    struct Details<T> {
+        #[serde(flatten)]
+        transfer: T,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        hold: Option<HoldStatus>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        refunds: Option<RefundStatus>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        refund_of: Option<Decimal>,
+    }
+    let id = TransferId(params::path_id(&id)?);
+    params::parse_query(query.as_deref(), &[])?;
+    let Some(details) = state.gateway.transfer_details(call.auth_request(), id).await? else {
+        let due_times = state.gateway.due_times(call.auth_request(), &[id]).await?;
+        return Err(match due_times.first() {
+            Some(&(_, not_before)) => ApiError::TransferScheduled { not_before },
+            None => ApiError::NotFound("transfer"),
+        });
+    };
+    let TransferDetails {
+        transfer: visible,
+        hold,
+        refunds,
+        refund_of,
+    } = details.into_inner();
+    let transfer = visible.transfer;
+    json_response(&Details {
+        transfer: views::transfer(visible)?,
+        hold: hold.map(|state| HoldStatus::new(&transfer, &state)),
+        refunds: refunds.map(|refunds| RefundStatus {
+            refunded: Decimal(refunds.total.0),
+            refundable: Decimal(transfer.amount.0 - refunds.total.0),
+            ids: refunds.ids.iter().map(|id| Decimal(id.0)).collect(),
+        }),
+        refund_of: refund_of.map(|id| Decimal(id.0)),
+    })
+}

@@ -1,0 +1,41 @@
+//! Encrypts, writes and decrypts documents. The callers in this crate authorize each use.
+
+use crate::gateway::unexpected_reply;
+use crate::{AuthError, Gateway, Request};
+use ledger::{EncryptedMetadata, RECORDS_SINCE};
+use node::{Node, Preconditions, ReadError, Reply, RequestBody};
+use records::{Collection, PutDocument};
+
+/// The plaintext of a document's value or attachment.
+pub(super) fn decrypt(node: &Node, ciphertext: &EncryptedMetadata) -> Result<Vec<u8>, ReadError> {
+    Ok(node
+        .decrypt_metadata(Some(ciphertext.clone()))?
+        .unwrap_or_default())
+}
+
+impl Gateway {
+    /// Encrypts a document that has no attachment.
+    pub(super) fn document(&self, collection: Collection, key: u128, value: &[u8]) -> PutDocument {
+        PutDocument {
+            collection,
+            key,
+            value: self.node.encrypt_metadata(value),
+            attachment: EncryptedMetadata::default(),
+        }
+    }
+
+    /// Writes documents, and waits until they are final.
+    pub(super) async fn put_documents(
+        &self,
+        request: Request<'_>,
+        documents: Vec<PutDocument>,
+    ) -> Result<(), AuthError> {
+        self.require_rules(RECORDS_SINCE)?;
+        let body = RequestBody::PutDocuments(documents);
+        let pending = self.enqueue(request, request.caller.actor_id(), body, Preconditions::default())?;
+        match self.await_reply(pending, request.deadline).await? {
+            Reply::DocumentsWritten => Ok(()),
+            other => Err(unexpected_reply(&other)),
+        }
+    }
+}

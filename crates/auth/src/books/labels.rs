@@ -1,0 +1,84 @@
+//! Account labels: the name and aliases by which people find an account. Whoever may read an account may read
+//! its label.
+
+use super::documents::decrypt;
+use super::{Filtered, Page};
+use crate::{AuthError, Gateway, Request};
+use ledger::AccountId;
+use node::{AccountView, Node, ReadError};
+use records::{Collection, Document};
+use serde::{Deserialize, Serialize};
+
+/// An account's name and aliases. Its JSON form is stored in the journal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountLabel {
+    /// Empty if the account has no name.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// Further search terms. They need not be unique, and never route a payment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
+}
+
+impl AccountLabel {
+    pub(super) fn decrypt(node: &Node, document: &Document) -> Result<Self, ReadError> {
+        serde_json::from_slice(&decrypt(node, &document.value)?).map_err(|_| ReadError::HistoryUnreadable)
+    }
+}
+
+/// An account with its label, which is empty if none was set.
+#[derive(Clone, Debug)]
+pub struct LabeledAccount {
+    pub view: AccountView,
+    pub label: AccountLabel,
+}
+
+impl Gateway {
+    /// Adds the labels to accounts that the caller may read.
+    ///
+    /// # Errors
+    /// [`AuthError::Read`] if a label cannot be decrypted.
+    pub fn with_labels(
+        &self,
+        accounts: Filtered<Page<AccountView>>,
+    ) -> Result<Filtered<Page<LabeledAccount>>, AuthError> {
+        let (Page { items, next }, records) = (accounts.into_inner(), self.node.records());
+        let items = items.into_iter().map(|view| {
+            let document = records.document(Collection::AccountLabels, view.account.id.0);
+            let label = document.map(|document| AccountLabel::decrypt(&self.node, document));
+            let label = label.transpose()?.unwrap_or_default();
+            Ok(LabeledAccount { view, label })
+        });
+        let items = items.collect::<Result<_, ReadError>>()?;
+        Ok(Filtered(Page { items, next }))
+    }
+
+    /// Replaces the labels of all these accounts, or of none. Returns the position of the first account that
+    /// does not exist or is hidden from the caller, if there is one.
+    pub async fn set_labels(
+        &self,
+        request: Request<'_>,
+        labels: &[(AccountId, AccountLabel)],
+    ) -> Result<Result<(), usize>, AuthError> {
+        let permissions =
+            self.authorizer
+                .permissions(&self.node.access(), request.caller, request.action, None)?;
+        let ids: Vec<AccountId> = labels.iter().map(|(id, _)| *id).collect();
+        let facts = self.account_facts(request.deadline, &ids).await?;
+        for (index, (id, facts)) in ids.into_iter().zip(facts).enumerate() {
+            if facts.is_some_and(|facts| permissions.allows(&facts.read_event(id))) {
+                continue;
+            }
+            return match facts.is_some() && self.write_result_filter(request.caller).shows_totals(id, facts) {
+                true => Err(AuthError::NotAllowed(request.action.name)),
+                false => Ok(Err(index)),
+            };
+        }
+        let documents = labels.iter().map(|(id, label)| {
+            let json = serde_json::to_vec(label).expect("strings serialize to JSON");
+            self.document(Collection::AccountLabels, id.0, &json)
+        });
+        self.put_documents(request, documents.collect()).await?;
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,110 @@
+//! Documents: encrypted values that a later command may replace.
+
+use crate::Records;
+use ledger::{ActorId, EncryptedMetadata, TimestampNs};
+use std::ops::Bound::{Excluded, Included};
+
+/// Limits how long one command occupies the sequencer.
+pub const DOCUMENTS_PER_COMMAND_MAX: usize = 1_000;
+
+/// A kind of document. The numbers are part of the disk format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum Collection {
+    /// An account's name and aliases. The key is the account's id.
+    AccountLabels = 1,
+    /// The mapping with which uploaded payment files are imported. Its key is 0.
+    PaymentMapping = 2,
+    /// What became of the payments of an uploaded file.
+    ImportReceipts = 3,
+}
+
+impl Collection {
+    /// The collection with that number, if there is one.
+    #[must_use]
+    pub fn from_code(code: u8) -> Option<Self> {
+        [Self::AccountLabels, Self::PaymentMapping, Self::ImportReceipts]
+            .into_iter()
+            .find(|collection| *collection as u8 == code)
+    }
+}
+
+/// A stored document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Document {
+    /// When it was last written. The journal entry at this time holds its attachment.
+    pub timestamp: TimestampNs,
+    /// The ciphertext.
+    pub value: EncryptedMetadata,
+}
+
+/// Creates or replaces one document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PutDocument {
+    /// The kind of document.
+    pub collection: Collection,
+    /// Identifies the document within its collection.
+    pub key: u128,
+    /// The ciphertext that every node keeps in memory.
+    pub value: EncryptedMetadata,
+    /// Ciphertext that is too large for memory, and stays only in the journal. Empty if there is none.
+    pub attachment: EncryptedMetadata,
+}
+
+/// Writes 1 to [`DOCUMENTS_PER_COMMAND_MAX`] documents, in order. It cannot fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Command {
+    /// The sender, as authenticated by the API layer.
+    pub actor: ActorId,
+    /// Each takes one nanosecond of ledger time.
+    pub documents: Vec<PutDocument>,
+}
+
+impl Records {
+    /// Applies a command whose first document gets `first_timestamp`.
+    pub fn apply(&mut self, first_timestamp: TimestampNs, command: &Command) {
+        for (timestamp, put) in (first_timestamp.0..).zip(&command.documents) {
+            self.changed_at = TimestampNs(timestamp);
+            let document = Document {
+                timestamp: self.changed_at,
+                value: put.value.clone(),
+            };
+            self.insert_document(put.collection, put.key, document);
+        }
+    }
+
+    pub(crate) fn insert_document(&mut self, collection: Collection, key: u128, document: Document) {
+        if let Some(replaced) = self.documents.get(&(collection, key)) {
+            self.keys_by_time.remove_mut(&(collection, replaced.timestamp));
+        }
+        self.keys_by_time
+            .insert_mut((collection, document.timestamp), key);
+        self.documents.insert_mut((collection, key), document);
+    }
+
+    /// Looks up a document.
+    #[must_use]
+    pub fn document(&self, collection: Collection, key: u128) -> Option<&Document> {
+        self.documents.get(&(collection, key))
+    }
+
+    /// The number of documents in all collections.
+    #[must_use]
+    pub fn document_count(&self) -> usize {
+        self.documents.size()
+    }
+
+    /// The keys and documents of a collection that were last written after `after`, oldest first.
+    pub fn documents_after(
+        &self,
+        collection: Collection,
+        after: TimestampNs,
+    ) -> impl DoubleEndedIterator<Item = (u128, &Document)> {
+        let times = (
+            Excluded((collection, after)),
+            Included((collection, TimestampNs(u64::MAX))),
+        );
+        let keys = self.keys_by_time.range(times);
+        keys.map(move |(_, key)| (*key, &self.documents[&(collection, *key)]))
+    }
+}

@@ -1,0 +1,39 @@
+//! The state machine for what the ledger keeps beside its accounts and transfers: replaceable documents, such
+//! as account labels, and the refunds of each transfer.
+//!
+//! Documents are encrypted before they get here, and this crate never reads them. It must not perform I/O,
+//! read clocks or draw randomness.
+
+#![deny(missing_docs)]
+
+mod documents;
+mod refunds;
+mod snapshot;
+
+pub use documents::{Collection, Command, DOCUMENTS_PER_COMMAND_MAX, Document, PutDocument};
+pub use refunds::{RefundRefusal, is_refundable, refund_of};
+pub use snapshot::RestoreError;
+
+use ledger::{Amount, TimestampNs, TransferId};
+use rpds::RedBlackTreeMapSync;
+
+/// All documents and refunds. A clone shares its memory with the original.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Records {
+    documents: RedBlackTreeMapSync<(Collection, u128), Document>,
+    /// The key of each document, by the time of its last change.
+    keys_by_time: RedBlackTreeMapSync<(Collection, TimestampNs), u128>,
+    /// The amount of each refund, by the ids of the refunded transfer and of the refund.
+    refunds: RedBlackTreeMapSync<(TransferId, TransferId), Amount>,
+    /// The sum of each transfer's refunds.
+    refunded: RedBlackTreeMapSync<TransferId, Amount>,
+    changed_at: TimestampNs,
+}
+
+impl Records {
+    /// The time of the last change, or 0 if there was none. Equal times mean equal records.
+    #[must_use]
+    pub fn changed_at(&self) -> TimestampNs {
+        self.changed_at
+    }
+}

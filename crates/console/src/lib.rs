@@ -1,7 +1,42 @@
 //! The web console: server-rendered pages that call the REST API in process, as their visitor.
+//!
+//! Each area is a module with `routes()` and `NAVIGATION`, a Fluent file per language in `locales/`, and a
+//! style sheet in `assets/`. A handler takes a [`visitor::Visitor`] and returns a [`layout::PageResult`]:
+//!
+//! ```text
+//! async fn show(v: Visitor) -> PageResult {
+//!     let status = v.get("/status").await?; // `?` shows the failed or forbidden page.
+//!     let body = html! { p { (t!(v, "status-role", role = status.text("role"))) } };
+//!     Ok(v.page(&t!(v, "status-title"), ui::card(&t!(v, "status-node"), body)))
+//! }
+//! ```
+//!
+//! A `GET` page must change nothing, and no page may contain an inline style or script.
+
+#[macro_use]
+mod i18n;
+
+mod amount;
+mod assets;
+mod dates;
+mod json;
+mod layout;
+mod money;
+mod operations;
+mod overview;
+mod params;
+mod payment_files;
+mod problem;
+mod reference;
+mod security;
+mod session;
+mod ui;
+mod visitor;
 
 use axum::Router;
 use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::from_fn;
 use axum::response::{Redirect, Response};
 use axum::routing::get;
 use std::convert::Infallible;
@@ -12,5 +47,18 @@ pub type LocalApi = BoxCloneSyncService<Request, Response, Infallible>;
 
 /// The console's routes.
 pub fn router() -> Router {
-    Router::new().route("/", get(Redirect::to("/console/")))
+    let not_found = problem::Problem::from_status(StatusCode::NOT_FOUND);
+    Router::new()
+        .merge(overview::routes())
+        .merge(money::routes())
+        .merge(payment_files::routes())
+        .merge(security::routes())
+        .merge(operations::routes())
+        .merge(reference::routes())
+        .merge(session::routes())
+        .route("/console/{*unknown}", get(not_found))
+        .route_layer(from_fn(visitor::identify))
+        .merge(assets::routes())
+        .route("/", get(Redirect::to(layout::HOME)))
+        .route("/console", get(Redirect::to(layout::HOME)))
 }

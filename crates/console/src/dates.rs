@@ -1,0 +1,38 @@
+//! Formats the API's timestamps, in UTC. The server does this because browsers lack Kazakh month names.
+
+use crate::visitor::Visitor;
+use jiff::Timestamp;
+use jiff::tz::Offset;
+use maud::{Markup, html};
+
+/// Converts nanoseconds since 1970. A time beyond the calendar's range becomes its last instant.
+pub(crate) fn timestamp(nanoseconds: u128) -> Timestamp {
+    let time = i128::try_from(nanoseconds)
+        .ok()
+        .filter(|time| *time <= Timestamp::MAX.as_nanosecond());
+    time.and_then(|time| Timestamp::from_nanosecond(time).ok())
+        .unwrap_or(Timestamp::MAX)
+}
+
+impl Visitor {
+    /// The day of a time in nanoseconds since 1970: `27 Dec 2026`.
+    pub(crate) fn date(&self, nanoseconds: u128) -> String {
+        let date = Offset::UTC.to_datetime(timestamp(nanoseconds));
+        let months = t!(self, "months");
+        let month = months
+            .split(' ')
+            .nth(date.month() as usize - 1)
+            .unwrap_or_default();
+        format!("{} {month} {}", date.day(), date.year())
+    }
+
+    /// A `time` element for nanoseconds since 1970: `27 Dec 2026, 14:05`.
+    pub(crate) fn time(&self, nanoseconds: u128) -> Markup {
+        let time = timestamp(nanoseconds);
+        html! {
+            time datetime=(format!("{time:.3}")) title=(time.strftime("%F %T UTC")) {
+                (self.date(nanoseconds)) ", " (time.strftime("%H:%M"))
+            }
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Payment files: upload, plan and results.
+
+use crate::layout::NavItem;
+use axum::Router;
+
+pub(crate) const NAVIGATION: &[NavItem] = &[];
+
+pub(crate) fn routes() -> Router {
+    Router::new()
+}

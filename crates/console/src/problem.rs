@@ -1,0 +1,74 @@
+//! A failed API call, and its explanation in the visitor's language.
+
+use crate::i18n::Language;
+use crate::json::Json as _;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde_json::Value;
+
+/// An error response of the API. A handler that returns it shows the failed or forbidden page.
+#[derive(Clone, Debug)]
+pub(crate) struct Problem {
+    pub(crate) status: StatusCode,
+    /// The problem document, with `code`, `detail`, `pointer` and so on. It is null if there was none.
+    pub(crate) document: Value,
+}
+
+impl Problem {
+    pub(crate) fn from_status(status: StatusCode) -> Self {
+        Self {
+            status,
+            document: Value::Null,
+        }
+    }
+
+    /// The stable code, such as `API-0019`.
+    pub(crate) fn code(&self) -> &str {
+        self.document.text("code")
+    }
+
+    pub(crate) fn is_forbidden(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+
+    /// Whether a change may have taken effect.
+    pub(crate) fn is_outcome_unknown(&self) -> bool {
+        self.status.is_server_error() && self.document["outcome"] != "nothing_done"
+    }
+
+    /// A sentence for the visitor, chosen by the result code or else the problem code.
+    pub(crate) fn message(&self, language: Language) -> String {
+        if let Some(result) = self.document["result"].as_str() {
+            return refusal(language, result);
+        }
+        let fallback = match self.status {
+            StatusCode::FORBIDDEN => "problem-API-0019",
+            StatusCode::NOT_FOUND => "problem-API-0016",
+            _ => "problem-other",
+        };
+        let message = language.lookup(&format!("problem-{}", self.code()), None);
+        message.unwrap_or_else(|| language.translate(fallback, None))
+    }
+}
+
+/// Explains one of the ledger's result codes, such as `exceeds_credits`.
+pub(crate) fn refusal(language: Language, result: &str) -> String {
+    let family = ["exists_with_different", "overflows"]
+        .into_iter()
+        .find(|prefix| result.starts_with(prefix));
+    let message = language.lookup(&format!("refusal-{}", family.unwrap_or(result)), None);
+    message.unwrap_or_else(|| format!("{} ({result})", language.translate("refusal-other", None)))
+}
+
+impl IntoResponse for Problem {
+    /// Leaves the rendering to [`crate::visitor::identify`], which knows the visitor.
+    fn into_response(self) -> Response {
+        let mut response = self.status.into_response();
+        response.extensions_mut().insert(self);
+        response
+    }
+}

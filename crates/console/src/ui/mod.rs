@@ -1,0 +1,121 @@
+//! Components that pages share.
+//!
+//! The style sheet also has these classes: `grid` (equal columns that wrap), `columns` (two wide ones),
+//! `actions` (a row of buttons), `button`, `primary`, `danger`, `quiet`, `muted`, `number` (a right-aligned
+//! cell), `secondary` (a cell that phones omit), `id` and `visually-hidden`.
+//!
+//! An element with an `id` and `data-poll` is refreshed every five seconds from the same page, or from the
+//! URL that the attribute gives.
+
+mod chart;
+mod form;
+
+pub(crate) use chart::{Chart, sparkline};
+pub(crate) use form::{Field, form, hidden};
+
+use crate::json::Json as _;
+use crate::problem::Problem;
+use crate::visitor::Visitor;
+use maud::{Markup, Render, html};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Neutral,
+    Good,
+    Warn,
+    Bad,
+}
+
+impl Tone {
+    pub(crate) fn class(self) -> &'static str {
+        match self {
+            Self::Neutral => "neutral",
+            Self::Good => "good",
+            Self::Warn => "warn",
+            Self::Bad => "bad",
+        }
+    }
+}
+
+pub(crate) fn card(title: &str, body: Markup) -> Markup {
+    card_with(title, html! {}, body)
+}
+
+/// A card with links or badges beside its title.
+pub(crate) fn card_with(title: &str, aside: Markup, body: Markup) -> Markup {
+    html! { section.card { div.card-head { h2 { (title) } (aside) } (body) } }
+}
+
+/// A card with one large figure. Put several in a `grid`.
+pub(crate) fn stat(title: &str, value: &str, unit: &str, below: Markup) -> Markup {
+    card(
+        title,
+        html! { p.figure { strong { (value) } " " span.muted { (unit) } } (below) },
+    )
+}
+
+pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+    html! { span class={ "badge " (tone.class()) } { (text) } }
+}
+
+/// A banner. Screen readers announce a bad one at once.
+pub(crate) fn notice(tone: Tone, content: impl Render) -> Markup {
+    let role = if tone == Tone::Bad { "alert" } else { "status" };
+    html! { div class={ "notice " (tone.class()) } role=(role) { (content) } }
+}
+
+/// A table that scrolls sideways within its card if it must. `head` holds `th` elements and `rows` holds `tr`
+/// elements. `label` must be unique on the page.
+pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
+    html! {
+        div.table role="group" aria-label=(label) tabindex="0" {
+            table { thead { tr { (head) } } tbody { (rows) } }
+        }
+    }
+}
+
+/// Names and values. Rows with an empty value are left out.
+pub(crate) fn facts(rows: &[(String, Markup)]) -> Markup {
+    html! {
+        dl.facts {
+            @for (name, value) in rows.iter().filter(|(_, value)| !value.0.is_empty()) {
+                div { dt { (name) } dd { (value) } }
+            }
+        }
+    }
+}
+
+/// Links to the first page, if this is not it, and to the next page, if there is one.
+pub(crate) fn pagination(v: &Visitor, first: Option<&str>, next: Option<&str>) -> Markup {
+    html! {
+        @if first.is_some() || next.is_some() {
+            p.actions.pagination {
+                @if let Some(first) = first { a.button href=(first) { (t!(v, "page-first")) } }
+                @if let Some(next) = next { a.button href=(next) rel="next" { (t!(v, "page-next")) } }
+            }
+        }
+    }
+}
+
+/// The state of a list without items. `next_step` may hold a hint or a button.
+pub(crate) fn empty(message: &str, next_step: Markup) -> Markup {
+    html! { div.state { p { strong { (message) } } (next_step) } }
+}
+
+/// The state of a panel whose data is forbidden or could not be read.
+pub(crate) fn failed(v: &Visitor, problem: &Problem) -> Markup {
+    html! { div.state { (explanation(v, problem)) } }
+}
+
+/// A banner for a form whose request failed.
+pub(crate) fn problem_notice(v: &Visitor, problem: &Problem) -> Markup {
+    notice(Tone::Bad, explanation(v, problem))
+}
+
+fn explanation(v: &Visitor, problem: &Problem) -> Markup {
+    let has_detail = !problem.code().is_empty() && problem.document["result"].is_null();
+    html! {
+        p { strong { (problem.message(v.language)) } }
+        @if has_detail { p.muted lang="en" { (problem.code()) ": " (problem.document.text("detail")) } }
+    }
+}

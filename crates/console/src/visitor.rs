@@ -1,0 +1,193 @@
+//! The person who requested a page: their preferences, their permissions, and the REST API as they see it.
+
+use crate::LocalApi;
+use crate::i18n::Language;
+use crate::json::Json as _;
+use crate::layout::{self, Theme};
+use crate::params::url;
+use crate::problem::Problem;
+use crate::session::{LANGUAGE_COOKIE, THEME_COOKIE, cookie};
+use axum::body::{Body, to_bytes};
+use axum::extract::{FromRequestParts, Request};
+use axum::http::request::{Builder, Parts};
+use axum::http::{Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use serde_json::Value;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tower::ServiceExt as _;
+
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// The problem code of a node that has no writer to ask.
+const UNAVAILABLE: &str = "API-0010";
+
+/// An extractor for every page. Clones share their state.
+#[derive(Clone)]
+pub(crate) struct Visitor {
+    pub(crate) language: Language,
+    pub(crate) theme: Theme,
+    /// The response of `GET /v1/access/me`.
+    pub(crate) me: Arc<Value>,
+    /// Where to return after a login or a change of preferences: this page, or its section after a `POST`.
+    pub(crate) location: String,
+    api: LocalApi,
+    has_read_stale: Arc<AtomicBool>,
+}
+
+impl Visitor {
+    /// Whether the visitor may call an operation, such as `createTransfers`. A policy may still refuse a
+    /// particular request.
+    pub(crate) fn can(&self, operation: &str) -> bool {
+        self.me.has("operations", operation)
+    }
+
+    /// Fails with the forbidden page unless the visitor may call the operation.
+    pub(crate) fn require(&self, operation: &str) -> Result<(), Problem> {
+        match self.can(operation) {
+            true => Ok(()),
+            false => Err(Problem::from_status(StatusCode::FORBIDDEN)),
+        }
+    }
+
+    /// Whether a read found no writer, so that the page shows this node's copy and cannot change anything.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.has_read_stale.load(Ordering::Relaxed)
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, Problem> {
+        json_body(self.read(Method::GET, path, None).await?).await
+    }
+
+    /// A read that travels by `POST`, such as a search.
+    pub(crate) async fn query(&self, path: &str, body: &Value) -> Result<Value, Problem> {
+        json_body(self.read(Method::POST, path, Some(body)).await?).await
+    }
+
+    /// Like [`Self::get`], but returns the response itself, for a handler to pass on.
+    pub(crate) async fn download(&self, path: &str) -> Result<Response, Problem> {
+        self.read(Method::GET, path, None).await
+    }
+
+    /// A change, which is never retried. A null body sends none.
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<Value, Problem> {
+        let request = Request::builder().method(Method::POST).uri(path);
+        json_body(self.send(request, Some(body)).await?).await
+    }
+
+    /// A change, which is never retried.
+    pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<Value, Problem> {
+        let request = Request::builder().method(Method::PUT).uri(path);
+        json_body(self.send(request, Some(body)).await?).await
+    }
+
+    /// Sends any request. A status of 400 or above becomes a [`Problem`].
+    pub(crate) async fn raw(&self, request: Builder, body: impl Into<Body>) -> Result<Response, Problem> {
+        let request = request
+            .body(body.into())
+            .map_err(|_| Problem::from_status(StatusCode::BAD_REQUEST))?;
+        let Ok(response) = self.api.clone().oneshot(request).await;
+        let status = response.status();
+        if status.is_client_error() || status.is_server_error() {
+            let document = json_body(response).await.unwrap_or_default();
+            return Err(Problem { status, document });
+        }
+        Ok(response)
+    }
+
+    async fn read(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response, Problem> {
+        let request = || Request::builder().method(method.clone()).uri(path);
+        if !self.is_stale() {
+            match self.send(request(), body).await {
+                Err(problem) if problem.code() == UNAVAILABLE => {}
+                result => return result,
+            }
+        }
+        let response = self
+            .send(request().header("shanraq-consistency", "any"), body)
+            .await?;
+        self.has_read_stale.store(true, Ordering::Relaxed);
+        Ok(response)
+    }
+
+    async fn send(&self, request: Builder, body: Option<&Value>) -> Result<Response, Problem> {
+        let Some(body) = body.filter(|body| !body.is_null()).map(Value::to_string) else {
+            return self.raw(request, Body::empty()).await;
+        };
+        let request = request
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_LENGTH, body.len());
+        self.raw(request, body).await
+    }
+
+    fn new(request: &Request, api: LocalApi) -> Self {
+        let (headers, uri) = (request.headers(), request.uri());
+        let accepted = headers
+            .get(header::ACCEPT_LANGUAGE)
+            .and_then(|value| value.to_str().ok());
+        let chosen = cookie(headers, LANGUAGE_COOKIE).and_then(Language::from_tag);
+        let location = match uri.path_and_query() {
+            Some(location) if request.method().is_safe() => location.as_str(),
+            _ => layout::section_of(uri.path()),
+        };
+        Self {
+            language: chosen.unwrap_or_else(|| Language::negotiate(accepted.unwrap_or_default())),
+            theme: cookie(headers, THEME_COOKIE)
+                .and_then(Theme::from_name)
+                .unwrap_or(Theme::System),
+            me: Arc::default(),
+            location: location.to_owned(),
+            api,
+            has_read_stale: Arc::default(),
+        }
+    }
+
+    fn failure(&self, problem: &Problem) -> Response {
+        match problem.status {
+            StatusCode::UNAUTHORIZED => {
+                Redirect::to(&url("/login", &[("next", &self.location)])).into_response()
+            }
+            _ => self.problem_page(problem),
+        }
+    }
+}
+
+/// Reads a response's body as JSON.
+pub(crate) async fn json_body(response: Response) -> Result<Value, Problem> {
+    let bytes = to_bytes(response.into_body(), RESPONSE_BYTES_MAX).await.ok();
+    let value = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    value.ok_or_else(|| Problem::from_status(StatusCode::BAD_GATEWAY))
+}
+
+/// Middleware for all pages. It identifies the visitor, and renders the [`Problem`] that a handler returns.
+pub(crate) async fn identify(mut request: Request, next: Next) -> Response {
+    let Some(api) = request.extensions().get::<LocalApi>().cloned() else {
+        return StatusCode::INTERNAL_SERVER_ERROR.into_response();
+    };
+    let mut visitor = Visitor::new(&request, api);
+    match visitor.get("/v1/access/me").await {
+        Ok(me) if me["closed"] == true && me["name"].is_null() => {
+            return visitor.failure(&Problem::from_status(StatusCode::UNAUTHORIZED));
+        }
+        Ok(me) => visitor.me = Arc::new(me),
+        Err(problem) => return visitor.failure(&problem),
+    }
+    request.extensions_mut().insert(visitor.clone());
+    let response = next.run(request).await;
+    match response.extensions().get::<Problem>() {
+        Some(problem) => visitor.failure(problem),
+        None => response,
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Visitor {
+    type Rejection = StatusCode;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, StatusCode> {
+        parts
+            .extensions
+            .get()
+            .cloned()
+            .ok_or(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+}

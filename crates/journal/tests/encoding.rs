@@ -471,6 +471,51 @@ fn format_version_3_is_stable() {
 }
 
 #[test]
+fn refunds_and_documents_have_a_fixed_encoding_that_needs_rules_version_5() {
+    let document = records::PutDocument {
+        collection: records::Collection::ImportReceipts,
+        key: 0x22,
+        value: [0xaa].into(),
+        attachment: [0xbb, 0xcc].into(),
+    };
+    let (actor, documents) = (ActorId(0), vec![document]);
+    let body = CommandBody::CreateTransfers(Events {
+        events: vec![Transfer {
+            amount: Amount(5),
+            ..Transfer::default()
+        }],
+        metadata: Vec::new(),
+    });
+    for (command, results, expected) in [
+        (
+            Command::Documents(records::Command { actor, documents }),
+            Results::Documents(1),
+            "0a0001032200000000000000000000000000000001aa02bbcc",
+        ),
+        (
+            Command::Refund(ledger::Command { actor, body }),
+            Results::Transfers(vec![CreateTransferResult::Created]),
+            "0900010800050101",
+        ),
+    ] {
+        let entries = [Entry {
+            timestamp: TimestampNs(3_000),
+            command,
+            results,
+        }];
+        let [old, new] = [4, 5].map(|rules_version| {
+            let mut draft = Draft::new();
+            draft.set_rules_version(rules_version);
+            draft.push_entry(&entries[0]);
+            draft
+        });
+        assert_eq!(hex(new.body()), expected);
+        assert_eq!(round_trip(&new).unwrap().entries, entries);
+        assert!(round_trip(&old).is_err());
+    }
+}
+
+#[test]
 fn an_epoch_block_under_newer_rules_is_readable_by_older_binaries() {
     let versions_of = |draft: &Draft| {
         let mut bytes = Vec::new();
@@ -480,10 +525,10 @@ fn an_epoch_block_under_newer_rules_is_readable_by_older_binaries() {
     };
     let mut epoch = Draft::new();
     epoch.push(TimestampNs(5), &Command::BeginEpoch, &Outcome::default());
-    assert_eq!(versions_of(&epoch), (1, 4));
+    assert_eq!(versions_of(&epoch), (1, 5));
     let (command, outcome) = request(7, 1);
     epoch.push(TimestampNs(6), &command, &outcome);
-    assert_eq!(versions_of(&epoch), (3, 4));
+    assert_eq!(versions_of(&epoch), (4, 5));
     let mut rules_2_draft = Draft::new();
     rules_2_draft.set_rules_version(2);
     rules_2_draft.push(TimestampNs(6), &command, &outcome);

@@ -5,7 +5,7 @@ use ledger::{CommandBody, Outcome, RULES_VERSION, TimestampNs};
 use ledger_model::{Generator, GeneratorConfig, Model};
 use state::{Command, ReplayError, Results, State};
 
-fn encoded_snapshot(state: &mut State) -> Vec<u8> {
+pub fn encoded_snapshot(state: &mut State) -> Vec<u8> {
     let mut bytes = Vec::new();
     state
         .snapshot()
@@ -52,7 +52,7 @@ fn generate_history(seed: u64, commands: usize) -> (State, Log) {
         match &command {
             Command::BeginEpoch => drop(model.advance_time(now)),
             Command::Ledger(command) => drop(model.apply(now, command)),
-            Command::Access(_) => unreachable!("the generator produces no access commands"),
+            other => unreachable!("the generator does not produce {other:?}"),
         }
         let applied = state.apply(&ledger::NoArchive, now, &command, &mut outcome);
         applied.expect("nothing is archived");

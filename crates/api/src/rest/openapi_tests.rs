@@ -68,6 +68,7 @@ fn page_patterns_match_exactly_the_tokens_of_their_operation() {
         paged_operations,
         [
             "getAccountTransfers",
+            "listHolds",
             "queryAccounts",
             "queryTransfers",
             "scheduledTransfers"
@@ -144,7 +145,7 @@ fn operations_declare_their_permission_and_audit_flag() {
 }
 
 /// Operation ids become function names in generated clients, so they must not change.
-const OPERATION_IDS: [&str; 59] = [
+const OPERATION_IDS: &[&str] = &[
     "activateRules",
     "beginOwnFactor",
     "beginOwnPasskey",
@@ -159,6 +160,8 @@ const OPERATION_IDS: [&str; 59] = [
     "createTransaction",
     "createTransfers",
     "deepHealth",
+    "describeAccount",
+    "describeAccounts",
     "describeLedger",
     "endIssuer",
     "endKey",
@@ -168,6 +171,7 @@ const OPERATION_IDS: [&str; 59] = [
     "getAccount",
     "getAccountBalance",
     "getAccountTransfers",
+    "getBalanceSeries",
     "getPolicies",
     "getTransaction",
     "getTransfer",
@@ -176,6 +180,7 @@ const OPERATION_IDS: [&str; 59] = [
     "inviteActor",
     "latestReport",
     "listActors",
+    "listHolds",
     "listIssuers",
     "listKeys",
     "listLedgers",
@@ -191,13 +196,20 @@ const OPERATION_IDS: [&str; 59] = [
     "metrics",
     "openAccess",
     "openapi",
+    "previewTransaction",
+    "previewTransfer",
+    "putTransfer",
     "queryAccounts",
     "queryTransfers",
     "ready",
     "recoverAccess",
     "redeemTicket",
+    "refundTransfer",
     "reports",
+    "reverseTransaction",
+    "reverseTransfer",
     "scheduledTransfers",
+    "searchAccounts",
     "setIssuer",
     "setOwnLogin",
     "setPolicies",

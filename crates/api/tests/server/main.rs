@@ -1,6 +1,7 @@
 //! The REST and gRPC APIs as clients see them, against a real node.
 
 mod access;
+mod accounts;
 mod authorization;
 use harness::certificates;
 mod connections;
@@ -19,9 +20,11 @@ mod metrics;
 mod openapi;
 mod passkeys;
 mod recovery;
+mod refunds;
 mod rest;
 mod schedule;
 mod services;
 mod sign_on;
+mod single_transfers;
 mod support;
 mod traces;

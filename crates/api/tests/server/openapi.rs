@@ -74,7 +74,7 @@ fn mask_volatile(mut value: Value) -> Value {
         Value::Object(members) => {
             for (name, member) in members.iter_mut() {
                 *member = match name.as_str() {
-                    "timestamp" | "height" => json!("…"),
+                    "timestamp" | "height" | "expires_at" => json!("…"),
                     _ => mask_volatile(member.take()),
                 };
             }

@@ -1,6 +1,6 @@
 //! Every route is subject to the same authorization.
 
-mod bank;
+pub mod bank;
 mod effects;
 mod idempotency;
 mod non_interference;

@@ -153,6 +153,11 @@ async fn generate_ledger(scenario: &Scenario, visible_seed: u64, hidden_seed: u6
         );
         post_as_root("/v1/accounts", json!({ "accounts": accounts })).await;
     }
+    let labels = [1, 2, 3].iter().chain(&hidden.accounts[1..]);
+    let labels: Vec<_> = labels
+        .map(|id| json!({ "id": id, "name": format!("Customer {id}") }))
+        .collect();
+    post_as_root("/v1/accounts/labels", json!({ "accounts": labels })).await;
     post_as_root("/v1/accounts", json!({ "accounts": [{ "id": HIDDEN_PAYEE_ID, "ledger": hidden.ledger, "code": 77, "user_data_32": hidden_seed % 2 }] })).await;
     if hidden.ledger == 840 && hidden_seed.is_multiple_of(2) {
         bank.put(&bank.root_key, "/v1/ledgers/840", json!({ "currency": "USD" }))
@@ -573,6 +578,75 @@ impl Transcript<'_> {
         );
     }
 
+    /// The operations on one account or one transfer at a time.
+    async fn record_single_operations(&mut self) {
+        for query in ["customer", "customer 5", "53", "54", "55"] {
+            for limit in [2, 3, 20] {
+                let search = json!({ "query": query, "limit": limit });
+                self.record_rest("searchAccounts", "POST", "/v1/accounts/search", search)
+                    .await;
+            }
+        }
+        for id in [1, 53, 54, 55] {
+            let path = |rest: &str| format!("/v1/accounts/{id}/{rest}");
+            self.record_rest("getBalanceSeries", "GET", &path("balances?points=2"), Value::Null)
+                .await;
+            self.record_pages("listHolds", &path("holds?limit=1"), Value::Null)
+                .await;
+            self.record_rest(
+                "describeAccount",
+                "PUT",
+                &path("label"),
+                json!({ "name": "Renamed" }),
+            )
+            .await;
+            let labels = json!({ "accounts": [{ "id": id }] });
+            self.record_rest("describeAccounts", "POST", "/v1/accounts/labels", labels)
+                .await;
+            let payment = transfer(0, 2, id, 1, Value::Null);
+            self.record_rest("previewTransfer", "POST", "/v1/transfers/preview", payment)
+                .await;
+            let postings = [(2, "debit"), (id, "credit")].map(
+                |(account, side)| json!({ "account_id": account, "ledger": 978, "side": side, "amount": 1 }),
+            );
+            let transaction = json!({ "code": 1, "postings": postings });
+            self.record_rest(
+                "previewTransaction",
+                "POST",
+                "/v1/transactions/preview",
+                transaction,
+            )
+            .await;
+        }
+        for id in [900, HIDDEN_HOLD_ID, HIDDEN_FAILED_ID] {
+            let payment = transfer(0, 1, 2, 5, Value::Null);
+            self.record_rest("putTransfer", "PUT", &format!("/v1/transfers/{id}"), payment)
+                .await;
+        }
+        for id in [900].into_iter().chain(100..103).chain(598..606) {
+            for (operation, path, body) in [
+                (
+                    "refundTransfer",
+                    format!("transfers/{id}/refunds"),
+                    json!({ "id": 10_000 + id, "amount": 1 }),
+                ),
+                (
+                    "reverseTransfer",
+                    format!("transfers/{id}/reversal"),
+                    json!({ "id": 20_000 + id }),
+                ),
+                (
+                    "reverseTransaction",
+                    format!("transactions/{id}/reversal"),
+                    json!({ "id": 30_000 + id }),
+                ),
+            ] {
+                self.record_rest(operation, "POST", &format!("/v1/{path}"), body)
+                    .await;
+            }
+        }
+    }
+
     async fn record_feed(&mut self) {
         self.bank
             .book(
@@ -658,6 +732,7 @@ async fn hidden_data_changes_no_response() {
                 lines: Vec::new(),
             };
             transcript.record_writes().await;
+            transcript.record_single_operations().await;
             transcript.record_reads().await;
             transcript.record_feed().await;
             transcript.record_other_operations(&specification).await;

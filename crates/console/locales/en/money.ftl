@@ -18,3 +18,175 @@ search-empty = Nothing matches.
 search-hint = Search by an account's name, alias, IBAN or id, or by the id of a transfer.
 search-has-more = More accounts match. Add a word to narrow the search.
 search-also-transfer = A transfer also has this id.
+
+## An account
+
+account-name = Name
+account-iban = IBAN or number
+account-aliases = Aliases
+account-aliases-hint = Other search terms, such as an IBAN or a customer number, one per line.
+account-aliases-error = Enter at most 8 aliases of up to 70 characters.
+account-opened = Opened
+account-kind = Type
+account-kind-customer = Customer account, no overdraft
+account-kind-asset = Asset, such as cash
+account-kind-unlimited = No limit
+account-kind-hint = A customer account grows with credits, and an asset with debits. A deposit goes from an asset to a customer account.
+edit-label = Edit name and aliases
+send-money = Send money
+receive-money = Receive money
+balance-chart = The balance over time, between { $low } and { $high }
+entries = Entries
+entries-empty = This account has no entries yet.
+counterparty = Counterparty
+open-holds = Open holds
+open-holds-more = Only the newest holds are shown.
+statement = Statement
+statement-from = First day
+statement-to = Last day
+statement-format = Format
+statement-download = Download
+
+## Ledgers and the trial balance
+
+ledgers-empty = No currency has been set up yet.
+ledgers-empty-hint = Opening the first account sets one up.
+ledger-new = New currency
+ledger-new-hint = Each currency has its own ledger. Its code and decimals cannot be changed later.
+ledger-currency = Currency
+ledger-currency-hint = Such as KZT or EUR.
+ledger-scale = Decimals
+ledger-number = Ledger number
+ledger-error-currency = Enter a code of Latin letters and digits, such as KZT.
+ledger-error-taken = This ledger is already in use. Choose another number.
+trial-balance = Trial balance
+trial-balanced = Debits equal credits
+trial-unbalanced = Debits differ from credits
+trial-as-of = As of block { $height }
+trial-code = Account code
+trial-difference = Debit − credit
+trial-held-debits = Held debits
+trial-held-credits = Held credits
+trial-total = Total
+
+## Transfers
+
+transfers = Transfers
+transfers-empty = There are no transfers to show.
+transfer = Transfer
+new-transfer = New transfer
+transfer-from = From (debit)
+transfer-to = To (credit)
+transfer-payee = Payee
+transfer-payee-account = Payee's account
+transfer-booked = Booked
+transfer-not-booked = Not booked
+transfer-scheduled = Scheduled
+transfer-refunded = Refunded
+transfer-partly-refunded = Partly refunded
+transfer-reason = Reason
+from-and-to = From and to
+amount = Amount
+debit = Debit
+credit = Credit
+money-time = Time
+money-details = Details
+money-description = Description
+money-ledger = Ledger
+money-code = Code
+money-id = Id
+money-metadata = Metadata
+money-restricted = Only what you may read is included.
+
+## Holds, refunds and reversals
+
+hold = Hold
+place-hold = Place a hold
+hold-open = On hold
+hold-posted = Captured
+hold-voided = Released
+hold-expired = Expired
+hold-expires = Expires
+hold-expires-in = { $days ->
+    [one] After { $days } day
+   *[other] After { $days } days
+}
+hold-never-expires = Never
+hold-days = Days until it expires
+hold-days-hint = With 0, the hold never expires.
+hold-resolved-at = Ended
+hold-resolved-by = Ended by transfer
+capture-hold = Capture the hold
+capture-hint = Whatever you do not capture is released.
+void-hold = Release the hold
+refund = Refund
+refunds = Refunds
+refund-part = Refund a part
+refund-of = Refund of
+refundable = Left to refund
+reverse = Reverse
+reversal = Reversal
+reversal-hint = A reversal returns everything that has not been refunded yet. Both entries stay visible.
+
+## Transactions
+
+transaction = Transaction
+new-transaction = Multi-leg transaction
+transaction-hint = All postings are booked together or not at all. Give each account by name, alias, IBAN or id.
+transaction-has-refunds = Money from this transaction has been returned. Each of its transfers lists its refunds.
+transaction-error-unbalanced = Enter postings whose debits equal their credits in each currency.
+postings = Postings
+posting-number = Posting { $number }
+posting-error-side = Enter either a debit or a credit.
+add-posting = Add a posting
+
+## The schedule
+
+schedule = Schedule
+schedule-order = Next due first
+schedule-empty = No transfers are scheduled.
+schedule-empty-hint = A transfer with a due time waits here until it is booked.
+schedule-due = Due
+schedule-due-field = Book later, at (UTC)
+schedule-due-hint = Leave it empty to book now.
+schedule-error-past = Enter a time in the future.
+schedule-cancel = Cancel transfer
+
+## Forms
+
+account-hint = A name, alias, IBAN or id.
+account-error-missing = Enter an account.
+account-error-unknown = No account matches this.
+account-error-ambiguous = Several accounts may match. Choose one, or type more.
+amount-hint = In the accounts' currency, such as 1250.50.
+amount-error-zero = Enter an amount above zero.
+amount-error-malformed = Enter a positive number, such as 1250.50.
+amount-error-ambiguous = This separator could mean thousands or decimals. Write 1500 or 1.50, for example.
+amount-error-precise = This currency has { $scale } decimals.
+amount-error-large = This amount is too large.
+money-description-hint = Optional. Statements show it.
+money-code-hint = Your own category number, for reports.
+money-error-fields = Check the marked fields.
+money-error-range = Enter a whole number from { $min } to { $max }.
+money-error-too-long = Enter one line of at most { $max } characters.
+money-save = Save
+money-back = Back
+preview = Preview
+preview-effect = Effect on the accounts
+preview-now = Balance now
+preview-balance = Balance after
+preview-available = Available after
+preview-exists = This form was already booked. Confirming it books nothing more.
+preview-forbidden = You may not preview this. You can still confirm it, and the ledger will decide.
+confirm = Confirm
+confirm-title = Check and confirm
+confirm-edit = Change
+confirm-unknown = No answer arrived, so this may or may not have been done. Confirm again to find out: it cannot be done twice.
+confirm-partly-done = The earlier steps succeeded, so the currency or the account may already exist.
+money-done-booked = The money was booked.
+money-done-held = The amount is on hold.
+money-done-released = The hold was released.
+money-done-scheduled = The transfer was scheduled. Funds are checked when it is due.
+money-done-cancelled = The transfer was cancelled.
+money-done-opened = The account was opened.
+money-done-saved = The name and aliases were saved.

@@ -76,6 +76,12 @@ impl Directory {
         html! { span.money { (v.amount(minor_units, self.scale(row))) " " bdi.muted { (self.currency(v, row)) } } }
     }
 
+    /// Like [`Self::link`], with the account's number, which tells namesakes apart.
+    pub(crate) fn link_with_number(&self, v: &Visitor, id: &str) -> Markup {
+        let number = self.account(id).map(account_number).unwrap_or_default();
+        html! { (self.link(v, id)) @if !number.is_empty() { div.id.muted { bdi { (number) } } } }
+    }
+
     /// A link to an account, or only its id if the visitor may not read it.
     pub(crate) fn link(&self, v: &Visitor, id: &str) -> Markup {
         match self.account(id) {
@@ -113,4 +119,14 @@ pub(crate) fn account_name(v: &Visitor, account: &Value) -> String {
 
 pub(crate) fn account_link(v: &Visitor, account: &Value) -> Markup {
     html! { a href={ "/console/accounts/" (account.text("id")) } { bdi { (account_name(v, account)) } } }
+}
+
+/// A ledger's currency and name, or its number if it has neither.
+pub(crate) fn ledger_name(ledger: &Value) -> String {
+    match (ledger.text("currency"), ledger.text("name")) {
+        ("", "") => format!("#{}", ledger["ledger"]),
+        (currency, name) if name.is_empty() || name == currency => currency.to_owned(),
+        ("", name) => name.to_owned(),
+        (currency, name) => format!("{currency} · {name}"),
+    }
 }

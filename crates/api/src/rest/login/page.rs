@@ -30,7 +30,8 @@ static PAGE_SECURITY_POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 pub(crate) async fn show(State(state): State<ApiState>, RawQuery(query): RawQuery) -> RestResult {
-    params::parse_query(query.as_deref(), &[])?;
+    // The page's script reads `next`, the console page to return to.
+    params::parse_query(query.as_deref(), &["next"])?;
     let access = state.gateway.access();
     let providers = stored_issuers(&access).filter(|(_, text)| {
         let setting = IssuerSetting::from_json(text);

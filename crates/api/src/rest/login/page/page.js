@@ -2,6 +2,18 @@
 'use strict';
 const byId = (id) => document.getElementById(id);
 
+// The console page that sent the user here, or null. Session storage keeps it during single sign-on.
+function nextPage() {
+  const next = new URLSearchParams(location.search).get('next') ?? sessionStorage.getItem('next');
+  if (!next?.startsWith('/console/')) return null;
+  const url = new URL(next, location.origin);
+  return url.pathname.startsWith('/console/') ? url.pathname + url.search : null;
+}
+const next = nextPage();
+sessionStorage.removeItem('next');
+byId('providers').addEventListener('click', () => next && sessionStorage.setItem('next', next));
+if (next) byId('console').href = next;
+
 // Calls the API, authenticating with the session cookie or with `key`. Throws an error whose message can be shown to the user.
 async function request(method, path, body, key) {
   const headers = { 'Shanraq-Session': 'cookie' };
@@ -78,11 +90,14 @@ async function render(session = {}) {
     throw error;
   });
   const isLoggedIn = Boolean(me.name);
+  // A user who must add a second factor or note recovery codes stays here.
+  if (isLoggedIn && next && !session.scope && !session.recovery_codes?.length) return location.replace(next);
   const passkeys = isLoggedIn ? (await request('GET', '/v1/access/me/passkeys')).passkeys : [];
   byId('who').textContent = me.name ?? '';
   byId('passkeys').replaceChildren(...passkeys.map(passkeyItem));
   byId('no-passkeys').hidden = passkeys.length > 0;
   byId('limited').hidden = !session.scope;
+  byId('console').hidden = Boolean(session.scope);
   const codes = (session.recovery_codes ?? []).map((code) => Object.assign(document.createElement('li'), { textContent: code }));
   byId('recovery-codes').replaceChildren(...codes);
   byId('recovery').hidden = codes.length === 0;

@@ -1,0 +1,295 @@
+//! An account's page: its balance, chart, entries, open holds and statement.
+
+use super::accounts::{PAGE_SIZE, page_links};
+use super::directory::{Directory, account_name};
+use super::transfers::{self, Effect, description, metadata_details};
+use super::{done_notice, parse_id};
+use crate::json::Json as _;
+use crate::layout::PageResult;
+use crate::params::{Params, url};
+use crate::problem::Problem;
+use crate::ui::{self, Chart, Field, Tone};
+use crate::visitor::Visitor;
+use axum::extract::Path;
+use axum::http::header;
+use axum::response::Response;
+use jiff::Timestamp;
+use maud::{Markup, html};
+use serde_json::Value;
+
+const CHART_SPAN_NS: u128 = 30 * 86_400 * 1_000_000_000;
+const HOLDS_SHOWN: u32 = 20;
+
+pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
+    let id = parse_id(&id)?;
+    let resource = format!("/v1/accounts/{id}");
+    let account = v.get(&resource).await?;
+    let now = Timestamp::now().as_nanosecond().unsigned_abs();
+    let from = account.number("timestamp").max(now.saturating_sub(CHART_SPAN_NS));
+    let entries = url(
+        &format!("{resource}/transfers"),
+        &[
+            ("order", "newest_first"),
+            ("limit", &PAGE_SIZE.to_string()),
+            ("page", params.get("page")),
+        ],
+    );
+    let holds = format!("{resource}/holds?limit={HOLDS_SHOWN}");
+    let series = format!("{resource}/balances?from={from}&points=90");
+    let (entries, holds, series) = futures::join!(v.get(&entries), v.get(&holds), v.get(&series));
+    let rows = [&entries, &holds]
+        .into_iter()
+        .flatten()
+        .flat_map(|page| page.list("transfers"));
+    let directory = Directory::load(&v, &rows.cloned().collect::<Vec<_>>()).await?;
+    let page = AccountPage {
+        v: &v,
+        directory: &directory,
+        account: &account,
+    };
+    let content = html! {
+        (done_notice(&v, &params))
+        (page.actions())
+        div.columns { (page.balance(&series)) (page.details()) }
+        (page.holds(&holds))
+        (page.entries(&entries, &params))
+        @if v.can("getStatement") { (page.statement_form()) }
+    };
+    Ok(v.page(&account_name(&v, &account), content))
+}
+
+pub(super) async fn statement(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
+    let path = format!("/v1/accounts/{}/statement", parse_id(&id)?);
+    let query = ["from", "to", "format"].map(|name| (name, params.get(name)));
+    let (file, body) = v.download(&url(&path, &query)).await?.into_parts();
+    let mut response = Response::new(body);
+    for name in [header::CONTENT_TYPE, header::CONTENT_DISPOSITION] {
+        if let Some(value) = file.headers.get(&name) {
+            response.headers_mut().insert(name, value.clone());
+        }
+    }
+    Ok(response)
+}
+
+/// The key of the message that describes an account's limit.
+pub(super) fn kind_key(account: &Value) -> &'static str {
+    if account.has("flags", "debits_must_not_exceed_credits") {
+        "account-kind-customer"
+    } else if account.has("flags", "credits_must_not_exceed_debits") {
+        "account-kind-asset"
+    } else {
+        "account-kind-unlimited"
+    }
+}
+
+/// `plus - minus` as a decimal string. It may not fit in any integer type.
+pub(super) fn difference(plus: u128, minus: u128) -> String {
+    format!("{}{}", if plus < minus { "-" } else { "" }, plus.abs_diff(minus))
+}
+
+struct AccountPage<'a> {
+    v: &'a Visitor,
+    directory: &'a Directory,
+    account: &'a Value,
+}
+
+impl AccountPage<'_> {
+    fn path(&self, suffix: &str) -> String {
+        format!("/console/accounts/{}{suffix}", self.account.text("id"))
+    }
+
+    fn amount(&self, minor_units: impl std::fmt::Display) -> String {
+        self.v.amount(minor_units, self.directory.scale(self.account))
+    }
+
+    fn actions(&self) -> Markup {
+        let (v, id) = (self.v, self.account.text("id"));
+        let can_post = v.can("putTransfer") && !self.account.has("flags", "closed");
+        html! {
+            p.actions {
+                @if can_post {
+                    a.button.primary href={ "/console/transfers/new?from=" (id) } { (t!(v, "send-money")) }
+                    a.button href={ "/console/transfers/new?to=" (id) } { (t!(v, "receive-money")) }
+                    a.button href={ "/console/transfers/new-hold?from=" (id) } { (t!(v, "place-hold")) }
+                }
+                @if v.can("getStatement") { a.button href="#statement" { (t!(v, "statement")) } }
+                @if v.can("describeAccount") { a.button href=(self.path("/label")) { (t!(v, "edit-label")) } }
+            }
+        }
+    }
+
+    fn balance(&self, series: &Result<Value, Problem>) -> Markup {
+        let Self {
+            v,
+            directory,
+            account,
+        } = *self;
+        let body = html! {
+            div {
+                p.figure {
+                    strong id="balance" { (self.amount(account.text("balance"))) } " "
+                    bdi.muted { (directory.currency(v, account)) }
+                }
+                p { span.muted { (t!(v, "available")) } " " (directory.money(v, account, account.text("available"))) }
+            }
+            @match series {
+                Ok(series) => { (self.chart(series.list("points"))) }
+                Err(problem) => { (ui::failed(v, problem)) }
+            }
+        };
+        let closed = html! { @if account.has("flags", "closed") { (ui::badge(Tone::Warn, &t!(v, "account-closed"))) } };
+        ui::card_with(&t!(v, "balance"), closed, body)
+    }
+
+    fn chart(&self, points: &[Value]) -> Markup {
+        let balances = points.iter().map(|point| point.text("balance").parse::<i128>());
+        let balances: Vec<i128> = balances.collect::<Result<_, _>>().unwrap_or_default();
+        let (Some(high), Some(low)) = (balances.iter().max(), balances.iter().min()) else {
+            return html! {};
+        };
+        if *high == 0 && *low == 0 {
+            return html! {};
+        }
+        let values: Vec<f64> = balances.iter().map(|balance| *balance as f64).collect();
+        let chart = Chart {
+            label: &t!(
+                self.v,
+                "balance-chart",
+                low = self.amount(low),
+                high = self.amount(high)
+            ),
+            values: &values,
+            y_labels: [self.amount(high), self.amount(low.min(&0))],
+            x_labels: [0, points.len() - 1].map(|index| self.v.date(points[index].number("at"))),
+        };
+        html! { (chart) }
+    }
+
+    fn details(&self) -> Markup {
+        let Self {
+            v,
+            directory,
+            account,
+        } = *self;
+        let aliases = account.list("aliases").iter().filter_map(Value::as_str);
+        let ledger = html! { bdi { (directory.ledger(account).text("name")) } " " span.muted { "#" (account["ledger"]) } };
+        let facts = ui::facts(&[
+            (
+                t!(v, "account-iban"),
+                html! { @if let Some(iban) = account["metadata"]["account"].as_str() { bdi.id { (iban) } } },
+            ),
+            (
+                t!(v, "account-aliases"),
+                html! { @for alias in aliases { div { bdi { (alias) } } } },
+            ),
+            (t!(v, "account-kind"), html! { (t!(v, kind_key(account))) }),
+            (t!(v, "money-ledger"), ledger),
+            (t!(v, "money-code"), html! { (account["code"]) }),
+            (t!(v, "account-opened"), v.time(account.number("timestamp"))),
+            (t!(v, "money-id"), html! { span.id { (account.text("id")) } }),
+        ]);
+        ui::card(
+            &t!(v, "money-details"),
+            html! { (facts) (metadata_details(v, account)) },
+        )
+    }
+
+    fn holds(&self, holds: &Result<Value, Problem>) -> Markup {
+        let (v, title) = (self.v, t!(self.v, "open-holds"));
+        match holds {
+            Ok(page) if page.list("transfers").is_empty() => html! {},
+            Ok(page) => {
+                let body = html! {
+                    (transfers::table(v, self.directory, &title, page.list("transfers")))
+                    @if page["next_page"].is_string() { p.muted { (t!(v, "open-holds-more")) } }
+                };
+                ui::card(&title, body)
+            }
+            Err(problem) => ui::card(&title, ui::failed(v, problem)),
+        }
+    }
+
+    fn entries(&self, entries: &Result<Value, Problem>, params: &Params) -> Markup {
+        let (v, title) = (self.v, t!(self.v, "entries"));
+        let page = match entries {
+            Ok(page) => page,
+            Err(problem) => return ui::card(&title, ui::failed(v, problem)),
+        };
+        let head = html! {
+            th.secondary { (t!(v, "money-time")) }
+            th { (t!(v, "counterparty")) }
+            th.number { (t!(v, "amount")) }
+            th.number.secondary { (t!(v, "balance")) }
+        };
+        let rows = html! { @for row in page.list("transfers") { (self.entry(row)) } };
+        let body = html! {
+            @if page.list("transfers").is_empty() {
+                (ui::empty(&t!(v, "entries-empty"), html! {}))
+            } @else {
+                (ui::table(&title, head, rows))
+            }
+            (page_links(v, &self.path(""), params, page))
+        };
+        ui::card(&title, body)
+    }
+
+    fn entry(&self, row: &Value) -> Markup {
+        let Self {
+            v,
+            directory,
+            account,
+        } = *self;
+        let (side, counterparty) = match row["debit_account_id"] == account["id"] {
+            true => ("debit", row.text("credit_account_id")),
+            false => ("credit", row.text("debit_account_id")),
+        };
+        let totals = &row[format!("{side}_account")];
+        let (debits, credits) = (totals.number("debits_posted"), totals.number("credits_posted"));
+        let balance = match account.text("normal_side") {
+            "debit" => difference(debits, credits),
+            _ => difference(credits, debits),
+        };
+        let effect = Effect::of(row);
+        let (class, sign) = match (effect.moves_money(), account["normal_side"] == side) {
+            (false, _) => ("muted", ""),
+            (true, true) => ("incoming", "+"),
+            (true, false) => ("outgoing", "−"),
+        };
+        html! {
+            tr {
+                td.secondary { (transfers::time_link(v, row)) }
+                td {
+                    (directory.link(v, counterparty)) " " (effect.badge(v))
+                    div.muted { (description(row)) }
+                    div.phone-only { (transfers::time_link(v, row)) }
+                }
+                td.number { span class=(class) { (sign) (self.amount(row.text("amount"))) } }
+                td.number.secondary { @if totals.is_object() { (self.amount(balance)) } }
+            }
+        }
+    }
+
+    fn statement_form(&self) -> Markup {
+        let (v, now) = (self.v, Timestamp::now());
+        let (first_day, today) = (
+            now.strftime("%Y-%m-01").to_string(),
+            now.strftime("%F").to_string(),
+        );
+        let formats = [
+            ("csv", "CSV"),
+            ("camt053", "ISO 20022 camt.053"),
+            ("json", "JSON"),
+        ];
+        let form = html! {
+            form.fields.narrow id="statement" action=(self.path("/statement")) {
+                div.field-row {
+                    (Field::new("from", t!(v, "statement-from"), &first_day).kind("date").required())
+                    (Field::new("to", t!(v, "statement-to"), &today).kind("date").required())
+                    (Field::new("format", t!(v, "statement-format"), "csv").options(formats.map(|(value, name)| (value, name.to_owned()))))
+                }
+                p.actions { button { (t!(v, "statement-download")) } }
+            }
+        };
+        ui::card(&t!(v, "statement"), form)
+    }
+}

@@ -1,0 +1,286 @@
+//! The steps that all money forms share: fill in, preview, confirm.
+//!
+//! The node keeps no state between steps; the browser carries every field, and each step validates them again.
+//! A form gets its id when it is first rendered, so a repeated submission books once. The id is replaced only
+//! when the ledger says that it can never succeed, and so never after an unknown outcome.
+
+mod draft;
+mod follow_up;
+mod open_account;
+mod payment;
+mod transaction;
+
+use super::{directory::Directory, parse_id};
+use crate::json::Json as _;
+use crate::layout::{PageResult, redirect};
+use crate::params::Params;
+use crate::problem::{Problem, refusal};
+use crate::ui::{self, Tone};
+use crate::visitor::Visitor;
+use axum::Router;
+use axum::extract::Path;
+use axum::http::{Method, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{MethodRouter, get};
+use draft::Draft;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+pub(super) fn routes() -> Router {
+    Router::new()
+        .route("/console/accounts/new", form::<open_account::OpenAccount>())
+        .route("/console/transfers/new", form::<payment::Transfer>())
+        .route("/console/transfers/new-hold", form::<payment::Hold>())
+        .route(
+            "/console/transfers/new-transaction",
+            form::<transaction::Transaction>(),
+        )
+        .route("/console/transfers/{id}/capture", form::<follow_up::Capture>())
+        .route("/console/transfers/{id}/void", form::<follow_up::Void>())
+        .route("/console/transfers/{id}/refund", form::<follow_up::Refund>())
+        .route("/console/transfers/{id}/reversal", form::<follow_up::Reversal>())
+        .route(
+            "/console/transactions/{id}/reversal",
+            form::<transaction::Reversal>(),
+        )
+        .route("/console/schedule/{id}/cancel", form::<follow_up::Cancellation>())
+}
+
+/// One kind of form.
+trait MoneyForm: 'static {
+    /// The operation that a visitor needs.
+    const OPERATION: &'static str;
+    /// The collection, such as `transfers`, that the id in the form's path is read from as the draft's subject.
+    const SUBJECT: Option<&'static str> = None;
+    /// A form without fields starts at its preview.
+    const HAS_FIELDS: bool = true;
+
+    fn title(v: &Visitor) -> String;
+
+    /// Sets the initial values.
+    fn prefill(_: &mut Draft) {}
+
+    fn fields(_: &Draft) -> Markup {
+        html! {}
+    }
+
+    /// Turns the fields into requests. If a field is invalid, it records the error and may return `None`.
+    fn plan(draft: &mut Draft) -> impl Future<Output = Option<Plan>> + Send;
+}
+
+/// What a confirmation will do.
+struct Plan {
+    summary: Markup,
+    check: Check,
+    /// Each of these is safe to repeat.
+    requests: Vec<(Method, String, Value)>,
+    /// What to show afterwards, as a path below both `/v1/` and `/console/`.
+    result: String,
+    /// The last part of the key of the confirmation message.
+    done: &'static str,
+}
+
+/// How to predict the outcome of a plan.
+enum Check {
+    Nothing,
+    Transfer(Value),
+    Transaction(Value),
+    /// The result code of a refusal that is already certain.
+    Refused(&'static str),
+}
+
+fn form<F: MoneyForm>() -> MethodRouter {
+    get(handle::<F>).post(handle::<F>)
+}
+
+async fn handle<F: MoneyForm>(
+    v: Visitor,
+    method: Method,
+    uri: Uri,
+    subject_id: Option<Path<String>>,
+    params: Params,
+) -> PageResult {
+    v.require(F::OPERATION)?;
+    let subject_id = subject_id.map_or(Ok(0), |Path(id)| parse_id(&id))?;
+    let subject = match F::SUBJECT {
+        Some(collection) => v.get(&format!("/v1/{collection}/{subject_id}")).await?,
+        None => json!({ "id": subject_id.to_string() }),
+    };
+    let rows = subject["postings"]
+        .as_array()
+        .map_or(std::slice::from_ref(&subject), Vec::as_slice);
+    let directory = Directory::load(&v, rows).await?;
+    let mut draft = Draft::new(v, uri.path(), subject, directory);
+    if method.is_safe() {
+        // A link may name the accounts, but not the id, the amount or the step.
+        for name in ["from", "to"] {
+            draft.prefill_account(name, params.get(name)).await;
+        }
+        F::prefill(&mut draft);
+    } else {
+        draft.restore(params)?;
+    }
+    if F::HAS_FIELDS && (method.is_safe() || matches!(draft.get("step"), "edit" | "more")) {
+        return Ok(edit_page::<F>(&draft, html! {}));
+    }
+    let plan = F::plan(&mut draft).await;
+    match plan.filter(|_| draft.is_valid()) {
+        Some(plan) if draft.is_confirmed() => Ok(commit::<F>(&mut draft, &plan).await),
+        Some(plan) => Ok(preview::<F>(&mut draft, &plan).await),
+        None => Ok((
+            StatusCode::UNPROCESSABLE_ENTITY,
+            edit_page::<F>(&draft, draft.error_notice()),
+        )
+            .into_response()),
+    }
+}
+
+/// The problem that the single-transfer operations would report for a result code.
+fn refused(result: &str, new_id_required: bool) -> Problem {
+    let document = json!({ "result": result, "new_id_required": new_id_required });
+    Problem {
+        status: StatusCode::UNPROCESSABLE_ENTITY,
+        document,
+    }
+}
+
+async fn preview<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
+    let v = draft.v.clone();
+    let prediction = match &plan.check {
+        Check::Nothing => Ok(json!({ "accepted": true })),
+        Check::Refused(result) => Err(refused(result, false)),
+        Check::Transfer(body) => v.query("/v1/transfers/preview", body).await,
+        Check::Transaction(body) => v.query("/v1/transactions/preview", body).await,
+    };
+    let outlook = match prediction {
+        Ok(preview) if preview["result"] == "exists" => ui::notice(Tone::Warn, t!(v, "preview-exists")),
+        Ok(preview) if preview["accepted"] == true => balances_after(draft, preview.list("accounts")),
+        Ok(preview) => {
+            let result = preview.text("result");
+            let is_used = result == "id_already_failed" || result.starts_with("exists_with_different");
+            return refusal_page::<F>(draft, &refused(result, is_used));
+        }
+        // Posting does not need the right to read, so only the ledger's answer to the booking is final.
+        Err(problem) if problem.is_forbidden() => ui::notice(Tone::Warn, t!(v, "preview-forbidden")),
+        Err(problem) => return refusal_page::<F>(draft, &problem),
+    };
+    confirmation_page::<F>(draft, plan, outlook, F::HAS_FIELDS)
+}
+
+async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
+    let v = draft.v.clone();
+    for (index, (method, path, body)) in plan.requests.iter().enumerate() {
+        let response = match *method {
+            Method::PUT => v.put(path, body).await,
+            _ => v.post(path, body).await,
+        };
+        let Err(problem) = response.and_then(|response| check_result(&response)) else {
+            continue;
+        };
+        if problem.is_outcome_unknown() {
+            let notice = ui::notice(Tone::Bad, t!(v, "confirm-unknown"));
+            return (problem.status, confirmation_page::<F>(draft, plan, notice, false)).into_response();
+        }
+        draft.is_partly_done = index > 0;
+        return refusal_page::<F>(draft, &problem);
+    }
+    match v.get(&format!("/v1/{}", plan.result)).await {
+        // A policy may hide what the visitor has just booked, which must not look like a failure.
+        Err(problem) if problem.document["state"] != "scheduled" => {
+            let notice = ui::notice(Tone::Good, t!(v, &format!("money-done-{}", plan.done)));
+            v.page(
+                &F::title(&v),
+                html! { div.stack.narrow { (notice) section.card { (plan.summary) } } },
+            )
+        }
+        _ => redirect(&format!("/console/{}?done={}", plan.result, plan.done)),
+    }
+}
+
+/// Batch operations answer 200 and put the outcome in the body.
+fn check_result(response: &Value) -> Result<(), Problem> {
+    match response["result"]
+        .as_str()
+        .or(response["results"][0]["result"].as_str())
+    {
+        None | Some("created" | "exists" | "committed" | "already_committed") => Ok(()),
+        Some("described" | "unchanged" | "cancelled" | "already_cancelled") => Ok(()),
+        Some(result) => Err(refused(result, true)),
+    }
+}
+
+fn refusal_page<F: MoneyForm>(draft: &mut Draft, problem: &Problem) -> Response {
+    if problem.document["new_id_required"] == true {
+        draft.replace_id();
+    }
+    let v = &draft.v;
+    let notice = html! {
+        @if let Some(result) = problem.document["result"].as_str() {
+            (ui::notice(Tone::Bad, html! { strong { (refusal(v.language, result)) } }))
+        } @else {
+            (ui::problem_notice(v, problem))
+        }
+        @if draft.is_partly_done { (ui::notice(Tone::Warn, t!(v, "confirm-partly-done"))) }
+    };
+    (problem.status, edit_page::<F>(draft, notice)).into_response()
+}
+
+fn edit_page<F: MoneyForm>(draft: &Draft, notice: Markup) -> Response {
+    let v = &draft.v;
+    let fields = html! {
+        (ui::hidden("id", draft.get("id")))
+        (F::fields(draft))
+        p.actions {
+            button.primary name="step" value="preview" { (t!(v, "preview")) }
+            @if !draft.get("rows").is_empty() {
+                button name="step" value="more" formnovalidate { (t!(v, "add-posting")) }
+            }
+        }
+    };
+    let content = html! { div.stack.narrow { (notice) section.card.form-card { (ui::form(v, &draft.action, fields)) } } };
+    v.page(&F::title(v), content)
+}
+
+fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Markup, may_edit: bool) -> Response {
+    let v = &draft.v;
+    let fields = html! {
+        @for (name, value) in draft.params.iter().filter(|(name, _)| *name != "step") { (ui::hidden(name, value)) }
+        p.actions {
+            button.primary name="step" value="confirm" { (t!(v, "confirm")) }
+            @if may_edit { button name="step" value="edit" { (t!(v, "confirm-edit")) } }
+        }
+    };
+    let content = html! {
+        div.stack.narrow {
+            (ui::card(&t!(v, "confirm-title"), plan.summary.clone()))
+            (outlook)
+            (ui::form(v, &draft.action, fields))
+        }
+    };
+    v.page(&F::title(v), content)
+}
+
+fn balances_after(draft: &Draft, accounts: &[Value]) -> Markup {
+    let (v, directory) = (&draft.v, &draft.directory);
+    let known = |after: &Value| directory.account(after.text("account_id"));
+    let rows = html! {
+        @for after in accounts {
+            @if let Some(account) = known(after) {
+                tr {
+                    td { (directory.link(v, account.text("id"))) }
+                    td.number.secondary { (directory.money(v, account, account.text("balance"))) }
+                    td.number { (directory.money(v, account, after.text("balance"))) }
+                    td.number { (directory.money(v, account, after.text("available"))) }
+                }
+            }
+        }
+    };
+    let head = html! {
+        th { (t!(v, "account")) }
+        th.number.secondary { (t!(v, "preview-now")) }
+        th.number { (t!(v, "preview-balance")) }
+        th.number { (t!(v, "preview-available")) }
+    };
+    let title = t!(v, "preview-effect");
+    html! { @if !rows.0.is_empty() { (ui::card(&title, ui::table(&title, head, rows))) } }
+}

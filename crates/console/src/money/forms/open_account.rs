@@ -1,0 +1,175 @@
+//! The form that opens an account, and describes its ledger first if the currency is new.
+
+use super::draft::WHOLE_FORM;
+use super::{Check, Draft, MoneyForm, Plan};
+use crate::json::Json as _;
+use crate::money::account::kind_key;
+use crate::money::directory::ledger_name;
+use crate::money::label;
+use crate::ui;
+use crate::visitor::Visitor;
+use axum::http::Method;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+const NEW_LEDGER: &str = "new";
+const SCALE_MAX: u32 = 18;
+
+pub(super) struct OpenAccount;
+
+fn new_ledger_fields(draft: &Draft) -> Markup {
+    let v = &draft.v;
+    html! {
+        fieldset.fields.new-ledger {
+            legend.visually-hidden { (t!(v, "ledger-new")) }
+            p.muted { (t!(v, "ledger-new-hint")) }
+            div.field-row {
+                (draft.field("currency", t!(v, "ledger-currency")).hint(t!(v, "ledger-currency-hint")))
+                (draft.field("scale", t!(v, "ledger-scale")))
+                (draft.field("number", t!(v, "ledger-number")))
+            }
+        }
+    }
+}
+
+/// The description of a new ledger. A description is permanent, so a ledger that is in use is never given one.
+async fn new_ledger(draft: &mut Draft) -> Option<Value> {
+    let (number, scale) = (
+        draft.integer("number", 1..=u32::MAX),
+        draft.integer("scale", 0..=SCALE_MAX),
+    );
+    let currency = draft.get("currency").to_uppercase();
+    if !(1..=12).contains(&currency.len()) || !currency.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return draft.reject("currency", t!(draft.v, "ledger-error-currency"));
+    }
+    let ledger = json!({ "ledger": number?, "name": currency, "currency": currency, "scale": scale? });
+    let is_free = match draft.directory.ledger(&ledger) {
+        Value::Null => match draft
+            .v
+            .query("/v1/accounts/query", &json!({ "ledger": number, "limit": 1 }))
+            .await
+        {
+            Ok(page) => page.list("accounts").is_empty(),
+            Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
+        },
+        // An earlier submission of this form may have described it.
+        described => *described == ledger,
+    };
+    match is_free {
+        true => Some(ledger),
+        false => draft.reject("number", t!(draft.v, "ledger-error-taken")),
+    }
+}
+
+async fn chosen_ledger(draft: &mut Draft) -> Option<Value> {
+    if draft.get("ledger") == NEW_LEDGER {
+        return new_ledger(draft).await;
+    }
+    let number = draft.get("ledger").parse().ok();
+    let ledger = draft
+        .directory
+        .ledgers
+        .iter()
+        .find(|ledger| Some(ledger.number("ledger")) == number);
+    ledger
+        .cloned()
+        .or_else(|| draft.reject("ledger", t!(draft.v, "ledgers-empty")))
+}
+
+impl MoneyForm for OpenAccount {
+    const OPERATION: &'static str = "createAccounts";
+
+    fn title(v: &Visitor) -> String {
+        t!(v, "open-account")
+    }
+
+    fn prefill(draft: &mut Draft) {
+        let last = draft
+            .directory
+            .ledgers
+            .iter()
+            .map(|ledger| ledger.number("ledger"))
+            .max();
+        draft.params.set("number", (last.unwrap_or(0) + 1).to_string());
+        draft.params.set("scale", "2");
+    }
+
+    fn fields(draft: &Draft) -> Markup {
+        let v = &draft.v;
+        let known = draft
+            .directory
+            .ledgers
+            .iter()
+            .map(|ledger| (ledger["ledger"].to_string(), ledger_name(ledger)));
+        let new = v
+            .can("describeLedger")
+            .then(|| (NEW_LEDGER.to_owned(), t!(v, "ledger-new")));
+        let kinds =
+            ["customer", "asset", "unlimited"].map(|kind| (kind, t!(v, &format!("account-kind-{kind}"))));
+        html! {
+            @if v.can("describeAccount") { (label::fields(v, &draft.params)) }
+            (draft.field("ledger", t!(v, "ledger-currency")).options(known.chain(new)))
+            @if v.can("describeLedger") { (new_ledger_fields(draft)) }
+            (draft.field("kind", t!(v, "account-kind")).options(kinds).hint(t!(v, "account-kind-hint")))
+            (draft.code_field())
+        }
+    }
+
+    async fn plan(draft: &mut Draft) -> Option<Plan> {
+        let (code, ledger) = (draft.code(), chosen_ledger(draft).await?);
+        if label::validity(&draft.params) != [true; 2] {
+            return None;
+        }
+        let flags: &[&str] = match draft.get("kind") {
+            "asset" => &["credits_must_not_exceed_debits"],
+            "unlimited" => &[],
+            _ => &["debits_must_not_exceed_credits"],
+        };
+        let (v, id, label) = (&draft.v, draft.get("id"), label::body(&draft.params));
+        let account = json!({ "id": id, "ledger": ledger["ledger"], "code": code?, "flags": flags });
+        let is_new_ledger = draft.directory.ledger(&ledger).is_null();
+        let aliases = label.list("aliases").iter().filter_map(Value::as_str);
+        let summary = ui::facts(&[
+            (
+                t!(v, "account-name"),
+                html! { @if let Some(name) = label["name"].as_str() { bdi { (name) } } },
+            ),
+            (
+                t!(v, "account-aliases"),
+                html! { @for alias in aliases { div { bdi { (alias) } } } },
+            ),
+            (t!(v, "ledger-currency"), html! { bdi { (ledger_name(&ledger)) } }),
+            (
+                t!(v, "ledger-scale"),
+                html! { @if is_new_ledger { (ledger["scale"]) } },
+            ),
+            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account))) }),
+            (t!(v, "money-code"), html! { (account["code"]) }),
+        ]);
+        let mut requests = Vec::new();
+        if is_new_ledger {
+            let description =
+                json!({ "name": ledger["name"], "currency": ledger["currency"], "scale": ledger["scale"] });
+            requests.push((
+                Method::PUT,
+                format!("/v1/ledgers/{}", ledger["ledger"]),
+                description,
+            ));
+        }
+        requests.push((
+            Method::POST,
+            "/v1/accounts".to_owned(),
+            json!({ "accounts": [account] }),
+        ));
+        if label["name"].is_string() || !label.list("aliases").is_empty() {
+            requests.push((Method::PUT, format!("/v1/accounts/{id}/label"), label));
+        }
+        Some(Plan {
+            summary,
+            check: Check::Nothing,
+            requests,
+            result: format!("accounts/{id}"),
+            done: "opened",
+        })
+    }
+}

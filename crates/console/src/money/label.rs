@@ -1,0 +1,93 @@
+//! Editing an account's name and aliases.
+
+use super::directory::account_name;
+use super::parse_id;
+use crate::json::Json as _;
+use crate::layout::{PageResult, redirect};
+use crate::params::Params;
+use crate::problem::Problem;
+use crate::ui::{self, Field};
+use crate::visitor::Visitor;
+use axum::extract::Path;
+use axum::response::IntoResponse as _;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+const NAME_CHARS_MAX: usize = 140;
+const ALIAS_CHARS_MAX: usize = 70;
+const ALIASES_MAX: usize = 8;
+
+fn aliases(form: &Params) -> Vec<&str> {
+    form.get("aliases")
+        .lines()
+        .map(str::trim)
+        .filter(|alias| !alias.is_empty())
+        .collect()
+}
+
+/// The body of `describeAccount`.
+pub(super) fn body(form: &Params) -> Value {
+    let name = Some(form.get("name")).filter(|name| !name.is_empty());
+    json!({ "name": name, "aliases": aliases(form) })
+}
+
+/// Whether the name and the aliases are within the API's limits.
+pub(super) fn validity(form: &Params) -> [bool; 2] {
+    let fits = |text: &str, max: usize| text.chars().count() <= max && !text.contains(char::is_control);
+    let aliases = aliases(form);
+    [
+        fits(form.get("name"), NAME_CHARS_MAX),
+        aliases.len() <= ALIASES_MAX && aliases.iter().all(|alias| fits(alias, ALIAS_CHARS_MAX)),
+    ]
+}
+
+pub(super) fn fields(v: &Visitor, form: &Params) -> Markup {
+    let [name_error, aliases_error] = validity(form).map(|is_valid| !is_valid);
+    html! {
+        (Field::new("name", t!(v, "account-name"), form.get("name"))
+            .error(name_error.then(|| t!(v, "money-error-too-long", max = NAME_CHARS_MAX))))
+        (Field::new("aliases", t!(v, "account-aliases"), form.get("aliases"))
+            .lines(3)
+            .hint(t!(v, "account-aliases-hint"))
+            .error(aliases_error.then(|| t!(v, "account-aliases-error"))))
+    }
+}
+
+pub(super) async fn edit(v: Visitor, Path(id): Path<String>) -> PageResult {
+    v.require("describeAccount")?;
+    let id = parse_id(&id)?;
+    let account = v.get(&format!("/v1/accounts/{id}")).await?;
+    let aliases: Vec<&str> = account.list("aliases").iter().filter_map(Value::as_str).collect();
+    let mut form = Params::default();
+    form.set("name", account.text("name"));
+    form.set("aliases", aliases.join("\n"));
+    Ok(v.page(&account_name(&v, &account), card(&v, id, &form, None)))
+}
+
+pub(super) async fn save(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
+    let id = parse_id(&id)?;
+    let problem = match v.put(&format!("/v1/accounts/{id}/label"), &body(&form)).await {
+        Ok(_) => return Ok(redirect(&format!("/console/accounts/{id}?done=saved"))),
+        Err(problem) => problem,
+    };
+    let content = card(
+        &v,
+        id,
+        &form,
+        Some(&problem).filter(|_| validity(&form) == [true; 2]),
+    );
+    Ok((problem.status, v.page(&t!(v, "edit-label"), content)).into_response())
+}
+
+fn card(v: &Visitor, id: u128, form: &Params, problem: Option<&Problem>) -> Markup {
+    let fields = html! {
+        @if let Some(problem) = problem { (ui::problem_notice(v, problem)) }
+        (fields(v, form))
+        p.actions {
+            button.primary { (t!(v, "money-save")) }
+            a.button href={ "/console/accounts/" (id) } { (t!(v, "money-back")) }
+        }
+    };
+    let form = ui::form(v, &format!("/console/accounts/{id}/label"), fields);
+    html! { div.narrow { (ui::card(&t!(v, "edit-label"), form)) } }
+}

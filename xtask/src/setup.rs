@@ -24,8 +24,8 @@ const PACKAGES: &[(&str, &str)] = &[
     ("pgbackrest", "pgbackrest"),
 ];
 
-/// The sources of the OpenID Connect provider that single sign-on is tested against.
-const IDENTITY_PROVIDER_SOURCES: &str = "testing/harness/identity-provider";
+/// The directory that holds the tests' npm projects.
+const NPM_PROJECTS: &str = "testing/harness";
 
 /// Installs whatever these tiers need and the machine lacks. Only the fast tier can be set up without root.
 pub fn install(tiers: &[Tier]) -> Result<()> {
@@ -41,7 +41,10 @@ pub fn install(tiers: &[Tier]) -> Result<()> {
     if !missing.is_empty() {
         apt_install(&missing)?;
     }
-    install_identity_provider()?;
+    // The OpenID Connect provider that single sign-on is tested against.
+    install_npm_project("identity-provider", &["provider.mjs"])?;
+    // The accessibility checker that the console's pages are tested with.
+    install_npm_project("axe-core", &[])?;
     install_object_store().map(drop)
 }
 
@@ -66,14 +69,15 @@ pub fn install_object_store() -> Result<PathBuf> {
     }
 }
 
-fn install_identity_provider() -> Result<()> {
-    let names = [".npmrc", "package.json", "package-lock.json", "provider.mjs"];
+/// Copies an npm project into the target directory, and installs its pinned dependencies there.
+fn install_npm_project(project: &str, sources: &[&str]) -> Result<()> {
+    let names = [&[".npmrc", "package.json", "package-lock.json"], sources].concat();
     let read = |name: &str| {
-        fs::read_to_string(workspace_root().join(IDENTITY_PROVIDER_SOURCES).join(name))
-            .with_context(|| format!("cannot read {IDENTITY_PROVIDER_SOURCES}/{name}"))
+        fs::read_to_string(workspace_root().join(NPM_PROJECTS).join(project).join(name))
+            .with_context(|| format!("cannot read {NPM_PROJECTS}/{project}/{name}"))
     };
-    let contents = names.into_iter().map(read).collect::<Result<Vec<_>>>()?;
-    installed::install_once("identity-provider", &contents.concat(), |folder| {
+    let contents = names.iter().copied().map(read).collect::<Result<Vec<_>>>()?;
+    installed::install_once(project, &contents.concat(), |folder| {
         fs::create_dir_all(folder)?;
         for (name, text) in names.iter().zip(&contents) {
             fs::write(folder.join(name), text)?;

@@ -25,8 +25,8 @@ let buffer = '';
 browser.stdio[4].setEncoding('utf8').on('data', (text) => {
   const messages = (buffer + text).split('\0');
   buffer = messages.pop();
-  for (const { id, method, result, error } of messages.map((message) => JSON.parse(message))) {
-    pending.get(id ?? method)?.(error ? { error } : result);
+  for (const { id, method, params, result, error } of messages.map((message) => JSON.parse(message))) {
+    pending.get(id ?? method)?.(error ? { error } : result ?? params);
   }
 });
 let lastId = 0;
@@ -51,14 +51,24 @@ await send('Page.enable', {}, sessionId);
 // Accept every dialog that a page opens.
 pending.set('Page.javascriptDialogOpening', () => send('Page.handleJavaScriptDialog', { accept: true }, sessionId));
 
-// Navigates to a page and waits for it to load.
-async function open(params) {
+// Collect what the browser's console would show as errors, which includes violations of a content security policy.
+const errors = [];
+pending.set('Log.entryAdded', ({ entry }) => entry.level === 'error' && errors.push(`${entry.text} ${entry.url ?? ''}`));
+pending.set('Runtime.exceptionThrown', ({ exceptionDetails: details }) => errors.push(details.exception?.description ?? details.text));
+pending.set('Runtime.consoleAPICalled', ({ type, args }) => type === 'error' && errors.push(JSON.stringify(args)));
+await send('Log.enable', {}, sessionId);
+await send('Runtime.enable', {}, sessionId);
+
+// Sends a command that causes a navigation, and waits for the new page to load. A download loads no page.
+async function navigateBy({ method, params }) {
   const loaded = new Promise((resolve) => pending.set('Page.loadEventFired', resolve));
-  await send('Page.navigate', params, sessionId);
-  return (await loaded) ?? {};
+  const result = await send(method, params, sessionId);
+  if (!result.error && !result.exceptionDetails && !result.isDownload) await loaded;
+  return result;
 }
+const ownCommands = { navigateBy, takeErrors: () => errors.splice(0) };
 const commands = createInterface({ input: process.stdin }).on('close', () => send('Browser.close'));
 for await (const line of commands) {
   const { method, params } = JSON.parse(line);
-  console.log(JSON.stringify(await (method === 'open' ? open(params) : send(method, params, sessionId))));
+  console.log(JSON.stringify(await (ownCommands[method]?.(params) ?? send(method, params, sessionId))));
 }

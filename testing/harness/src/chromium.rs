@@ -9,6 +9,16 @@ use tempfile::TempDir;
 /// The name of both the Debian package and its binary.
 const CHROMIUM: &str = "chromium-headless-shell";
 
+/// The script of axe-core, the accessibility checker.
+pub fn axe_core_source() -> String {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    let path = root
+        .join(target)
+        .join("axe-core/node_modules/axe-core/axe.min.js");
+    std::fs::read_to_string(path).expect("`cargo xtask setup` has installed axe-core")
+}
+
 /// The browser process. It exits when this value is dropped or when the parent process exits.
 pub struct Browser {
     child: Child,
@@ -38,7 +48,17 @@ impl Browser {
 
     /// Navigates to `url` and waits for the page to load.
     pub fn open(&mut self, url: &str) {
-        self.command("open", &json!({ "url": url }));
+        self.navigate_by("Page.navigate", &json!({ "url": url }));
+    }
+
+    /// Sends a command that causes a navigation, such as a key press, and waits for the new page to load.
+    pub fn navigate_by(&mut self, method: &str, params: &Value) -> Value {
+        self.command("navigateBy", &json!({ "method": method, "params": params }))
+    }
+
+    /// The errors in the browser's console since the last call.
+    pub fn take_errors(&mut self) -> Vec<String> {
+        serde_json::from_value(self.command("takeErrors", &Value::Null)).expect("the errors are strings")
     }
 
     /// Evaluates an expression in the page and awaits its result.

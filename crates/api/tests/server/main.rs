@@ -5,6 +5,7 @@ mod accounts;
 mod authorization;
 use harness::certificates;
 mod connections;
+mod console;
 mod encrypted;
 mod feed;
 mod forwarding;

@@ -54,6 +54,7 @@ ledgers-empty-hint = Ол алғашқы шотты ашқанда баптал�
 ledger-new = Жаңа валюта
 ledger-new-hint = Әр валютаның өз тізілімі бар. Оның коды мен ондық таңбаларын кейін өзгертуге болмайды.
 ledger-currency = Валюта
+ledger-currency-code = Валюта коды
 ledger-currency-hint = Мысалы, KZT немесе EUR.
 ledger-scale = Ондық таңбалар
 ledger-number = Тізілім нөмірі
@@ -94,7 +95,7 @@ money-details = Мәліметтер
 money-description = Мақсаты
 money-ledger = Тізілім
 money-code = Код
-money-id = Идентификатор
+money-id = ID
 money-metadata = Метадеректер
 money-restricted = Тек сізге қолжетімді деректер қамтылған.
 

@@ -54,6 +54,7 @@ ledgers-empty-hint = Валюта настраивается при открыт
 ledger-new = Новая валюта
 ledger-new-hint = У каждой валюты свой реестр. Её код и число знаков после запятой потом изменить нельзя.
 ledger-currency = Валюта
+ledger-currency-code = Код валюты
 ledger-currency-hint = Например, KZT или EUR.
 ledger-scale = Знаков после запятой
 ledger-number = Номер реестра
@@ -94,7 +95,7 @@ money-details = Сведения
 money-description = Назначение
 money-ledger = Реестр
 money-code = Код
-money-id = Идентификатор
+money-id = ID
 money-metadata = Метаданные
 money-restricted = Учтены только доступные вам данные.
 

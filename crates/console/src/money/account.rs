@@ -4,6 +4,7 @@ use super::accounts::{PAGE_SIZE, page_links};
 use super::directory::{Directory, account_name};
 use super::transfers::{self, Effect, description, metadata_details};
 use super::{done_notice, parse_id};
+use crate::dates::timestamp;
 use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::params::{Params, url};
@@ -151,6 +152,9 @@ impl AccountPage<'_> {
             return html! {};
         }
         let values: Vec<f64> = balances.iter().map(|balance| *balance as f64).collect();
+        let times = [0, points.len() - 1].map(|index| points[index].number("at"));
+        let dates = times.map(|time| self.v.date(time));
+        let clock_times = times.map(|time| timestamp(time).strftime("%H:%M").to_string());
         let chart = Chart {
             label: &t!(
                 self.v,
@@ -160,7 +164,7 @@ impl AccountPage<'_> {
             ),
             values: &values,
             y_labels: [self.amount(high), self.amount(low.min(&0))],
-            x_labels: [0, points.len() - 1].map(|index| self.v.date(points[index].number("at"))),
+            x_labels: if dates[0] == dates[1] { clock_times } else { dates },
         };
         html! { (chart) }
     }

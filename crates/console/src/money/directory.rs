@@ -78,7 +78,10 @@ impl Directory {
 
     /// Like [`Self::link`], with the account's number, which tells namesakes apart.
     pub(crate) fn link_with_number(&self, v: &Visitor, id: &str) -> Markup {
-        let number = self.account(id).map(account_number).unwrap_or_default();
+        let named = self
+            .account(id)
+            .filter(|account| account_name(v, account) != account_number(account));
+        let number = named.map(account_number).unwrap_or_default();
         html! { (self.link(v, id)) @if !number.is_empty() { div.id.muted { bdi { (number) } } } }
     }
 

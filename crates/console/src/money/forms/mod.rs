@@ -185,7 +185,7 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
         return refusal_page::<F>(draft, &problem);
     }
     match v.get(&format!("/v1/{}", plan.result)).await {
-        // A policy may hide what the visitor has just booked, which must not look like a failure.
+        // The result may be cancelled, or hidden by a policy. Neither must look like a failure.
         Err(problem) if problem.document["state"] != "scheduled" => {
             let notice = ui::notice(Tone::Good, t!(v, &format!("money-done-{}", plan.done)));
             v.page(

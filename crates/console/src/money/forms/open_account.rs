@@ -24,7 +24,7 @@ fn new_ledger_fields(draft: &Draft) -> Markup {
             legend.visually-hidden { (t!(v, "ledger-new")) }
             p.muted { (t!(v, "ledger-new-hint")) }
             div.field-row {
-                (draft.field("currency", t!(v, "ledger-currency")).hint(t!(v, "ledger-currency-hint")))
+                (draft.field("currency", t!(v, "ledger-currency-code")).hint(t!(v, "ledger-currency-hint")))
                 (draft.field("scale", t!(v, "ledger-scale")))
                 (draft.field("number", t!(v, "ledger-number")))
             }

@@ -1,0 +1,8 @@
+//! The web console, over plain HTTP and in a real browser.
+
+mod browser;
+mod crawl;
+mod failures;
+mod flows;
+mod forms;
+mod support;

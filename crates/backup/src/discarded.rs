@@ -5,7 +5,7 @@
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use journal::{Entry, Results};
+use journal::{Command, Entry, Results};
 use ledger::{
     Account, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, EventMetadata, Events, Transfer,
@@ -29,6 +29,9 @@ pub struct DiscardedEntry {
     pub accounts: Vec<AccountLine>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<TransferLine>,
+    /// Transfers that count against the refund cap of the transfer in their `user_data_128`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refunds: Vec<TransferLine>,
     /// Rejected transfers whose ids can no longer be used.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<String>,
@@ -184,6 +187,9 @@ impl DiscardedEntry {
                         TransferLine::from_transfer(transfer, decrypt_metadata(cipher, encrypted)?)
                     })
                     .collect::<Result<_>>()?;
+                if matches!(entry.command, Command::Refund(_)) {
+                    effects.refunds = std::mem::take(&mut effects.transfers);
+                }
             }
             (
                 Some(CommandBody::DescribeLedger(ledger)),
@@ -215,7 +221,8 @@ impl DiscardedEntry {
             (_, Results::Expired(ids)) => effects.expired = ids.iter().map(|id| id.0.to_string()).collect(),
             _ => {}
         }
-        let created_count = effects.ledgers.len() + effects.accounts.len() + effects.transfers.len();
+        let created_count =
+            effects.ledgers.len() + effects.accounts.len() + effects.transfers.len() + effects.refunds.len();
         let other_effect_count =
             effects.failed.len() + effects.cancelled.len() + effects.executed.len() + effects.expired.len();
         Ok((created_count + other_effect_count > 0).then_some(effects))

@@ -17,6 +17,7 @@ pub struct ReplayRequest {
     pub ledgers: Vec<proto::LedgerDescription>,
     pub accounts: Vec<proto::Account>,
     pub transfers: Vec<proto::Transfer>,
+    pub refunds: Vec<proto::Transfer>,
     pub failed_ids: Vec<u128>,
     pub cancelled_ids: Vec<u128>,
     /// Scheduled transfers that became due, each with its result.
@@ -59,6 +60,11 @@ impl ReplayRequest {
                 .collect::<Result<_>>()?,
             transfers: entry
                 .transfers
+                .iter()
+                .map(|it| it.to_wire())
+                .collect::<Result<_>>()?,
+            refunds: entry
+                .refunds
                 .iter()
                 .map(|it| it.to_wire())
                 .collect::<Result<_>>()?,

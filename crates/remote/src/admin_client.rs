@@ -108,7 +108,7 @@ impl AdminClient {
         self.exchange(path, HttpRequest::Post(&body.to_string()), false)
     }
 
-    fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
+    pub(crate) fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
         self.exchange(path, request, !matches!(request, HttpRequest::Get))
     }
 

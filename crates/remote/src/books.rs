@@ -4,6 +4,7 @@ use crate::admin_client::AdminClient;
 use crate::amount::AmountArg;
 use crate::grpc::RemoteArgs;
 use anyhow::{Context, Result};
+use connect::http::HttpRequest;
 use ledger::{Transfer, TransferFlags};
 use serde_json::{Value, json};
 use wire::flags;
@@ -28,6 +29,11 @@ pub enum Refund {
 fn items(mut response: Value, name: &str) -> Result<Vec<Value>> {
     serde_json::from_value(response[name].take())
         .with_context(|| format!("the response has no list of {name}"))
+}
+
+/// Whether a problem document says that the ledger refused a refund, or does not have the transfer.
+fn is_refusal(problem: &Value) -> bool {
+    problem["result"].is_string() || problem["code"] == "API-0016"
 }
 
 impl BooksClient {
@@ -151,8 +157,13 @@ impl BooksClient {
         self.client.query("/v1/transfers/preview", &body)
     }
 
-    /// Books a refund with the id `id`. If the ledger refuses it, the inner error is the problem document.
-    pub fn refund(&self, id: u128, refund: Refund) -> Result<Result<Value, Value>> {
+    /// Books a refund with the id `id`. If the ledger refuses it, the inner error has the `result`.
+    pub fn refund(
+        &self,
+        id: u128,
+        refund: Refund,
+        metadata_json: Option<&str>,
+    ) -> Result<Result<Value, Value>> {
         let (path, amount) = match refund {
             Refund::Part(original, amount) => (
                 format!("/v1/transfers/{original}/refunds"),
@@ -161,15 +172,24 @@ impl BooksClient {
             Refund::Transfer(original) => (format!("/v1/transfers/{original}/reversal"), None),
             Refund::Transaction(original) => (format!("/v1/transactions/{original}/reversal"), None),
         };
-        let body = json!({ "id": id.to_string(), "amount": amount.map(|amount| amount.to_string()) });
-        match self.client.post(&path, &body) {
+        // The metadata stays text, because parsing it would round large numbers.
+        let amount = amount
+            .map(|amount| format!(r#","amount":"{amount}""#))
+            .unwrap_or_default();
+        let body = format!(
+            r#"{{"id":"{id}"{amount},"metadata":{}}}"#,
+            metadata_json.unwrap_or("null")
+        );
+        match self.client.send(&path, HttpRequest::Post(&body)) {
             Ok(booking) => Ok(Ok(booking)),
-            Err(error) => {
-                match AdminClient::problem(&error).filter(|problem| problem["result"].is_string()) {
-                    Some(problem) => Ok(Err(problem.clone())),
-                    None => Err(error),
-                }
-            }
+            Err(error) => match AdminClient::problem(&error).filter(|problem| is_refusal(problem)) {
+                Some(problem) => Ok(Err(json!({
+                    "result": problem["result"].as_str().unwrap_or("not_found"),
+                    "detail": problem["detail"],
+                    "new_id_required": problem["new_id_required"] == true,
+                }))),
+                None => Err(error),
+            },
         }
     }
 

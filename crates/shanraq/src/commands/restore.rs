@@ -324,7 +324,7 @@ fn write_discarded(chain: &Chain, cut: &Cut, keys: &KeyRing, file: &Path) -> Res
         let block = block.context("--from")?;
         for entry in cut.entries_after(&block) {
             if let Some(discarded) = DiscardedEntry::from_entry(entry, &cipher)? {
-                transfers += discarded.transfers.len() as u64;
+                transfers += (discarded.transfers.len() + discarded.refunds.len()) as u64;
                 serde_json::to_writer(&mut writer, &discarded)?;
                 writer.write_all(b"\n")?;
             }

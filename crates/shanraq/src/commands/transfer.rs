@@ -172,7 +172,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             print_scheduled(&mut args.remote.connect()?, *account, *limit, json)
         }
         Action::Cancel { ids } => cancel(&mut args.remote.connect()?, ids, json),
-        Action::Replay { file } => transfer_replay::run(&mut args.remote.connect()?, file, json),
+        Action::Replay { file } => transfer_replay::run(&args.remote, file),
         Action::Get { ids } => {
             let mut remote = args.remote.connect()?;
             // Read the schedule first, so that a transfer applied in between is not missed. The key may lack
@@ -233,11 +233,9 @@ fn create_transfer(remote: &mut GrpcClient, transfer: &Transfer, json: bool) -> 
 }
 
 fn refund(remote: &RemoteArgs, id: u128, refund: Refund) -> Result<bool> {
-    let result = BooksClient::new(remote)?.refund(id, refund)?;
+    let result = BooksClient::new(remote)?.refund(id, refund, None)?;
     let is_booked = result.is_ok();
-    let value = result.unwrap_or_else(|problem| {
-        json!({ "result": problem["result"], "detail": problem["detail"], "new_id_required": problem["new_id_required"] })
-    });
+    let (Ok(value) | Err(value)) = result;
     output::print(&[value], remote.json).map(|()| is_booked)
 }
 

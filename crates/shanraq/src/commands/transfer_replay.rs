@@ -12,7 +12,9 @@ use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
-use remote::grpc::GrpcClient;
+use remote::amount::AmountArg;
+use remote::books::{BooksClient, Refund};
+use remote::grpc::{GrpcClient, RemoteArgs};
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -53,10 +55,14 @@ impl Replay {
 }
 
 /// Checks the whole list and then sends it. Returns whether every outcome equals the original one.
-pub fn run(remote: &mut GrpcClient, path: &Path, json: bool) -> Result<bool> {
+pub fn run(args: &RemoteArgs, path: &Path) -> Result<bool> {
+    let (remote, books, json) = (&mut args.connect()?, BooksClient::new(args)?, args.json);
     let list = ReplayList::read(path)?;
     let mut replay = Replay::default();
-    list.for_each(|request| replay.send(remote, request, &list))?;
+    list.for_each(|request| {
+        replay.refund(&books, &request.refunds)?;
+        replay.send(remote, request, &list)
+    })?;
     for id in &list.uncertain_balancing_ids {
         replay.differences += 1;
         eprintln!(
@@ -89,6 +95,27 @@ impl Replay {
         }
         self.execute_scheduled(remote, &request.executed)?;
         self.void_expired_holds(remote, &request.expired_ids)
+    }
+
+    /// Sends refunds one by one, so that they count against the refund cap again.
+    fn refund(&mut self, books: &BooksClient, refunds: &[proto::Transfer]) -> Result<()> {
+        for wire in refunds {
+            let refund = convert::event_from_wire(wire)?;
+            // The reversal of a transaction has an empty transfer for each one that was already refunded.
+            if refund.amount.0 == 0 {
+                continue;
+            }
+            let part = Refund::Part(refund.user_data_128, AmountArg::Minor(refund.amount.0));
+            let metadata = Some(wire.metadata_json.as_str()).filter(|json| !json.is_empty());
+            let response = books.refund(refund.id.0, part, metadata)?;
+            let result = match &response {
+                Ok(booking) if booking["repeated"] == true => "exists",
+                Ok(_) => "created",
+                Err(problem) => problem["result"].as_str().unwrap_or_default(),
+            };
+            self.count_result("refund", &refund.id.to_string(), result);
+        }
+        Ok(())
     }
 
     /// Holds back the scheduled transfers that the list later executes, and returns the transfers to send

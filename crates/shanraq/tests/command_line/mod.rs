@@ -22,6 +22,7 @@ mod lists;
 mod login;
 mod lost_responses;
 use harness::provider;
+mod refunds;
 mod scrubbing;
 mod sign_on;
 mod support;

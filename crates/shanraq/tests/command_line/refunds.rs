@@ -1,0 +1,76 @@
+//! Tests the commands for labels, search, holds, previews and refunds, and that a restart or a restore keeps
+//! the refund cap.
+
+use crate::command_line::backups::ArchiveFixture;
+use crate::command_line::support::Node;
+use serde_json::{Value, json};
+
+fn first(node: &Node, line: &str) -> Value {
+    node.run_ok(&format!("{line} --json")).json()[0].take()
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn labels_and_refunds_survive_a_restore_and_a_replay_of_what_it_discarded() {
+    let fixture = ArchiveFixture::with_lost_node_after(|node| {
+        node.run_ok("ledger describe --ledger 1 --name Main --currency EUR");
+        node.run_ok("account describe 2 --name Müller --alias users:17");
+        node.run_ok("account describe 2 --name Anna");
+        let payment = "--id 60 --debit 1 --credit 2 --ledger 1 --code 1 --amount 9.00";
+        assert_eq!(
+            first(node, &format!("transfer preview {payment}"))["result"],
+            "created"
+        );
+        assert_eq!(
+            first(node, &format!("transfer create {payment}"))["result"],
+            "created"
+        );
+        node.run_ok(
+            "transfer create --id 61 --debit 2 --credit 1 --ledger 1 --code 1 --amount 7 --flag pending",
+        );
+        assert_eq!(
+            first(node, "transfer refund 60 --id 62 --amount 2.00")["amount"],
+            "200"
+        );
+        assert_eq!(
+            first(node, "transfer refund 60 --id 63 --amount 300")["repeated"],
+            false
+        );
+    });
+    let list = fixture.path("discarded");
+    let list = list.to_str().expect("the path is UTF-8");
+    let restored = fixture.restore("new", &["--after-transfer", "62", "--discarded", list]);
+    assert_eq!(restored.json()[0]["left_out_transfers"], 1);
+
+    let node = fixture.serve("new");
+    assert_eq!(first(&node, &format!("transfer replay {list}"))["done"], 1);
+    assert_eq!(
+        first(&node, &format!("transfer replay {list}"))["there_before"],
+        1
+    );
+    let refused = node.run("transfer refund 60 --id 64 --amount 4.01");
+    assert!(
+        refused.code == 2 && refused.stdout.contains("exceeds_refundable_amount"),
+        "{}",
+        refused.stdout
+    );
+    assert_eq!(first(&node, "transfer reverse 60 --id 64")["amount"], "400");
+    assert_eq!(
+        first(&node, "transfer details 60")["refunds"]["ids"],
+        json!(["62", "63", "64"])
+    );
+
+    let account = first(&node, "account search users 17");
+    assert_eq!((&account["id"], &account["name"]), (&json!("2"), &json!("Anna")));
+    assert_eq!(node.run("account search muller").code, 2);
+    assert_eq!(first(&node, "account holds 2")["id"], "61");
+    assert_eq!(
+        first(&node, "account balance 2")["available"],
+        account["available"]
+    );
+    let series = node.run_ok("account balances 2 --points 2 --json").json();
+    assert_eq!(
+        [&series[0]["balance"], &series[1]["balance"]],
+        [&json!("0"), &account["balance"]]
+    );
+}

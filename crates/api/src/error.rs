@@ -7,6 +7,7 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use history::FilterError;
 use node::{ReadError, SubmitError};
+use payments::PaymentsError;
 use serde::Serialize;
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -165,6 +166,27 @@ pub enum ApiError {
     /// A plaintext request arrived on a TLS-only port.
     #[error("this port accepts TLS only: use https:// and configure the client with the CA bundle to trust")]
     TlsRequired,
+    /// The body's media type is not that of a file.
+    #[error("Content-Type must be application/octet-stream, application/xml, text/xml or text/csv")]
+    UnsupportedFileType,
+    /// A payment file or a mapping is invalid as a whole. `line` is 1-based.
+    #[error("{detail}")]
+    InvalidFile { detail: String, line: Option<usize> },
+    #[error("no mapping for payment files is stored; nothing was done. See `shanraq payment-file mapping`")]
+    NoPaymentMapping,
+    /// An upload stopped after it may have booked payments. `cause` is the code of the error that stopped it.
+    #[error(
+        "the upload was interrupted ({cause}), and some payments may have been booked; see receipt \
+         {receipt_id}. Uploading the same file again is safe"
+    )]
+    UploadInterrupted { receipt_id: u128, cause: &'static str },
+    /// The statement would be incomplete, or its format cannot represent the account.
+    #[error("{0}")]
+    StatementRefused(String),
+    #[error(
+        "the statement is larger than {limit_bytes} bytes; choose a shorter period, or use `shanraq statement`"
+    )]
+    StatementTooLarge { limit_bytes: usize },
 }
 
 fn refusal_detail(result: &str, new_id_required: bool) -> String {
@@ -234,7 +256,7 @@ impl ApiError {
         match self {
             Self::Invalid { .. } => problem_type("API-0001", "invalid-request", "The request is invalid", S::BAD_REQUEST, Code::InvalidArgument),
             Self::Syntax { .. } => problem_type("API-0002", "invalid-json", "The body is not valid JSON", S::BAD_REQUEST, Code::InvalidArgument),
-            Self::UnsupportedMediaType => problem_type("API-0003", "unsupported-media-type", "Unsupported media type", S::UNSUPPORTED_MEDIA_TYPE, Code::InvalidArgument),
+            Self::UnsupportedMediaType | Self::UnsupportedFileType => problem_type("API-0003", "unsupported-media-type", "Unsupported media type", S::UNSUPPORTED_MEDIA_TYPE, Code::InvalidArgument),
             Self::BodyTooLarge { .. } => problem_type("API-0004", "body-too-large", "The body is too large", S::PAYLOAD_TOO_LARGE, Code::OutOfRange),
             Self::NoSuchPath => problem_type("API-0005", "no-such-path", "Path not found", S::NOT_FOUND, Code::Unimplemented),
             Self::MethodNotAllowed => problem_type("API-0006", "method-not-allowed", "Method not allowed", S::METHOD_NOT_ALLOWED, Code::Unimplemented),
@@ -260,6 +282,11 @@ impl ApiError {
             Self::LockLost => problem_type(wire::LOCK_LOST, "lock-lost", "The import lost its locks", S::CONFLICT, Code::Aborted),
             Self::TransferRefused { .. } => problem_type("API-0030", "transfer-refused", "The transfer was refused", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::TransferConflict { .. } => problem_type("API-0031", "transfer-conflict", "The id belongs to a different transfer", S::CONFLICT, Code::AlreadyExists),
+            Self::InvalidFile { .. } => problem_type("API-0040", "invalid-file", "The file is invalid", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
+            Self::NoPaymentMapping => problem_type("API-0041", "no-payment-mapping", "No mapping is stored", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::UploadInterrupted { .. } => problem_type("API-0042", "upload-interrupted", "The upload was interrupted", S::INTERNAL_SERVER_ERROR, Code::Aborted),
+            Self::StatementRefused(_) => problem_type("API-0043", "statement-refused", "The statement cannot be produced", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::StatementTooLarge { .. } => problem_type("API-0044", "statement-too-large", "The statement is too large", S::UNPROCESSABLE_ENTITY, Code::OutOfRange),
             Self::TransferScheduled { .. } => problem_type("API-0016", "not-found", "The transfer is scheduled", S::NOT_FOUND, Code::NotFound),
             Self::NotFound(_) => problem_type("API-0016", "not-found", "Not found", S::NOT_FOUND, Code::NotFound),
         }
@@ -284,8 +311,11 @@ impl ApiError {
     }
 
     /// Whether the request may have taken effect.
-    fn is_outcome_unknown(&self) -> bool {
-        matches!(self, Self::OutcomeUnknown | Self::ResponseLost)
+    pub(crate) fn is_outcome_unknown(&self) -> bool {
+        matches!(
+            self,
+            Self::OutcomeUnknown | Self::ResponseLost | Self::UploadInterrupted { .. }
+        )
     }
 
     fn retry_after(&self) -> Option<Duration> {
@@ -399,6 +429,7 @@ impl ApiError {
                 (problem.result, problem.new_id_required) = (Some(*result), Some(true));
             }
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
+            Self::InvalidFile { line, .. } => problem.line = *line,
             Self::IdempotencyKeyReused => problem.header = Some(IDEMPOTENCY_KEY_HEADER),
             Self::Syntax { line, column, .. } => {
                 problem.line = Some(*line);
@@ -518,6 +549,22 @@ impl From<ReadError> for ApiError {
                 retry_after: READ_RETRY_AFTER,
             },
             ReadError::HistoryUnreadable => Self::Internal,
+        }
+    }
+}
+
+impl From<&PaymentsError> for ApiError {
+    fn from(error: &PaymentsError) -> Self {
+        match (error, error.location()) {
+            (PaymentsError::Statement(_), _) => Self::StatementRefused(error.to_string()),
+            (PaymentsError::Ledger { .. }, location) | (_, location @ Some(_)) => Self::InvalidFile {
+                detail: error.to_string(),
+                line: location.map(|it| it.line as usize).filter(|line| *line > 0),
+            },
+            _ => {
+                tracing::error!(?error, "failed to process a payment file or statement");
+                Self::Internal
+            }
         }
     }
 }

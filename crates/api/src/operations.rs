@@ -4,226 +4,26 @@
 //! derive from this table, so an operation without a row does not exist. A new operation needs a row, a
 //! handler, its messages and a test.
 
+mod row;
+
+pub(crate) use row::{Operation, RequiredNode, ResponseKind, RestBinding};
+
 use auth::action::{
     self, ACCOUNTS, ACCOUNTS_AND_TRANSFERS, ALL_TARGETS, Action, LEDGERS_AND_ACCOUNTS, Permission,
-    SpecialCredential, TRANSFERS, Target,
+    SpecialCredential, TRANSFERS,
 };
 use axum::http::Method;
-
-/// Which kind of node can serve an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequiredNode {
-    /// Any node serves the request locally.
-    AnyNode,
-    /// A node whose ledger state and history are as fresh as the request requires.
-    Reader,
-    Writer,
-}
-
-/// The kind of response that an operation returns over REST.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResponseKind {
-    /// JSON that follows the named schema.
-    Schema(&'static str),
-    /// Arbitrary JSON, with a description.
-    AnyObject(&'static str),
-    /// The Prometheus text format.
-    Metrics,
-    /// A browser redirect.
-    Redirect,
-    /// HTML.
-    Page,
-}
-
-/// The REST binding of an operation.
-pub(crate) struct RestBinding {
-    /// `GET`, `POST` or `PUT`.
-    pub method: &'static str,
-    /// The path template, as used by the router and the OpenAPI specification.
-    pub path: &'static str,
-    /// The schema name of the request body, if there is one.
-    pub body_schema: Option<&'static str>,
-    /// The maximum body size, if it is lower than the node's general limit.
-    pub body_bytes_max: Option<usize>,
-    pub response: ResponseKind,
-    /// Parameter names in the OpenAPI specification.
-    pub parameters: &'static [&'static str],
-    /// Success statuses in addition to 200, each with its meaning.
-    pub success_statuses: &'static [(u16, &'static str)],
-    /// Error statuses in addition to those that all operations share.
-    pub error_statuses: &'static [u16],
-}
-
-/// One row of the operation table.
-pub(crate) struct Operation {
-    /// The operation's name, which generated clients use, and its authorization properties.
-    pub action: Action,
-    pub summary: &'static str,
-    pub required_node: RequiredNode,
-    /// Whether the operation can change the ledger, its users or the cluster.
-    pub changes_state: bool,
-    /// Whether the call should be recorded for audit, regardless of its result.
-    pub is_audited: bool,
-    /// Whether the response depends on who the caller is.
-    pub identifies_caller: bool,
-    pub rest: Option<RestBinding>,
-    /// The method name in `shanraq.v1.Ledger`.
-    pub grpc_method: Option<&'static str>,
-}
-
-impl Operation {
-    const fn new(
-        required_node: RequiredNode,
-        permission: Permission,
-        name: &'static str,
-        summary: &'static str,
-    ) -> Self {
-        Self::from_action(required_node, Action::new(permission, name), summary)
-    }
-
-    const fn from_action(required_node: RequiredNode, action: Action, summary: &'static str) -> Self {
-        Self {
-            action,
-            summary,
-            required_node,
-            changes_state: false,
-            is_audited: false,
-            identifies_caller: !matches!(action.permission, Nothing),
-            rest: None,
-            grpc_method: None,
-        }
-    }
-
-    /// Whether one call carries any number of requests.
-    pub(crate) fn is_stream(&self) -> bool {
-        !self.action.stream_actions.is_empty()
-    }
-
-    /// Whether the operation reads or writes accounts, transfers or ledgers.
-    pub(crate) fn is_ledger_operation(&self) -> bool {
-        !self.action.targets.is_empty()
-    }
-
-    const fn with_targets(self, targets: &'static [Target]) -> Self {
-        Self {
-            action: self.action.with_targets(targets),
-            ..self
-        }
-    }
-
-    const fn open_to(self, credential: SpecialCredential) -> Self {
-        Self {
-            action: self.action.open_to(credential),
-            ..self
-        }
-    }
-
-    const fn equivalent_to(self, other: &'static Action) -> Self {
-        Self {
-            action: self.action.equivalent_to(other),
-            ..self
-        }
-    }
-
-    const fn changes_state(self) -> Self {
-        Self {
-            changes_state: true,
-            ..self
-        }
-    }
-
-    const fn identifies_caller(self) -> Self {
-        Self {
-            identifies_caller: true,
-            ..self
-        }
-    }
-
-    const fn audited(self) -> Self {
-        Self {
-            is_audited: true,
-            ..self
-        }
-    }
-
-    const fn rest(self, rest: RestBinding) -> Self {
-        Self {
-            rest: Some(rest),
-            ..self
-        }
-    }
-
-    const fn grpc(self, method: &'static str) -> Self {
-        Self {
-            grpc_method: Some(method),
-            ..self
-        }
-    }
-
-    /// The operation's index in [`OPERATIONS`].
-    pub(crate) fn index(&self) -> usize {
-        let row = OPERATIONS.iter().position(|row| std::ptr::eq(row, self));
-        row.expect("every operation is a row of the table")
-    }
-}
-
-impl RestBinding {
-    const fn new(method: &'static str, path: &'static str, response: ResponseKind) -> Self {
-        Self {
-            method,
-            path,
-            response,
-            body_schema: None,
-            body_bytes_max: None,
-            parameters: &[],
-            success_statuses: &[],
-            error_statuses: &[],
-        }
-    }
-
-    const fn request_body(self, body_schema: &'static str) -> Self {
-        Self {
-            body_schema: Some(body_schema),
-            ..self
-        }
-    }
-
-    const fn max_body_bytes(self, bytes: usize) -> Self {
-        Self {
-            body_bytes_max: Some(bytes),
-            ..self
-        }
-    }
-
-    const fn parameters(self, parameters: &'static [&'static str]) -> Self {
-        Self { parameters, ..self }
-    }
-
-    /// For an operation that books one transfer or transaction, and reports the outcome in its status.
-    const fn books(self, success_statuses: &'static [(u16, &'static str)]) -> Self {
-        Self {
-            success_statuses,
-            error_statuses: &[404, 409, 422],
-            ..self
-        }
-    }
-
-    const fn error_statuses(self, error_statuses: &'static [u16]) -> Self {
-        Self {
-            error_statuses,
-            ..self
-        }
-    }
-}
 
 use Permission::{
     ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
-use ResponseKind::{AnyObject, Metrics, Page, Redirect, Schema};
+use ResponseKind::{AnyObject, File, Metrics, Page, Redirect, Schema};
 
 /// Far more than a query filter or a ledger description needs.
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
+
+const MAPPING_BODY_BYTES_MAX: usize = 1 << 20;
 
 const BOOKED: (u16, &str) = (201, "This request booked or held the money.");
 const SCHEDULED: (u16, &str) = (202, "This request scheduled the transfer.");
@@ -246,7 +46,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 73] = [
+pub(crate) static OPERATIONS: [Operation; 80] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -309,6 +109,33 @@ pub(crate) static OPERATIONS: [Operation; 73] = [
         .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/holds", Schema("TransferPage"))
             .parameters(&["AccountId", "Limit", "Page"]).error_statuses(&[404])),
+    Operation::new(Reader, ReadBooks, "getStatement", "Download an account's statement, of up to 32 MiB. It is complete, or the request fails.")
+        .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS).long_running()
+        .rest(RestBinding::new("GET", "/v1/accounts/{id}/statement", File)
+            .parameters(&["AccountId", "StatementFrom", "StatementTo", "StatementFormat", "StatementTimeZone", "StatementPending"]).error_statuses(&[404, 422])),
+    Operation::new(Reader, ReadBooks, "getPaymentMapping", "Get the mapping with which uploaded payment files are imported.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::LOOKUP_ACCOUNTS)
+        .rest(RestBinding::new("GET", "/v1/payment-mapping", Schema("PaymentMapping")).error_statuses(&[404])),
+    Operation::new(Writer, ManageAccounts, "setPaymentMapping", "Validate a mapping and replace the stored one with it.")
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .rest(RestBinding::new("PUT", "/v1/payment-mapping", Schema("PaymentMapping"))
+            .request_body("SetPaymentMapping").max_body_bytes(MAPPING_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Reader, ReadBooks, "planPaymentFile", "Get the outcome that each payment of a file would have, without booking anything.")
+        .with_targets(TRANSFERS).long_running()
+        .rest(RestBinding::new("POST", "/v1/payment-files/plan", Schema("PaymentFileOutcome"))
+            .file_body().parameters(&["Later", "Confirm"]).error_statuses(&[422])),
+    Operation::new(Writer, Post, "uploadPaymentFile", "Pay a pain.001 or CSV file, and store a receipt. Uploading it again pays nothing twice.")
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited().long_running()
+        .rest(RestBinding::new("POST", "/v1/payment-files", Schema("PaymentFileOutcome"))
+            .file_body().parameters(&["Later", "Confirm", "WithStatusReport"]).error_statuses(&[422])),
+    Operation::new(Reader, ReadBooks, "listPaymentFiles", "List the receipts of uploaded payment files, newest first.")
+        .with_targets(TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
+        .rest(RestBinding::new("GET", "/v1/payment-files", Schema("ReceiptList"))
+            .parameters(&["ReceiptLimit", "ReceiptPageToken"])),
+    Operation::new(Reader, ReadBooks, "getPaymentFile", "Get the receipt of an upload, with the outcome of each payment.")
+        .with_targets(TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
+        .rest(RestBinding::new("GET", "/v1/payment-files/{id}", Schema("ReceiptPage"))
+            .parameters(&["ReceiptId", "OnlyRefused", "ReceiptLimit", "ReceiptPageToken"]).error_statuses(&[404])),
     Operation::from_action(Writer, action::CREATE_TRANSACTION, "Move money between any number of accounts atomically.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/transactions", Schema("TransactionResult"))
@@ -521,6 +348,12 @@ pub(crate) static OPERATIONS: [Operation; 73] = [
 #[must_use]
 pub fn actions() -> Vec<&'static Action> {
     OPERATIONS.iter().map(|row| &row.action).collect()
+}
+
+/// The operation with this id, for a handler that acts through other operations.
+pub(crate) fn action_named(name: &str) -> &'static Action {
+    let row = OPERATIONS.iter().find(|row| row.action.name == name);
+    &row.expect("handlers name only operations of the table").action
 }
 
 /// Every operation, as policies see it.

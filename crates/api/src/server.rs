@@ -32,6 +32,7 @@ use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
 use crate::service::stages::{self, RemoteStages, Stage, Stages};
 use crate::service::state::ApiState;
 use crate::service::trace::{TraceContext, TraceId};
+use crate::service::workers::Workers;
 use auth::{Gateway, ListenerKind, Observer};
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
@@ -203,6 +204,8 @@ async fn run(
         config: Arc::new(config),
         metrics: Arc::new(Metrics::new()),
         health_cache: Arc::default(),
+        import_workers: Workers::default(),
+        statement_workers: Workers::default(),
         observer: Arc::new(RequestObserver::new(tracer.clone())),
         stopping,
         cluster,

@@ -8,6 +8,7 @@ mod feed;
 mod idempotency;
 mod imports;
 mod labels;
+mod payment_files;
 mod preview;
 mod read_filter;
 mod reads;
@@ -17,6 +18,7 @@ mod retried_chains;
 mod retried_metadata;
 mod schedule;
 mod search;
+mod statements;
 mod writes;
 
 pub(crate) use accounts::AccountCache;
@@ -24,6 +26,10 @@ pub use details::{HoldState, RefundState, TransferDetails};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
 pub use idempotency::RequestKey;
 pub use labels::{AccountLabel, LabeledAccount};
+pub use payment_files::{
+    PaymentOutcome, Receipt, ReceiptEntry, ReceiptPage, ReceiptQuery, StoredMapping, UploadStatus,
+    VisiblePayment, VisibleReceipt,
+};
 pub use preview::Preview;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};
@@ -32,4 +38,5 @@ pub use results::{HiddenTotals, TransferResults};
 pub use schedule::{SchedulePage, VisibleScheduledTransfer};
 pub(crate) use search::SearchIndex;
 pub use search::{AccountQuery, SearchResults};
+pub use statements::StatementPage;
 pub use writes::{PendingWrite, TransactionResult, Write, WriteResult};

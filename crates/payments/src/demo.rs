@@ -1,9 +1,15 @@
 //! Sample data for a fictional bank, embedded from `demo/`. `examples/generate_demo` generates the files.
 
+mod activity;
+mod backdating;
+
+pub use activity::{Activity, labels};
+pub use backdating::Backdating;
+
 /// The mapping file.
 pub const MAPPING_TOML: &str = include_str!("../demo/mapping.toml");
 
-/// Opening balances.
+/// Opening balances, with the names of the accounts.
 pub const OPENING_CSV: &[u8] = include_bytes!("../demo/opening.csv");
 
 /// About 3,000 payments in pain.001.001.09: salaries, suppliers and card settlements. Some are deliberately

@@ -6,6 +6,7 @@
 //! It must not use the network, a clock or randomness: it reaches the ledger through [`LedgerPort`] and
 //! [`StatementPort`], and takes the time as an argument. See `docs/how-to/import-payments.md`.
 
+pub mod account_names;
 mod accounts;
 mod booking;
 mod branches;
@@ -67,7 +68,7 @@ pub use iso4217::{IsoCurrency, iso_currency};
 pub use mapping::{BankMatch, Currency, DuplicatePolicy, MappedAccount, Mapping, UnmappedReason};
 pub use model::*;
 pub use money::{AmountError, Decimal, format_minor, parse_amount};
-pub use opening::{OpeningReport, import_opening_balances};
+pub use opening::{InitialLabel, OpeningReport, import_opening_balances};
 pub use pain001::read_pain001;
 pub use pain002::{BatchOutcome, GroupOutcome, StatusReportHeader, StatusReportWriter, write_status_report};
 pub use port::*;
@@ -79,7 +80,11 @@ pub use report::{
 };
 pub use spool::StatusReportSpool;
 pub use statement::{
-    Direction, StatementFormat, StatementRequest, StatementSummary, write_statement, write_statement_in_zone,
+    Direction, PeriodError, StatementFormat, StatementPeriod, StatementRequest, StatementSummary,
+    write_statement, write_statement_in_zone,
 };
 pub use verified_file::FILE_BYTES_MAX;
 pub use walk::{PaymentFile, VisitedPayment, Visitor, WalkEvent};
+
+/// The size limit of a payment file that is uploaded to a node.
+pub const UPLOAD_BYTES_MAX: usize = 8 << 20;

@@ -1,4 +1,4 @@
-//! Books opening balances from CSV with the columns `account`, `currency` and `amount`.
+//! Books opening balances from CSV with the columns `account`, `currency`, `amount` and optionally `name`.
 //!
 //! An account has one opening balance per currency, permanently. An amount of 0 only opens the account, a
 //! negative one debits it, and `clearing:NAME` names a clearing account.
@@ -17,7 +17,20 @@ use crate::{AccountRef, LocatedError, PaymentsError, ids};
 use ledger::{AccountId, Amount, CreateTransferResult, Transfer, TransferId};
 use std::collections::{BTreeSet, HashMap};
 
-const COLUMNS: &[&str] = &["account", "currency", "amount"];
+const COLUMNS: &[&str] = &["account", "currency", "amount", "name"];
+const REQUIRED_COLUMN_COUNT: usize = 3;
+/// The ledger's limits for an account's name and for one of its aliases.
+const NAME_CHARS_MAX: usize = 140;
+const ALIAS_CHARS_MAX: usize = 70;
+
+/// The first name of an account. It must not replace a label that the account already has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InitialLabel {
+    pub account: AccountId,
+    pub name: String,
+    /// The account's IBAN or number. The bank's internal accounts have none.
+    pub alias: Option<String>,
+}
 
 /// One opening balance and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +42,8 @@ pub struct OpeningReport {
     /// The currency code of the row.
     pub currency: String,
     pub outcome: Outcome,
+    /// Set if the row has a name and was not refused. The caller stores it.
+    pub label: Option<InitialLabel>,
 }
 
 struct PlannedOpening {
@@ -68,7 +83,7 @@ pub fn import_opening_balances(
     progress: &mut dyn FnMut(Progress),
     notes: &mut Vec<String>,
 ) -> Result<Vec<OpeningReport>, PaymentsError> {
-    let mut table = Table::from_bytes(bytes, mapping.csv_options(), COLUMNS, COLUMNS.len())?;
+    let mut table = open_table(bytes, mapping)?;
     let mut reports = Vec::new();
     let mut planned = Vec::new();
     let mut line_by_id: HashMap<TransferId, u64> = HashMap::new();
@@ -87,6 +102,11 @@ pub fn import_opening_balances(
             Some(error) => Err((Reason::FileFormat, "", error.clone())),
             None => plan_opening(mapping, &account, &currency, &cell("amount"), reports.len()),
         };
+        let mut label = None;
+        let plan = plan.and_then(|plan| {
+            label = initial_label(plan.account.id(), &account, &cell("name"))?;
+            Ok(plan)
+        });
         let plan = plan.and_then(
             |plan| match line_by_id.insert(plan.new_transfer.transfer.id, line) {
                 None => Ok(plan),
@@ -105,6 +125,7 @@ pub fn import_opening_balances(
             Err((reason, column, text)) => Outcome::Refused(vec![row.issue(column, reason, text)]),
         };
         reports.push(OpeningReport {
+            label: label.filter(|_| outcome == Outcome::Pending),
             line,
             account,
             currency,
@@ -126,6 +147,32 @@ pub fn import_opening_balances(
 }
 
 type RowError = (Reason, &'static str, String);
+
+/// A mapping may tell imports to ignore the `name` column.
+fn open_table<'a>(bytes: &'a [u8], mapping: &Mapping) -> Result<Table<'a>, PaymentsError> {
+    let options = mapping.csv_options();
+    let columns = match options.is_ignored("name") {
+        true => &COLUMNS[..REQUIRED_COLUMN_COUNT],
+        false => COLUMNS,
+    };
+    Table::from_bytes(bytes, options, columns, REQUIRED_COLUMN_COUNT)
+}
+
+fn initial_label(account: AccountId, reference: &str, name: &str) -> Result<Option<InitialLabel>, RowError> {
+    let name = name.trim();
+    if name.chars().count() > NAME_CHARS_MAX || name.contains(char::is_control) {
+        let text = format!("a name must be one line of at most {NAME_CHARS_MAX} characters");
+        return Err((Reason::FileFormat, "name", text));
+    }
+    let alias = AccountRef::parse(reference).ok().map(|parsed| parsed.to_string());
+    let is_alias =
+        |alias: &String| !reference.starts_with("clearing:") && alias.chars().count() <= ALIAS_CHARS_MAX;
+    Ok((!name.is_empty()).then(|| InitialLabel {
+        account,
+        name: name.to_owned(),
+        alias: alias.filter(is_alias),
+    }))
+}
 
 fn plan_opening(
     mapping: &Mapping,
@@ -289,5 +336,6 @@ fn has_same_accounts_and_amount(stored: &Transfer, planned: &Transfer) -> bool {
 impl OpeningReport {
     fn refuse(&mut self, reason: Reason, text: String) {
         self.outcome = rejected_outcome(self.line, "", reason, text);
+        self.label = None;
     }
 }

@@ -1,4 +1,5 @@
-//! The ledger interfaces that imports and statements need. The binary implements them on top of the client.
+//! The ledger interfaces that imports and statements need. They are implemented over gRPC for the command
+//! line, and inside a node for its REST API.
 
 use crate::PortError;
 use ledger::{

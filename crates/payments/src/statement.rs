@@ -6,8 +6,11 @@
 mod batch;
 mod camt;
 mod details;
+mod period;
 mod plain;
 mod transaction;
+
+pub use period::{PeriodError, StatementPeriod};
 
 use crate::ids::AccountKind;
 use crate::iso20022::{SchemaGeneration, is_currency};

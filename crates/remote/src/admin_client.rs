@@ -7,12 +7,14 @@
 use crate::grpc::{RemoteArgs, parse_address};
 use crate::key_file;
 use anyhow::{Context, Error, Result, anyhow};
-use connect::http::{self, HttpRequest, Options};
+use connect::http::{self, HttpError, HttpRequest, HttpResponse, Options};
 use connect::{Address, Tls, Token};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than a node works on a payment file by default.
+const FILE_TIMEOUT: Duration = Duration::from_secs(330);
 /// The error code for a transient lack of a writer. The request had no effect.
 const NO_WRITER_CODE: &str = "API-0010";
 /// The delay between retries while there is no writer.
@@ -108,11 +110,30 @@ impl AdminClient {
         self.exchange(path, HttpRequest::Post(&body.to_string()), false)
     }
 
+    /// Posts a file, and waits as long as the node may work on it. Sending it again must be harmless.
+    pub fn post_file(&self, path: &str, file: &[u8]) -> Result<Value> {
+        let options = Options {
+            within: FILE_TIMEOUT,
+            ..self.options.clone()
+        };
+        self.exchange_with(false, || http::post_file(&self.address, path, file, &options))
+    }
+
     pub(crate) fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
         self.exchange(path, request, !matches!(request, HttpRequest::Get))
     }
 
     fn exchange(&self, path: &str, request: HttpRequest<'_>, is_change: bool) -> Result<Value> {
+        self.exchange_with(is_change, || {
+            http::send(&self.address, path, request, &self.options)
+        })
+    }
+
+    fn exchange_with(
+        &self,
+        is_change: bool,
+        send: impl Fn() -> Result<HttpResponse, HttpError>,
+    ) -> Result<Value> {
         let started = Instant::now();
         let with_unknown_outcome = |error: Error| {
             if is_change {
@@ -122,7 +143,7 @@ impl AdminClient {
             }
         };
         loop {
-            let response = http::send(&self.address, path, request, &self.options).map_err(|error| {
+            let response = send().map_err(|error| {
                 let is_unsent = error.was_not_sent();
                 let failure =
                     Error::from(error).context(format!("no response from a node at {}", self.address));

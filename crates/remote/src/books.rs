@@ -6,13 +6,18 @@ use crate::grpc::RemoteArgs;
 use anyhow::{Context, Result};
 use connect::http::HttpRequest;
 use ledger::{Transfer, TransferFlags};
+use payments::InitialLabel;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use wire::flags;
 use wire::v1::LedgerDescription;
 
+/// The most accounts that one request may label.
+const LABELS_PER_REQUEST_MAX: usize = 1_000;
+
 /// A client whose results are the node's JSON objects, with the currency and scale of their ledger.
 pub struct BooksClient {
-    client: AdminClient,
+    pub(crate) client: AdminClient,
 }
 
 /// What to refund.
@@ -87,6 +92,38 @@ impl BooksClient {
         });
         self.client.put(&format!("/v1/accounts/{id}/label"), &label)?;
         Ok(label)
+    }
+
+    /// Labels those of the accounts that exist and have neither a name nor an alias, so that later edits are
+    /// kept.
+    pub fn set_initial_labels(&self, labels: &[InitialLabel]) -> Result<()> {
+        for labels in labels.chunks(LABELS_PER_REQUEST_MAX) {
+            let ids: Vec<String> = labels.iter().map(|label| label.account.to_string()).collect();
+            let stored = items(
+                self.client.query("/v1/accounts/lookup", &json!({ "ids": ids }))?,
+                "accounts",
+            )?;
+            let has_label = |account: &Value| {
+                account["name"].as_str().is_some_and(|name| !name.is_empty())
+                    || account["aliases"][0].is_string()
+            };
+            let unlabeled: HashSet<&str> = stored
+                .iter()
+                .filter(|account| !has_label(account))
+                .filter_map(|account| account["id"].as_str())
+                .collect();
+            let accounts: Vec<Value> = ids
+                .iter()
+                .zip(labels)
+                .filter(|(id, _)| unlabeled.contains(id.as_str()))
+                .map(|(id, label)| json!({ "id": id, "name": label.name, "aliases": label.alias.as_slice() }))
+                .collect();
+            if !accounts.is_empty() {
+                self.client
+                    .post("/v1/accounts/labels", &json!({ "accounts": accounts }))?;
+            }
+        }
+        Ok(())
     }
 
     /// The best matches, and whether there are more.

@@ -4,10 +4,14 @@
 #[macro_use]
 extern crate logs;
 
+pub mod account_lookup;
 pub mod admin_client;
 pub mod amount;
 pub mod books;
+pub mod demo;
 pub mod grpc;
 pub mod id;
 pub mod key_file;
+pub mod payment_files;
 pub mod port;
+pub mod status_reports;

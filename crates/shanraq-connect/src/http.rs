@@ -146,6 +146,35 @@ pub fn send_through(
     request: HttpRequest<'_>,
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
+    exchange(proxy, address, path, Payload::Json(request), options)
+}
+
+/// Like [`send`], for a POST request whose body is a file of type `application/octet-stream`.
+///
+/// # Errors
+/// [`HttpError`].
+pub fn post_file(
+    address: &Address,
+    path: &str,
+    file: &[u8],
+    options: &Options,
+) -> Result<HttpResponse, HttpError> {
+    exchange(None, address, path, Payload::File(file), options)
+}
+
+#[derive(Clone, Copy)]
+enum Payload<'a> {
+    Json(HttpRequest<'a>),
+    File(&'a [u8]),
+}
+
+fn exchange(
+    proxy: Option<&Proxy>,
+    address: &Address,
+    path: &str,
+    request: Payload<'_>,
+    options: &Options,
+) -> Result<HttpResponse, HttpError> {
     let Tls::On(credentials) = &options.tls else {
         let agent = Agent::with_parts(
             agent_config(options, None),
@@ -176,7 +205,7 @@ pub fn send_through(
                 tls: Tls::Off,
                 ..options.clone()
             };
-            send(address, path, request, &plaintext)
+            exchange(None, address, path, request, &plaintext)
         }
         result => result,
     }
@@ -205,15 +234,18 @@ fn with_headers<B>(request: RequestBuilder<B>, token: &Token) -> RequestBuilder<
 fn send_with_agent(
     agent: &Agent,
     url: &str,
-    request: HttpRequest<'_>,
+    request: Payload<'_>,
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
     let response = match request {
-        HttpRequest::Get => with_headers(agent.get(url), &options.token).call(),
-        HttpRequest::Post(json) => with_headers(agent.post(url), &options.token)
+        Payload::Json(HttpRequest::Get) => with_headers(agent.get(url), &options.token).call(),
+        Payload::Json(HttpRequest::Post(json)) => with_headers(agent.post(url), &options.token)
             .content_type("application/json")
             .send(json),
-        HttpRequest::Put(json) => with_headers(agent.put(url), &options.token)
+        Payload::File(bytes) => with_headers(agent.post(url), &options.token)
+            .content_type("application/octet-stream")
+            .send(bytes),
+        Payload::Json(HttpRequest::Put(json)) => with_headers(agent.put(url), &options.token)
             .content_type("application/json")
             .send(json),
     };

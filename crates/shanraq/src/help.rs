@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 #[rustfmt::skip]
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run a ledger", &["up", "serve", "config"]),
-    ("Accounts and payments", &["account", "transfer", "ledger", "import", "statement", "trial-balance"]),
+    ("Accounts and payments", &["account", "transfer", "ledger", "import", "payment-file", "statement", "trial-balance"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
     ("Cluster", &["cluster", "pki", "journal", "projection", "fence", "rewind"]),

@@ -185,7 +185,11 @@ struct BalancePoint {
 }
 
 /// Parses a count from `min` to `max`.
-fn count_parameter(name: &str, text: Option<&str>, [min, default, max]: [u32; 3]) -> Result<u32, ApiError> {
+pub(super) fn count_parameter(
+    name: &str,
+    text: Option<&str>,
+    [min, default, max]: [u32; 3],
+) -> Result<u32, ApiError> {
     let count = text.map_or(Ok(default), |text| params::small_integer(name, text, u32::MAX))?;
     match (min..=max).contains(&count) {
         true => Ok(count),

@@ -49,7 +49,10 @@ impl FromRequestParts<ApiState> for Call {
             .extensions
             .get::<RequestContext>()
             .ok_or(ApiError::Internal)?;
-        let timeout = params::timeout(&parts.headers, state.config.bounds.timeout_max())?;
+        let timeout_max = state.config.bounds.timeout_max();
+        let is_long_running = context.operation.is_some_and(|it| it.is_long_running);
+        let timeout =
+            params::timeout(&parts.headers, timeout_max)?.or(is_long_running.then_some(timeout_max));
         context.clone().into_call(state.deadline(timeout))
     }
 }
@@ -62,11 +65,23 @@ pub(super) struct BufferedRequest {
 
 impl BufferedRequest {
     pub(super) async fn read(state: &ApiState, call: &Call, request: Request) -> Result<Self, ApiError> {
-        let (parts, body) = request.into_parts();
-        params::parse_query(parts.uri.query(), &[])?;
-        if !params::is_json(&parts.headers) {
+        params::parse_query(request.uri().query(), &[])?;
+        if !params::is_json(request.headers()) {
             return Err(ApiError::UnsupportedMediaType);
         }
+        Self::read_body(state, call, request).await
+    }
+
+    /// Reads a body that is a file. The caller checks the query.
+    pub(super) async fn read_file(state: &ApiState, call: &Call, request: Request) -> Result<Self, ApiError> {
+        if !params::is_file(request.headers()) {
+            return Err(ApiError::UnsupportedFileType);
+        }
+        Self::read_body(state, call, request).await
+    }
+
+    async fn read_body(state: &ApiState, call: &Call, request: Request) -> Result<Self, ApiError> {
+        let (parts, body) = request.into_parts();
         let operation_limit = call.operation.rest.as_ref().and_then(|rest| rest.body_bytes_max);
         let limit_bytes = state
             .config

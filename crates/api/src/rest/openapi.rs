@@ -14,6 +14,7 @@ mod fields;
 mod schemas;
 
 use crate::operations::{OPERATIONS, Operation, ResponseKind, RestBinding};
+use crate::rest::{payment_files, statements};
 use crate::service::page::Kind;
 use auth::Permission;
 use fields::{id, page_token, reference, schedule_page_token, string_enum, timestamp, uint32};
@@ -65,6 +66,7 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         ResponseKind::Schema(name) => ("application/json", reference(name)),
         ResponseKind::AnyObject(text) => ("application/json", fields::any_object(text)),
         ResponseKind::Metrics | ResponseKind::Redirect => ("text/plain", json!({ "type": "string" })),
+        ResponseKind::File => (FILE_MEDIA_TYPE, file_schema()),
         ResponseKind::Page => ("text/html", json!({ "type": "string" })),
     };
     let mut content = json!({ "schema": schema });
@@ -89,7 +91,7 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         _ => responses.insert("200".into(), response_object(meaning, media_type, content)),
     };
     let common_errors: &[u16] = if is_under_v1 { &COMMON_ERROR_STATUSES } else { &[] };
-    let body_errors: &[u16] = if rest.body_schema.is_some() {
+    let body_errors: &[u16] = if rest.body_schema.is_some() || rest.takes_file {
         &BODY_ERROR_STATUSES
     } else {
         &[]
@@ -126,7 +128,17 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         }
         value["requestBody"] = json!({ "required": true, "content": { "application/json": content } });
     }
+    if rest.takes_file {
+        value["requestBody"] =
+            json!({ "required": true, "content": { FILE_MEDIA_TYPE: { "schema": file_schema() } } });
+    }
     value
+}
+
+const FILE_MEDIA_TYPE: &str = "application/octet-stream";
+
+fn file_schema() -> Value {
+    json!({ "type": "string", "format": "binary" })
 }
 
 fn response_object(description: &str, media_type: &str, content: Value) -> Value {
@@ -165,7 +177,10 @@ const STATUS_DESCRIPTIONS: [(u16, &str); 13] = [
     ),
     (409, "The id belongs to a transfer with different content."),
     (413, "The body is too large."),
-    (415, "The body's Content-Type is not JSON."),
+    (
+        415,
+        "The body's Content-Type is not one that the operation accepts.",
+    ),
     (
         422,
         "The request is well-formed but was refused; `code` and `result` say why.",
@@ -252,6 +267,7 @@ fn parameters() -> Value {
         "SchedulePage": parameter("query", "page", schedule_page_token()),
         "RequestTimeout": parameter("header", "Request-Timeout", timeout),
     }));
+    parameters.extend(into_members(file_parameters()));
     for (name, schema) in schemas::filter_fields(page_token(Kind::Transfers)) {
         let component = match name {
             "user_data_128" => "UserData128Filter",
@@ -268,6 +284,28 @@ fn parameters() -> Value {
         parameters.insert(component.to_owned(), parameter("query", name, schema));
     }
     Value::Object(parameters)
+}
+
+/// The parameters of statements and payment files.
+#[rustfmt::skip]
+fn file_parameters() -> Value {
+    let query = |name: &str, schema: Value| parameter("query", name, schema);
+    let flag = |name: &str, text: &str| query(name, json!({ "type": "boolean", "description": format!("{text} Default: false.") }));
+    json!({
+        "StatementFrom": query("from", timestamp("The start of the period, inclusive. Default: the beginning. A date such as 2026-12-01 is also accepted.")),
+        "StatementTo": query("to", timestamp("The end of the period, inclusive. Default and maximum: now. A date means the end of that day.")),
+        "StatementFormat": query("format", string_enum(&statements::FORMATS.map(|(name, _)| name), "The file format. Default: `camt053`.")),
+        "StatementTimeZone": query("time_zone",
+            fields::text("The time zone of dates, such as Asia/Almaty or +05:00. Default: the stored mapping's, then the offset in `from` or `to`, then UTC.")),
+        "StatementPending": flag("pending", "Whether to list the period's open holds too. camt.053 cannot hold them, so it becomes camt.052."),
+        "Later": query("later", string_enum(&payment_files::FUTURE_PAYMENTS.map(|(name, _)| name), "How to handle payments that are not due yet. Default: `refuse`.")),
+        "Confirm": query("confirm", fields::text("The suspected duplicates to pay: `3,5-9@CODE` or `all@CODE`, with the numbers and the `confirmation_code` of the plan.")),
+        "WithStatusReport": flag("status_report", "Whether the response includes the status report (pain.002)."),
+        "ReceiptId": parameter("path", "id", id("A receipt's id.")),
+        "OnlyRefused": flag("refused", "Whether to list only the refused payments."),
+        "ReceiptLimit": query("limit", fields::int32(1, 1_000, "The maximum number of results. Default: 100.")),
+        "ReceiptPageToken": query("page", fields::text("The `next_page` value of the previous page.")),
+    })
 }
 
 #[cfg(test)]

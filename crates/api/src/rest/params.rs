@@ -63,6 +63,29 @@ pub(crate) fn parse_query<'a, const N: usize>(
     Ok(slots)
 }
 
+/// Treats empty values as absent, because a form sends its empty fields.
+pub(crate) fn present<'a, const N: usize>(values: &'a [Option<Cow<'_, str>>; N]) -> [Option<&'a str>; N] {
+    values
+        .each_ref()
+        .map(|value| value.as_deref().filter(|text| !text.is_empty()))
+}
+
+/// The value that `text` names, or the first of `choices` without a text.
+pub(crate) fn choice<T: Copy>(name: &str, text: Option<&str>, choices: &[(&str, T)]) -> Result<T, ApiError> {
+    let found = choices
+        .iter()
+        .find(|(known, _)| text.is_none_or(|text| text == *known));
+    found.map(|(_, value)| *value).ok_or_else(|| {
+        let names: Vec<&str> = choices.iter().map(|(known, _)| *known).collect();
+        ApiError::invalid_parameter(name, format!("must be one of {}", names.join(", ")))
+    })
+}
+
+/// A boolean that is false by default.
+pub(crate) fn flag(name: &str, text: Option<&str>) -> Result<bool, ApiError> {
+    choice(name, text, &[("false", false), ("true", true)])
+}
+
 /// Decodes percent escapes. A plus sign is kept, so that RFC 3339 offsets need no escaping.
 fn percent_decode(text: &str) -> Option<Cow<'_, str>> {
     if !text.contains('%') {
@@ -197,11 +220,27 @@ pub(crate) fn timeout(headers: &HeaderMap, max: Duration) -> Result<Option<Durat
 
 /// Whether the body is declared to be JSON.
 pub(crate) fn is_json(headers: &HeaderMap) -> bool {
+    has_media_type(headers, "application/json")
+}
+
+/// Whether the body is declared to be a file. A form on another site cannot send any of these types.
+pub(crate) fn is_file(headers: &HeaderMap) -> bool {
+    [
+        "application/octet-stream",
+        "application/xml",
+        "text/xml",
+        "text/csv",
+    ]
+    .iter()
+    .any(|known| has_media_type(headers, known))
+}
+
+fn has_media_type(headers: &HeaderMap, expected: &str) -> bool {
     headers
         .get(header::CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
         .and_then(|value| value.split(';').next())
-        .is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json"))
+        .is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(expected))
 }
 
 /// See [`super::fuzz`].

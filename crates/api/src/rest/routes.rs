@@ -1,7 +1,7 @@
 //! Binds each REST operation to its handler. The method and path come from the operation table.
 
 use super::login::{issuers, page, passkeys, sign_on};
-use super::{access, accounts, handlers, login, schedule, transfers};
+use super::{access, accounts, handlers, login, payment_files, schedule, statements, transfers};
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
 use axum::http::Method;
@@ -30,6 +30,13 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "searchAccounts" => on(method, accounts::search_accounts),
         "getBalanceSeries" => on(method, accounts::balance_series),
         "listHolds" => on(method, accounts::list_holds),
+        "getStatement" => on(method, statements::get_statement),
+        "getPaymentMapping" => on(method, payment_files::get_mapping),
+        "setPaymentMapping" => on(method, payment_files::set_mapping),
+        "planPaymentFile" => on(method, payment_files::plan),
+        "uploadPaymentFile" => on(method, payment_files::upload),
+        "listPaymentFiles" => on(method, payment_files::list_receipts),
+        "getPaymentFile" => on(method, payment_files::get_receipt),
         "lookupAccounts" => on(method, handlers::lookup_accounts),
         "lookupTransfers" => on(method, handlers::lookup_transfers),
         "queryAccounts" => on(method, handlers::query_accounts),

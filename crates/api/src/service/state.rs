@@ -8,6 +8,7 @@ use crate::service::completion::{CompletedRequest, RequestObserver, ResponseTrac
 use crate::service::config::ApiConfig;
 use crate::service::idempotency::idempotency_key;
 use crate::service::metrics::Metrics;
+use crate::service::workers::Workers;
 use auth::{Gateway, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
 use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
@@ -29,6 +30,9 @@ pub(crate) struct ApiState {
     pub health_cache: Arc<HealthCache>,
     /// Logs and traces completed requests.
     pub observer: Arc<RequestObserver>,
+    /// For payment files. An upload may wait for another's locks, so statements have their own workers.
+    pub import_workers: Workers,
+    pub statement_workers: Workers,
     /// Becomes true when the listener stops, which ends long-lived streams.
     pub stopping: watch::Receiver<bool>,
     /// Set if the node is a cluster member.

@@ -349,7 +349,7 @@ fn render_pain001(batches: &[Batch]) -> String {
 }
 
 fn opening_balances_csv(random: &mut Random) -> String {
-    let mut csv = String::from("account,currency,amount\n");
+    let mut csv = String::from("account,currency,amount,name\n");
     for (company, balances) in [
         (0, &[("EUR", "5000000.00")][..]),
         (1, &[("USD", "3000000.00")]),
@@ -365,21 +365,30 @@ fn opening_balances_csv(random: &mut Random) -> String {
         for (currency, amount) in balances {
             let _ = writeln!(
                 csv,
-                "{},{currency},{amount}",
-                own_iban(FIRST_COMPANY_ACCOUNT + company)
+                "{},{currency},{amount},{}",
+                own_iban(FIRST_COMPANY_ACCOUNT + company),
+                COMPANIES[company as usize]
             );
         }
     }
     for number in 0..PERSON_COUNT {
         let cents = u128::from(random.between(1_000, 900_000));
-        let _ = writeln!(csv, "{},EUR,{}", own_iban(number), format_minor(cents, 2));
+        let _ = writeln!(
+            csv,
+            "{},EUR,{},{}",
+            own_iban(number),
+            format_minor(cents, 2),
+            person_name(number)
+        );
     }
-    for (clearing, currency, amount) in [
-        ("TARGET-EUR", "EUR", "-12000000.00"),
-        ("NEW-YORK", "USD", "-8000000.00"),
-        ("TOKYO", "JPY", "-900000000"),
+    for (clearing, currency, amount, name) in [
+        ("TARGET-EUR", "EUR", "-12000000.00", "Central bank clearing"),
+        ("NEW-YORK", "USD", "-8000000.00", "New York correspondent"),
+        ("TOKYO", "JPY", "-900000000", "Tokyo correspondent"),
+        ("KUWAIT-CITY", "KWD", "0", "Kuwait City correspondent"),
+        ("MUSTERBANK-EUR", "EUR", "0", "Musterbank correspondent"),
     ] {
-        let _ = writeln!(csv, "clearing:{clearing},{currency},{amount}");
+        let _ = writeln!(csv, "clearing:{clearing},{currency},{amount},{name}");
     }
     csv
 }

@@ -2,7 +2,6 @@
 //! summary, even if others fail.
 
 mod listing;
-mod reports;
 mod summary;
 
 pub use summary::Summary;
@@ -18,8 +17,10 @@ use payments::{
     LedgerPort, Mapping, PaymentFile, PaymentReport, PaymentsError, ReportSink, StatusReportHeader,
     StatusReportSpool, import_file, import_opening_balances, open_payments, open_payments_from_bytes,
 };
+use remote::books::BooksClient;
 use remote::grpc::RemoteArgs;
 use remote::port::GrpcPort;
+use remote::status_reports;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::io::{IsTerminal, Read};
@@ -48,7 +49,7 @@ pub struct ImportArgs {
     /// docs/reference/payment-files.md.
     #[arg(long)]
     mapping: PathBuf,
-    /// Opening balances (CSV), booked before the payments.
+    /// Opening balances (CSV), booked before the payments. An optional name column names unnamed accounts.
     #[arg(long)]
     opening: Option<PathBuf>,
     /// How to handle payments that are not due yet.
@@ -76,7 +77,7 @@ pub struct ImportArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum FuturePayments {
+pub enum FuturePayments {
     /// Refuse them (DT01). Import the same file again when they are due.
     Refuse,
     /// Skip them and report them as pending. Import the same file again when they are due.
@@ -136,7 +137,14 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
             return overall_result(&plans);
         }
     }
-    let summaries = importer.import_all(&mut ImportTarget::Real(&mut ledger));
+    let mut summaries = importer.import_all(&mut ImportTarget::Real(&mut ledger));
+    if let Some(opening) = summaries.first_mut().filter(|summary| !summary.labels.is_empty()) {
+        let named =
+            BooksClient::new(&args.remote).and_then(|books| books.set_initial_labels(&opening.labels));
+        opening.error = named
+            .context("the names were not stored; importing the file again is safe")
+            .err();
+    }
     if args.remote.json {
         let values: Vec<Value> = summaries.iter().map(Summary::to_json).collect();
         println!("{}", serde_json::to_string_pretty(&values)?);
@@ -248,7 +256,7 @@ impl Importer<'_> {
     }
 
     fn import_one(&self, path: &Path, name: &str, target: &mut ImportTarget<'_>) -> Result<Summary> {
-        if reports::is_report(path, name)? {
+        if status_reports::is_report(path, name)? {
             let mut summary = Summary::new(name);
             summary
                 .notes
@@ -283,7 +291,7 @@ impl Importer<'_> {
 }
 
 /// Books opening balances.
-pub fn book_opening_balances(
+fn book_opening_balances(
     bytes: &[u8],
     name: &str,
     mapping: &Mapping,
@@ -421,7 +429,7 @@ fn write_report(
         created_at: created,
         agent_bic: mapping.bank_bic().map(str::to_owned),
     };
-    reports::save(directory, name, |out| Ok(spool.write(report, &header, out)?))
+    status_reports::save(directory, name, |out| Ok(spool.write(report, &header, out)?))
 }
 
 fn read_pipes(args: &ImportArgs) -> Result<HashMap<PathBuf, Vec<u8>>> {

@@ -38,6 +38,7 @@ pub mod logs_prepare;
 pub mod logs_serve;
 pub mod man;
 pub mod migrate;
+pub mod payment_file;
 pub mod pki;
 pub mod policy;
 pub mod pooler_metrics;

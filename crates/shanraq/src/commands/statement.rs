@@ -1,14 +1,12 @@
 //! `shanraq statement`: writes an account's entries for a period as camt.053, camt.052, CSV or JSON.
 
-mod account_lookup;
-mod period;
-
 use crate::progress::StageProgressBar;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
-use payments::{Mapping, StatementFormat, StatementRequest, write_statement_in_zone};
+use payments::{Mapping, StatementFormat, StatementPeriod, StatementRequest, write_statement_in_zone};
+use remote::account_lookup;
 use remote::grpc::GrpcClient;
 use remote::port::GrpcPort;
 use service::tls_config::TlsArgs;
@@ -77,23 +75,22 @@ pub fn run(args: &StatementArgs) -> Result<()> {
     // Validate the arguments before contacting a node.
     let mapping = args.mapping.as_deref().map(Mapping::read).transpose()?;
     let times = [args.from.as_deref(), args.to.as_deref()];
-    let zone = period::resolve_zone(
-        args.time_zone.as_deref(),
-        mapping.as_ref().and_then(time_zone),
-        times,
-    )?;
+    let mapping_zone = mapping.as_ref().and_then(Mapping::time_zone_name);
     let now_ns = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos())?;
-    let [from, to] = period::parse(times, now_ns, &zone)?;
-    // A closing balance for a future time would be wrong as soon as anything else is booked.
-    anyhow::ensure!(
-        from.0 <= now_ns,
-        "--from: {} is in the future",
-        args.from.as_deref().unwrap_or("")
-    );
-    if to.0 > now_ns {
+    let period = StatementPeriod::parse(
+        times,
+        args.time_zone.as_deref().or(mapping_zone),
+        TimestampNs(now_ns),
+    )
+    .map_err(|error| anyhow!("--{}: {}", error.parameter.replace('_', "-"), error.text))?;
+    if period.has_mixed_offsets {
+        eprintln!(
+            "--from and --to have different offsets; using that of --from. Set --time-zone to use the bank's"
+        );
+    }
+    if period.is_shortened {
         eprintln!("--to is in the future, so the statement ends now");
     }
-    let to = to.min(TimestampNs(now_ns));
 
     let mut remote = GrpcClient::connect_with(&args.address, args.tls.tls()?)?;
     let account = account_lookup::find(
@@ -109,8 +106,8 @@ pub fn run(args: &StatementArgs) -> Result<()> {
         scale: u8::try_from(account.ledger.scale).unwrap_or(0),
         owner: None,
         servicer_bic: mapping.as_ref().and_then(Mapping::bank_bic).map(str::to_owned),
-        from,
-        to,
+        from: period.from,
+        to: period.to,
         created_at: TimestampNs(now_ns),
         message_id: format!("{:x}-{now_ns:x}", account.id.0 as u64),
         with_pending: args.pending,
@@ -119,12 +116,7 @@ pub fn run(args: &StatementArgs) -> Result<()> {
     if args.pending && format.with_pending() != format {
         eprintln!("camt.053 holds only booked entries, so --pending writes camt.052 instead");
     }
-    write_output(args, &request, format, &zone, &mut GrpcPort::new(remote))
-}
-
-/// Returns the bank's time zone from the mapping file.
-fn time_zone(mapping: &Mapping) -> Option<&str> {
-    mapping.time_zone_name()
+    write_output(args, &request, format, &period.zone, &mut GrpcPort::new(remote))
 }
 
 fn write_output(

@@ -1,13 +1,14 @@
 //! `shanraq up`: the quick start. Starts a node, imports a fictional bank's payments, prints the trial
 //! balance and keeps serving.
 
-use crate::commands::import::{Summary, book_opening_balances, import_payment_file};
+use crate::commands::import::{Summary, import_payment_file};
 use crate::commands::trial_balance::{is_balanced, print_table, trial_balance_to_json, trial_balances};
 use crate::commands::verify;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use backup::data_directory;
 use clap::Args;
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping, demo, open_payments_from_bytes};
+use remote::demo::DemoBank;
 use remote::grpc::GrpcClient;
 use remote::port::GrpcPort;
 use serde_json::{Value, json};
@@ -167,12 +168,8 @@ fn run_demo(demo: DemoImport, directory: &Path, address: SocketAddr) -> Result<D
             future_payments: FuturePaymentPolicy::Book,
             ..ImportOptions::new(jiff::Timestamp::now())
         };
-        let balances = book_opening_balances(demo::OPENING_CSV, "opening.csv", &mapping, &mut ledger)?;
-        ensure!(
-            balances.refused == 0,
-            "an opening balance of the bundled file was refused"
-        );
-        imports.push(balances);
+        let bank = DemoBank::open(address, &mapping, &mut ledger, options.now)?;
+        imports.push(Summary::from_opening("opening.csv", &bank.openings, Vec::new()));
         let reports = directory.join("reports");
         for (name, bytes) in [
             ("payments.xml", demo::PAYMENTS_XML),
@@ -189,6 +186,7 @@ fn run_demo(demo: DemoImport, directory: &Path, address: SocketAddr) -> Result<D
             )?;
             imports.push(outcome.into_result()?);
         }
+        bank.finish(&mapping, &mut ledger)?;
         std::fs::write(
             directory.join(IMPORTED_MARKER),
             "the bundled files are booked; importing them again would change nothing\n",
@@ -250,15 +248,17 @@ impl DemoResult {
                 demo::ACCOUNT_CODES
             },
         );
-        println!("\ndata   {}", path.display());
-        println!("REST   http://{address}/v1   (OpenAPI: http://{address}/openapi.json)");
-        println!("gRPC   {address}   (shanraq.v1.Ledger)");
-        println!("health http://{address}/healthz   /readyz   /metrics");
+        println!("\ndata    {}", path.display());
+        println!("console http://{address}/console/");
+        println!("REST    http://{address}/v1   (OpenAPI: http://{address}/openapi.json)");
+        println!("gRPC    {address}   (shanraq.v1.Ledger)");
+        println!("health  http://{address}/healthz   /readyz   /metrics");
     }
 
     fn to_json(&self, address: SocketAddr) -> Value {
         json!({
             "address": address.to_string(),
+            "console": format!("http://{address}/console/"),
             "demo": match self.demo {
                 DemoImport::ThisRun => "booked",
                 DemoImport::EarlierRun => "booked_before",

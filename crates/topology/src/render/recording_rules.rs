@@ -58,7 +58,8 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 18] = [
+pub const WRITE_OPERATIONS: [&str; 19] = [
+    "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
     "POST /v1/transfers/cancel",
@@ -80,7 +81,10 @@ pub const WRITE_OPERATIONS: [&str; 18] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 27] = [
+pub const READ_OPERATIONS: [&str; 30] = [
+    "GET /v1/payment-mapping",
+    "GET /v1/payment-files",
+    "GET /v1/payment-files/{id}",
     "POST /v1/accounts/lookup",
     "POST /v1/accounts/query",
     "GET /v1/accounts/{id}",
@@ -110,8 +114,12 @@ pub const READ_OPERATIONS: [&str; 27] = [
     "TrialBalance",
 ];
 
-/// Operations outside the SLOs: health checks and metrics, the endless feed, and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 8] = [
+/// Operations outside the SLOs: statements and payment files, whose duration depends on their size, health
+/// checks and metrics, the endless feed, and unknown paths.
+const EXCLUDED_OPERATIONS: [&str; 11] = [
+    "GET /v1/accounts/{id}/statement",
+    "POST /v1/payment-files/plan",
+    "POST /v1/payment-files",
     "GET /readyz",
     "GET /healthz",
     "GET /healthz/deep",

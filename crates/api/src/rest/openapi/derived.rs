@@ -8,7 +8,7 @@ use crate::rest::values::{
     self, AccountName, Id, Metadata, MinorUnits, RawObject, ShortText, Timestamp, Uint64,
 };
 use crate::rest::views::{Decimal, SignedDecimal};
-use crate::rest::{accounts, transfers};
+use crate::rest::{accounts, payment_files, transfers};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -36,12 +36,14 @@ pub(super) fn all() -> Map<String, Value> {
         login_requests::BeginPasskeyLogin, login_requests::LoginWithPasskey,
         login_requests::CreateOwnPasskey, login_requests::RedeemTicket, issuers::SetIssuer,
         accounts::DescribeAccount, accounts::DescribeAccounts, accounts::SearchAccounts,
-        transfers::CreateRefund, transfers::CreateReversal,
+        payment_files::SetPaymentMapping, transfers::CreateRefund, transfers::CreateReversal,
     );
     all.extend(schemas!(settings.for_serialize();
         access::ActorList, access::KeyList, access::GivenKey, access::GivenInvitation, access::AccessChanged,
         access::PoliciesInForce, access::Me, login::GivenSession, login::BegunFactor, issuers::IssuerList,
         passkeys::PasskeyList, passkeys::PasskeyQuestion,
+        payment_files::PaymentMapping, payment_files::views::PaymentFileOutcome,
+        payment_files::views::ReceiptList, payment_files::views::ReceiptPage,
         accounts::AccountsDescribed, accounts::BalanceSeries, transfers::Booking, transfers::Preview,
         transfers::HoldStatus, transfers::RefundStatus,
     ));

@@ -668,6 +668,44 @@ impl Transcript<'_> {
         }
     }
 
+    /// Statements and receipts contain dates and random ids, so only their sizes are compared.
+    async fn record_files(&mut self) {
+        let (bank, mapping) = (self.bank, json!({ "mapping": payments::demo::MAPPING_TOML }));
+        for id in [1, HIDDEN_PAYEE_ID] {
+            let file = bank
+                .get(self.key, &format!("/v1/accounts/{id}/statement?format=csv"))
+                .await;
+            self.record(
+                "getStatement",
+                &format!("{} {}", file.status, file.text().lines().count()),
+            );
+        }
+        let path = "/v1/payment-mapping";
+        bank.put(&bank.root_key, path, mapping.clone()).await.ok();
+        self.record_rest("setPaymentMapping", "PUT", path, mapping).await;
+        self.record_rest("getPaymentMapping", "GET", path, Value::Null)
+            .await;
+        self.record_rest("listPaymentFiles", "GET", "/v1/payment-files", Value::Null)
+            .await;
+        self.record_rest("getPaymentFile", "GET", "/v1/payment-files/1", Value::Null)
+            .await;
+        let bearer = format!("Bearer {}", self.key);
+        let headers = [("content-type", "text/csv"), ("authorization", bearer.as_str())];
+        for (operation, path) in [
+            ("planPaymentFile", "/v1/payment-files/plan"),
+            ("uploadPaymentFile", "/v1/payment-files"),
+        ] {
+            let response = bank
+                .server
+                .send("POST", path, &headers, payments::demo::RENTS_CSV)
+                .await;
+            self.record(
+                operation,
+                &format!("{} {}", response.status, response.json()["counts"]),
+            );
+        }
+    }
+
     /// Calls every operation that does not access ledger data, using its example from the OpenAPI
     /// specification.
     async fn record_other_operations(&mut self, specification: &Value) {
@@ -735,6 +773,7 @@ async fn hidden_data_changes_no_response() {
             transcript.record_single_operations().await;
             transcript.record_reads().await;
             transcript.record_feed().await;
+            transcript.record_files().await;
             transcript.record_other_operations(&specification).await;
             (transcript.lines, mask_times_and_heights(all_transfers.text()))
         };

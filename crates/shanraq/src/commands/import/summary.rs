@@ -2,7 +2,9 @@
 
 use super::listing::Listing;
 use anyhow::{Error, Result};
-use payments::{ImportReport, Issue, OpeningReport, Outcome, PaymentReport, PaymentsError, SuspicionKind};
+use payments::{
+    ImportReport, InitialLabel, Issue, OpeningReport, Outcome, PaymentReport, PaymentsError, SuspicionKind,
+};
 use serde_json::{Value, json};
 use service::causes::format_chain;
 use std::collections::BTreeMap;
@@ -30,6 +32,8 @@ pub struct Summary {
     refusals_by_reason: BTreeMap<&'static str, RefusalGroup>,
     /// Every refused opening balance. Refused payments are listed in the status report instead.
     opening_refusals: Option<Vec<OpeningRefusal>>,
+    /// The account names in a file of opening balances.
+    pub(super) labels: Vec<InitialLabel>,
     pub(super) notes: Vec<String>,
     pub(super) report_path: Option<PathBuf>,
     /// Why the file could not be imported completely.
@@ -68,6 +72,7 @@ impl Summary {
             listing: None,
             refusals_by_reason: BTreeMap::new(),
             opening_refusals: None,
+            labels: Vec::new(),
             notes: Vec::new(),
             report_path: None,
             error: None,
@@ -96,9 +101,11 @@ impl Summary {
             .any(|error| matches!(error, PaymentsError::Port(_) | PaymentsError::InvalidResponse(_)))
     }
 
-    pub(super) fn from_opening(name: &str, reports: &[OpeningReport], notes: Vec<String>) -> Self {
+    /// Summarizes a file of opening balances.
+    pub fn from_opening(name: &str, reports: &[OpeningReport], notes: Vec<String>) -> Self {
         let mut summary = Self {
             opening_refusals: Some(reports.iter().flat_map(opening_refusals).collect()),
+            labels: reports.iter().filter_map(|report| report.label.clone()).collect(),
             notes,
             ..Self::new(name)
         };

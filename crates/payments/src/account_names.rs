@@ -1,112 +1,30 @@
-//! Resolves an account name. A name can be interpreted in several ways, and a currency is required only if
-//! several accounts match.
+//! The names by which people refer to accounts. A name can be interpreted in several ways.
 
-use anyhow::{Context, Result, bail};
+use crate::{AccountKind, AccountRef, Mapping, account_id};
 use ledger::AccountId;
-use payments::{AccountKind, AccountRef, Mapping, account_id};
-use remote::grpc::GrpcClient;
 use std::collections::BTreeSet;
-use wire::convert;
-use wire::v1 as proto;
-
-/// An account with its ledger and external identification.
-pub struct ResolvedAccount {
-    /// The account's id in the ledger.
-    pub id: AccountId,
-    /// `None` if the account is known only by its id.
-    pub identification: Option<AccountRef>,
-    /// Empty if the ledger has not been described.
-    pub ledger: proto::LedgerDescription,
-}
 
 /// One interpretation of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Interpretation {
-    kind: AccountKind,
-    account: AccountRef,
+pub struct Interpretation {
+    pub kind: AccountKind,
+    pub account: AccountRef,
     /// The identification shown on the statement.
-    display_ref: AccountRef,
+    pub display_ref: AccountRef,
 }
 
-/// Looks up an account. A number is tried as a ledger id first.
-pub fn find(
-    remote: &mut GrpcClient,
-    name: &str,
-    currency: Option<&str>,
-    mapping: Option<&Mapping>,
-) -> Result<ResolvedAccount> {
-    let name = name.trim();
-    let ledgers = remote.call(proto::ListLedgersRequest {}, async |client, request| {
-        client.list_ledgers(request).await
-    })?;
-    let ledgers = ledgers.ledgers;
-    let ledger_of = |number: u32| {
-        let known = ledgers.iter().find(|ledger| ledger.ledger == number);
-        known.cloned().unwrap_or_default()
-    };
-    let mut account_currencies = BTreeSet::new();
-    if let Some(id) = parse_account_id(name)
-        && let Some((id, ledger)) = lookup(remote, &[id])?.into_iter().next()
-    {
-        let ledger = ledger_of(ledger);
-        if ledger.currency.is_empty() || currency.is_none_or(|currency| currency == ledger.currency) {
-            return Ok(ResolvedAccount {
-                id,
-                identification: identification_of(remote, id, &ledger.currency)?,
-                ledger,
-            });
-        }
-        account_currencies.insert(ledger.currency);
-    }
-    // The ledger may have no description, so the given currency is always tried.
-    let known_currencies = ledgers.iter().map(|ledger| ledger.currency.as_str());
-    let currencies: BTreeSet<&str> = known_currencies.chain(currency).collect();
-    for candidate in interpretations(name, mapping) {
-        let id_in = |currency: &str| account_id(candidate.kind, &candidate.account, currency);
-        let ids: Vec<AccountId> = currencies.iter().map(|currency| id_in(currency)).collect();
-        let mut found = lookup(remote, &ids)?;
-        account_currencies.extend(found.iter().map(|(_, ledger)| ledger_of(*ledger).currency));
-        if let Some(currency) = currency {
-            found.retain(|(id, _)| *id == id_in(currency));
-        }
-        if let [(id, ledger)] = found[..] {
-            return Ok(ResolvedAccount {
-                id,
-                identification: Some(candidate.display_ref),
-                ledger: ledger_of(ledger),
-            });
-        }
-        if !found.is_empty() {
-            break;
-        }
-    }
-    if account_currencies.is_empty() {
-        bail!("{}", not_found_message(name, &currencies));
-    }
-    let account_currencies: Vec<String> = account_currencies.into_iter().collect();
-    bail!(
-        "--currency: {name} is held in {}; specify one of them",
-        account_currencies.join(", ")
-    )
-}
-
-/// The IBAN or number under which an import opened the account. Metadata is trusted only if the id derives
+/// The IBAN or number under which an import opened the account. Its metadata is trusted only if the id derives
 /// from it.
-fn identification_of(remote: &mut GrpcClient, id: AccountId, currency: &str) -> Result<Option<AccountRef>> {
-    let request = proto::LookupRequest {
-        ids: vec![id.0.into()],
-    };
-    let page = remote.call(request, async |client, request| {
-        client.lookup_accounts(request).await
-    })?;
-    let metadata_ref = page.accounts.first().and_then(|account| {
-        let metadata: serde_json::Value = serde_json::from_str(&account.metadata_json).ok()?;
-        AccountRef::parse(metadata["account"].as_str()?).ok()
-    });
-    Ok(metadata_ref.filter(|account| account_id(AccountKind::Own, account, currency) == id))
+#[must_use]
+pub fn identification(id: AccountId, currency: &str, metadata: &[u8]) -> Option<AccountRef> {
+    let metadata: serde_json::Value = serde_json::from_slice(metadata).ok()?;
+    let account = AccountRef::parse(metadata["account"].as_str()?).ok()?;
+    (account_id(AccountKind::Own, &account, currency) == id).then_some(account)
 }
 
-fn not_found_message(name: &str, currencies: &BTreeSet<&str>) -> String {
+/// Explains why no account has this name in any of these currencies.
+#[must_use]
+pub fn not_found_message(name: &str, currencies: &BTreeSet<&str>) -> String {
     let currencies: Vec<&str> = currencies
         .iter()
         .copied()
@@ -128,13 +46,15 @@ fn not_found_message(name: &str, currencies: &BTreeSet<&str>) -> String {
 }
 
 /// Accepts digits only, because a name with a leading plus may be a phone number.
-fn parse_account_id(name: &str) -> Option<AccountId> {
+#[must_use]
+pub fn parse_account_id(name: &str) -> Option<AccountId> {
     let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
     name.parse().ok().filter(|_| is_number).map(AccountId)
 }
 
 /// Returns the interpretations of a name, most likely first.
-fn interpretations(name: &str, mapping: Option<&Mapping>) -> Vec<Interpretation> {
+#[must_use]
+pub fn interpretations(name: &str, mapping: Option<&Mapping>) -> Vec<Interpretation> {
     // Skip validation, because stored identifications may predate the current rules.
     let other_ref = |scheme: &str, id: &str| AccountRef::Other {
         scheme: scheme.to_owned(),
@@ -176,24 +96,6 @@ fn opening_name(mapping: &Mapping) -> Option<String> {
     let account = mapping.opening_account(mapping.currencies().next()?);
     let metadata: serde_json::Value = serde_json::from_str(account.definition.metadata.as_deref()?).ok()?;
     metadata["opening"].as_str().map(str::to_owned)
-}
-
-/// Returns the accounts that exist, with their ledgers.
-fn lookup(remote: &mut GrpcClient, ids: &[AccountId]) -> Result<Vec<(AccountId, u32)>> {
-    if ids.is_empty() {
-        return Ok(Vec::new());
-    }
-    let request = proto::LookupRequest {
-        ids: ids.iter().map(|id| id.0.into()).collect(),
-    };
-    let page = remote.call(request, async |client, request| {
-        client.lookup_accounts(request).await
-    })?;
-    let accounts = page.accounts.iter().map(|account| {
-        let account = convert::account_from_wire(account).context("the node returned an invalid account")?;
-        Ok((account.id, account.ledger.0))
-    });
-    accounts.collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,49 @@
+//! Runs long, blocking work below commit priority, a few jobs at a time.
+
+use crate::error::ApiError;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+const RUNNING_MAX: usize = 2;
+/// Includes the running jobs. It bounds the memory that waiting files occupy.
+const ADMITTED_MAX: usize = 16;
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The queue of one kind of job. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Workers {
+    admitted: Arc<Semaphore>,
+    running: Arc<Semaphore>,
+}
+
+impl Default for Workers {
+    fn default() -> Self {
+        Self {
+            admitted: Arc::new(Semaphore::new(ADMITTED_MAX)),
+            running: Arc::new(Semaphore::new(RUNNING_MAX)),
+        }
+    }
+}
+
+impl Workers {
+    /// Waits for a free worker until `deadline`, and runs the job on it. A job that has started runs to its
+    /// end, even if the client disconnects.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        job: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let admitted = self.admitted.clone().try_acquire_owned();
+        let admitted = admitted.map_err(|_| ApiError::Overloaded {
+            retry_after: RETRY_AFTER,
+        })?;
+        let running = tokio::time::timeout_at(deadline.into(), self.running.clone().acquire_owned()).await;
+        let running = running.map_err(|_| ApiError::DeadlineExceeded)?;
+        let result = node::run_query(move || {
+            let _permits = (admitted, running);
+            Ok(job())
+        });
+        result.await.map_err(|_| ApiError::ResponseLost)?
+    }
+}

@@ -1,0 +1,109 @@
+//! A ledger wrapper that creates accounts and transfers in the past.
+
+use crate::PortError;
+use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use ledger::{
+    Account, AccountFlags, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription,
+    TimestampNs, TransferFlags, TransferId, TransferReply,
+};
+
+/// Gives new events the `imported` flag and consecutive past timestamps. The ledger accepts them only if it
+/// holds nothing newer.
+pub struct Backdating<'p> {
+    ledger: &'p mut dyn LedgerPort,
+    last_timestamp: TimestampNs,
+}
+
+impl<'p> Backdating<'p> {
+    /// The first event is created just after `start`.
+    pub fn new(ledger: &'p mut dyn LedgerPort, start: TimestampNs) -> Self {
+        Self {
+            ledger,
+            last_timestamp: start,
+        }
+    }
+
+    fn next_timestamp(&mut self) -> TimestampNs {
+        self.last_timestamp.0 += 1;
+        self.last_timestamp
+    }
+}
+
+impl LedgerPort for Backdating<'_> {
+    fn create_accounts(&mut self, accounts: &[NewAccount]) -> Result<Vec<AccountReply>, PortError> {
+        let mut accounts = accounts.to_vec();
+        for NewAccount { account, .. } in &mut accounts {
+            account.flags |= AccountFlags::IMPORTED;
+            account.timestamp = self.next_timestamp();
+        }
+        self.ledger.create_accounts(&accounts)
+    }
+
+    fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
+        let mut transfers = transfers.to_vec();
+        for NewTransfer { transfer, .. } in &mut transfers {
+            transfer.flags |= TransferFlags::IMPORTED;
+            transfer.timestamp = self.next_timestamp();
+        }
+        self.ledger.create_transfers(&transfers)
+    }
+
+    fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {
+        self.ledger.lookup_accounts(ids)
+    }
+
+    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
+        self.ledger.accounts_with_code(code, limit)
+    }
+
+    fn lookup_transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {
+        self.ledger.lookup_transfers(ids)
+    }
+
+    fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
+        self.ledger.transfer_states(ids)
+    }
+
+    fn visit_history(
+        &mut self,
+        query: &HistoryQuery,
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.ledger.visit_history(query, visit)
+    }
+
+    fn visit_scheduled(
+        &mut self,
+        account: Option<AccountId>,
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.ledger.visit_scheduled(account, visit)
+    }
+
+    fn latest_transfers(
+        &mut self,
+        account: AccountId,
+        limit: usize,
+    ) -> Result<Vec<StoredTransfer>, PortError> {
+        self.ledger.latest_transfers(account, limit)
+    }
+
+    fn lock(&mut self, keys: &[u16]) -> Result<(), PortError> {
+        self.ledger.lock(keys)
+    }
+
+    fn unlock(&mut self) {
+        self.ledger.unlock();
+    }
+
+    fn ledger_descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
+        self.ledger.ledger_descriptions()
+    }
+
+    fn describe_ledger(
+        &mut self,
+        description: &LedgerDescription,
+    ) -> Result<DescribeLedgerResult, PortError> {
+        self.ledger.describe_ledger(description)
+    }
+}

@@ -1,0 +1,108 @@
+//! Payment files that a node imports itself: the stored mapping, plans, uploads and receipts.
+
+use crate::admin_client::{AdminClient, encode_path_segment};
+use crate::grpc::RemoteArgs;
+use anyhow::{Context, Result, ensure};
+use payments::{Mapping, UPLOAD_BYTES_MAX};
+use serde_json::{Value, json};
+use std::io::Read as _;
+use std::path::Path;
+
+const MAPPING_PATH: &str = "/v1/payment-mapping";
+const FILES_PATH: &str = "/v1/payment-files";
+
+/// A client whose results are the node's JSON objects.
+pub struct PaymentFilesClient {
+    client: AdminClient,
+}
+
+/// How the node imports a file.
+pub struct UploadOptions<'a> {
+    /// `refuse`, `wait`, `schedule` or `book`.
+    pub later: &'a str,
+    /// The suspected duplicates to pay, as `NUMBERS@CODE`.
+    pub confirm: Option<&'a str>,
+    /// Whether the response includes the pain.002 report.
+    pub with_status_report: bool,
+}
+
+impl PaymentFilesClient {
+    /// Creates an authenticated client. Does not connect yet.
+    pub fn new(remote: &RemoteArgs) -> Result<Self> {
+        AdminClient::new(remote).map(|client| Self { client })
+    }
+
+    /// The stored mapping.
+    pub fn mapping(&self) -> Result<Value> {
+        self.client.get(MAPPING_PATH)
+    }
+
+    /// Replaces the stored mapping with a file.
+    pub fn set_mapping(&self, path: &Path) -> Result<Value> {
+        let text =
+            toml_file::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        // The node validates it too, but cannot name the file in its error.
+        Mapping::parse(&text, &path.display().to_string())?;
+        self.client.put(MAPPING_PATH, &json!({ "mapping": text }))
+    }
+
+    /// What an upload of the file would do.
+    pub fn plan(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Value> {
+        self.client.post_file(
+            &format!("{FILES_PATH}/plan?{}", options.to_query()),
+            &read_file(path)?,
+        )
+    }
+
+    /// Imports the file.
+    pub fn upload(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Value> {
+        let target = format!(
+            "{FILES_PATH}?{}&status_report={}",
+            options.to_query(),
+            options.with_status_report
+        );
+        self.client.post_file(&target, &read_file(path)?)
+    }
+
+    /// The latest receipts, newest first.
+    pub fn receipts(&self, limit: u32) -> Result<Value> {
+        Ok(self.client.get(&format!("{FILES_PATH}?limit={limit}"))?["receipts"].take())
+    }
+
+    /// A receipt with all of its payments.
+    pub fn receipt(&self, id: u128) -> Result<Value> {
+        let (mut payments, mut query) = (Vec::new(), String::new());
+        loop {
+            let mut page = self.client.get(&format!("{FILES_PATH}/{id}?limit=1000{query}"))?;
+            payments.append(
+                page["payments"]
+                    .as_array_mut()
+                    .context("the response has no list of payments")?,
+            );
+            match page["next_page"].as_str() {
+                Some(token) => query = format!("&page={token}"),
+                None => return Ok(json!({ "receipt": page["receipt"], "payments": payments })),
+            }
+        }
+    }
+}
+
+impl UploadOptions<'_> {
+    fn to_query(&self) -> String {
+        let confirm = encode_path_segment(self.confirm.unwrap_or_default());
+        format!("later={}&confirm={confirm}", self.later)
+    }
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(UPLOAD_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        bytes.len() <= UPLOAD_BYTES_MAX,
+        "{} is larger than the {UPLOAD_BYTES_MAX} bytes that a node accepts; use `shanraq import`",
+        path.display()
+    );
+    Ok(bytes)
+}

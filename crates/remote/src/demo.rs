@@ -53,7 +53,10 @@ impl DemoBank {
     pub fn finish(&self, mapping: &Mapping, ledger: &mut dyn LedgerPort) -> Result<()> {
         book(ledger, &self.activity.outstanding)?;
         let [id, purchase] = self.activity.refund;
-        let refund = self.books.refund(id.0, Refund::Transfer(purchase.0))?;
+        let metadata = r#"{"remittance":"Returned purchase"}"#;
+        let refund = self
+            .books
+            .refund(id.0, Refund::Transfer(purchase.0), Some(metadata))?;
         refund.map_err(|problem| anyhow!("the demo's refund was refused: {}", problem["detail"]))?;
         self.books
             .set_initial_labels(&demo::labels(mapping, &self.openings))?;

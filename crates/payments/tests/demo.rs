@@ -102,3 +102,28 @@ fn a_mapping_is_read_as_windows_editors_save_it() {
         );
     }
 }
+
+#[test]
+fn only_accepted_opening_balances_name_their_accounts() {
+    let file = "account,currency,amount,name\n\
+        kz16 9980 0000 0000 0000,EUR,1.00,Aigerim\n\
+        KZ169980000000000000,EUR,2.00,Repeated\n\
+        KZ869980000000000001,EUR,1.00,\n\
+        clearing:TOKYO,JPY,0,Tokyo\n";
+    let reports = payments::import_opening_balances(
+        file.as_bytes(),
+        &demo_mapping(),
+        &mut MemoryLedger::default(),
+        &mut no_progress(),
+        &mut Vec::new(),
+    )
+    .expect("the file parses");
+    let labels = reports.iter().filter_map(|report| report.label.as_ref());
+    let labels: Vec<_> = labels
+        .map(|label| (label.name.as_str(), label.alias.as_deref()))
+        .collect();
+    assert_eq!(
+        labels,
+        [("Aigerim", Some("KZ169980000000000000")), ("Tokyo", None)]
+    );
+}

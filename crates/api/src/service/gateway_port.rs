@@ -22,6 +22,7 @@ use payments::{
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
 /// Transfers are read this many at a time, which bounds memory.
 const PAGE_TRANSFERS: u32 = 2_000;
@@ -54,7 +55,22 @@ struct HeldLocks {
     holder: u128,
     /// A plan holds no keys. It still renews, so that its lookups are not mistaken for enumeration.
     has_keys: bool,
-    renewed_at: Instant,
+    /// Renews the locks on the server's runtime, because a busy machine may starve the worker thread.
+    renewal: JoinHandle<()>,
+}
+
+impl Drop for HeldLocks {
+    fn drop(&mut self) {
+        self.renewal.abort();
+    }
+}
+
+/// A failure needs no handling here: if the locks are lost, the next write is rejected.
+async fn renew_locks(step: Step, holder: u128) {
+    while Instant::now() < step.deadline {
+        tokio::time::sleep(LOCK_RENEWAL_INTERVAL).await;
+        let _ = step.gateway.renew_import_locks(step.request(), holder).await;
+    }
 }
 
 /// The ledger as the caller of one request sees it.
@@ -136,7 +152,6 @@ impl GatewayPort {
         F: Future<Output = Result<T, AuthError>> + Send + 'static,
     {
         loop {
-            self.renew_locks_if_due();
             let result = if *self.state.stopping.borrow() {
                 Err(ApiError::Unavailable {
                     retry_after: Duration::from_secs(1),
@@ -162,22 +177,6 @@ impl GatewayPort {
         };
         self.last_error = Some(error);
         port_error
-    }
-
-    /// A failure needs no handling here: if the locks are lost, the next write is rejected.
-    fn renew_locks_if_due(&mut self) {
-        let Some(locks) = self
-            .locks
-            .as_mut()
-            .filter(|it| it.renewed_at.elapsed() >= LOCK_RENEWAL_INTERVAL)
-        else {
-            return;
-        };
-        locks.renewed_at = Instant::now();
-        let holder = locks.holder;
-        let _ = self.call_regardless("lockImports", |step| async move {
-            step.gateway.renew_import_locks(step.request(), holder).await
-        });
     }
 
     /// One page of transfers, and the query for the next. An account that is missing or hidden has none.
@@ -407,13 +406,15 @@ impl LedgerPort for GatewayPort {
         self.locks = Some(HeldLocks {
             holder,
             has_keys,
-            renewed_at: Instant::now(),
+            renewal: self
+                .runtime
+                .spawn(renew_locks(self.step("lockImports", self.call.deadline), holder)),
         });
         Ok(())
     }
 
     fn unlock(&mut self) {
-        if let Some(HeldLocks { holder, .. }) = self.locks.take() {
+        if let Some(holder) = self.locks.take().map(|locks| locks.holder) {
             let _ = self.call_regardless("lockImports", |step| async move {
                 let request = LockRequest {
                     holder,

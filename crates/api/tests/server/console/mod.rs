@@ -5,4 +5,5 @@ mod crawl;
 mod failures;
 mod flows;
 mod forms;
+mod payment_files;
 mod support;

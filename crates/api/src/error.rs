@@ -157,6 +157,12 @@ pub enum ApiError {
          See `shanraq cluster activate`"
     )]
     RulesNotActive,
+    /// A restore drill cannot start.
+    #[error("{0}; no drill was started")]
+    DrillRefused(&'static str),
+    /// The history of the live settings cannot be read from etcd.
+    #[error("the settings cannot be read from etcd: {0}")]
+    SettingsUnreadable(String),
     /// Deep health checks failed. The text lists the checks and the reasons.
     #[error("the node is unhealthy. {0}")]
     Unhealthy(String),
@@ -239,6 +245,9 @@ const fn problem_type(
 }
 
 impl ApiError {
+    /// The refusal of a drill by a node without an archive.
+    pub const NO_ARCHIVE: Self = Self::DrillRefused("the node's configuration has no [archive] table");
+
     pub(crate) fn invalid_field(location: ErrorLocation, detail: impl Into<String>) -> Self {
         Self::Invalid {
             location,
@@ -271,6 +280,8 @@ impl ApiError {
             Self::IdempotencyKeyReused => problem_type("API-0015", "idempotency-key-taken", "The idempotency key was used for another request", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::RulesNotActive => problem_type("API-0017", "not-in-force", "The required rules version is not active yet", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::ReadOnly => problem_type("API-0026", "read-only", "The ledger is read-only", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::DrillRefused(_) => problem_type("API-0050", "drill-refused", "The drill cannot start", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::SettingsUnreadable(_) => problem_type("API-0051", "settings-unreadable", "The settings cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unhealthy(_) => problem_type("API-0027", "unwell", "The node is unhealthy", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unauthenticated(_) => problem_type("API-0018", "unauthenticated", "Authentication required", S::UNAUTHORIZED, Code::Unauthenticated),
             Self::NotAllowed(_) | Self::Forbidden(_) => problem_type("API-0019", "not-allowed", "Permission denied", S::FORBIDDEN, Code::PermissionDenied),

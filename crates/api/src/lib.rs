@@ -22,6 +22,8 @@ pub use operations::{actions, policy_actions};
 pub use server::{Listeners, serve, serve_member, serve_router};
 pub use service::bounds::{LiveBounds, RequestBounds};
 pub use service::config::{ApiConfig, ServerTls};
+pub use service::monitoring;
+pub use service::number::Uint64;
 pub use service::settings::{SettingsStatus, SharedSettingsStatus};
 pub use service::stages::stage_names;
 pub use service::trace::{RequestLogContext, TraceId};

@@ -46,7 +46,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 80] = [
+pub(crate) static OPERATIONS: [Operation; 86] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -226,6 +226,17 @@ pub(crate) static OPERATIONS: [Operation; 80] = [
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/cluster/activate", Schema("NodeStatus"))
             .parameters(&["RulesVersion"]).error_statuses(&[400, 503, 504])),
+    Operation::new(Writer, Watch, "getActivity", "Get the writer's throughput, refusals and latency over the last hour.")
+        .rest(RestBinding::new("GET", "/v1/activity", Schema("Activity"))),
+    Operation::new(AnyNode, Watch, "getClusterMap", "List the nodes and PostgreSQL servers with their roles and state.")
+        .rest(RestBinding::new("GET", "/cluster/map", Schema("ClusterMap")).error_statuses(&[400])),
+    Operation::new(AnyNode, Watch, "getSettingsHistory", "List the versions of the live settings, newest first.")
+        .rest(RestBinding::new("GET", "/cluster/settings", Schema("SettingsHistory")).error_statuses(&[400, 503])),
+    Operation::new(Writer, Watch, "getBackups", "Get the archive's lag, the base backups and the results of restore drills.")
+        .rest(RestBinding::new("GET", "/v1/backups", Schema("Backups"))),
+    Operation::new(Writer, Operate, "startDrill", "Start a restore drill on the writer's host, unless one is running.")
+        .changes_state().audited()
+        .rest(RestBinding::new("POST", "/v1/backups/drills", Schema("Backups")).error_statuses(&[422])),
     // The writer generates the reports, so it has the newest.
     Operation::new(Writer, Watch, "reports", "List the reports on writer changes, newest first.")
         .rest(RestBinding::new("GET", "/cluster/reports", Schema("ReportList")).error_statuses(&[400, 404, 503])),
@@ -270,6 +281,9 @@ pub(crate) static OPERATIONS: [Operation; 80] = [
         .open_to(SpecialCredential::RecoveredKey).changes_state().audited()
         .rest(RestBinding::new("PUT", "/v1/access/policies", Schema("AccessChanged"))
             .request_body("SetPolicies").error_statuses(&[422])),
+    Operation::new(Reader, ReadAccess, "explainPolicy", "Show whether a user may make a request, and which policies decide it. A draft can replace the active policies.")
+        .rest(RestBinding::new("POST", "/v1/access/policies/explain", Schema("PolicyExplanation"))
+            .request_body("ExplainPolicy")),
     Operation::new(Writer, ManageAccess, "inviteActor", "Create an invitation code with which a user sets a first password or resets a lost one.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/access/actors/{name}/invitation", Schema("GivenInvitation"))

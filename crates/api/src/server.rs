@@ -203,6 +203,7 @@ async fn run(
         )),
         config: Arc::new(config),
         metrics: Arc::new(Metrics::new()),
+        activity: Arc::default(),
         health_cache: Arc::default(),
         import_workers: Workers::default(),
         statement_workers: Workers::default(),
@@ -213,6 +214,7 @@ async fn run(
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(&state);
     tokio::spawn(state.gateway.update_search_index());
+    tokio::spawn(state.record_activity());
     let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
     let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
     let result = tokio::select! {

@@ -112,6 +112,12 @@ impl Gateway {
         self.node.encrypted_feed(from_height)
     }
 
+    /// The numbers of transfers that this process has accepted and refused.
+    #[must_use]
+    pub fn transfer_counts(&self) -> (u64, u64) {
+        self.node.transfer_counts()
+    }
+
     pub fn write_node_metrics(&self, exposition: &mut Exposition) {
         self.node.write_metrics(exposition);
     }

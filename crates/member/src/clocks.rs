@@ -5,9 +5,9 @@
 //! begins, even when there is no writer. Samples are anchored to the local monotonic clock, so they stay
 //! valid when a peer stops responding.
 
-use crate::MemberError;
 use crate::peer_client::{connect_lazily, new_event_loop};
 use crate::reports::ReportStore;
+use crate::{MemberError, MemberStatus};
 use connect::grpc::Channel;
 use election::{BootTime, Elector, LiveMember};
 use futures::future::join_all;
@@ -39,6 +39,8 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum age of a peer's report on its ability to write or its read rate. Peers are polled twice a
 /// second.
 const RECENT_MAX_AGE: Duration = Duration::from_secs(2);
+/// A member that has not answered for this long is reported as unreachable. One round of polling can take 2.5 s.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 const RECHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A peer's round-trip time is the minimum of this many samples, because a busy host is occasionally late.
 const ROUND_TRIP_SAMPLES: usize = 8;
@@ -72,6 +74,8 @@ struct PeerState {
     round_trips: BTreeMap<String, VecDeque<u64>>,
     /// Each member's height, and when it was reported.
     heights: BTreeMap<String, (Height, BootTime)>,
+    /// The same for read-only members.
+    reader_heights: BTreeMap<String, (Height, BootTime)>,
     /// When each member last reported that it could write.
     writable_reported_at: BTreeMap<String, BootTime>,
     /// Each member's reads per second, including read-only members.
@@ -211,6 +215,8 @@ impl ClockMonitor {
                         .insert(name.to_owned(), (read_rate, BootTime::now()));
                 }
                 if !is_voter {
+                    let height = (Height(reply.height), BootTime::now());
+                    self.lock().reader_heights.insert(name.to_owned(), height);
                     return;
                 }
                 self.record_reply(name, &reply, sent_at, BootTime::now());
@@ -365,6 +371,28 @@ impl ClockMonitor {
             ClockRejection::Unknown
         })?;
         Ok(ClockSample::new(view.clock.0, sent_at, BootTime::now()))
+    }
+
+    /// All members that can write, and the read-only ones that answer, ordered by name.
+    pub(crate) fn members(&self) -> Vec<MemberStatus> {
+        let own_height = self.node.status().height;
+        let (now, peers) = (BootTime::now(), self.lock());
+        let status = |name: &String, reported: Option<(Height, BootTime)>, is_reader| MemberStatus {
+            name: name.clone(),
+            is_reader,
+            is_reachable: reported
+                .is_some_and(|(_, at)| Duration::from_nanos(now.0.saturating_sub(at.0)) <= UNREACHABLE_AFTER),
+            height: reported.map(|(height, _)| height),
+        };
+        let voters = peers.names.iter().map(|name| match *name == self.name {
+            true => status(name, Some((own_height, now)), false),
+            false => status(name, peers.heights.get(name).copied(), false),
+        });
+        let readers = peers.reader_heights.iter();
+        let readers = readers.map(|(name, reported)| status(name, Some(*reported), true));
+        let mut members: Vec<_> = voters.chain(readers.filter(|it| it.is_reachable)).collect();
+        members.sort_by(|left, right| left.name.cmp(&right.name));
+        members
     }
 
     /// Whether another member has recently reported that it could write.

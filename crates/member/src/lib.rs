@@ -19,4 +19,4 @@ mod reporter;
 mod reports;
 
 pub use error::MemberError;
-pub use member::{Member, MemberExit, MemberOptions, open_reader};
+pub use member::{Member, MemberExit, MemberOptions, MemberStatus, open_reader};

@@ -74,6 +74,18 @@ pub struct Member {
     exit_receiver: watch::Receiver<Option<Arc<MemberExit>>>,
 }
 
+/// What one member knows of another, or of itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    pub name: String,
+    /// Whether it is another member that never becomes the writer.
+    pub is_reader: bool,
+    /// Whether it has answered in the last few seconds.
+    pub is_reachable: bool,
+    /// The last height that it reported.
+    pub height: Option<Height>,
+}
+
 /// This member's view of the current writer.
 #[derive(Clone)]
 pub(crate) struct LeaderInfo {
@@ -213,6 +225,12 @@ impl Member {
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.node
+    }
+
+    /// All members that can write, and the read-only ones that answer, ordered by name.
+    #[must_use]
+    pub fn members(&self) -> Vec<MemberStatus> {
+        self.clocks.members()
     }
 
     /// Each other member's minimum round-trip time over the last few polls.

@@ -47,6 +47,12 @@ impl<const BOUNDS: usize> DurationHistogram<BOUNDS> {
         self.sum_ns.fetch_add(ns, Ordering::Relaxed);
     }
 
+    /// The count of each bucket, followed by the count of durations above the last bound.
+    pub fn counts(&self) -> impl Iterator<Item = u64> {
+        let buckets = self.buckets.iter().chain([&self.overflow]);
+        buckets.map(|bucket| bucket.load(Ordering::Relaxed))
+    }
+
     fn bucket_index(&self, ns: u64) -> usize {
         self.bounds_us.partition_point(|bound| *bound < ns / 1_000)
     }

@@ -84,6 +84,22 @@ impl Metrics {
         }
     }
 
+    /// The numbers of accepted and of refused transfers. A repeat of an accepted transfer is neither.
+    pub fn transfer_counts(&self) -> (u64, u64) {
+        let (mut accepted, mut refused) = (0, 0);
+        for (result, counter) in CreateTransferResult::ALL
+            .iter()
+            .zip(&self.transfers_by_result[1..])
+        {
+            match result {
+                CreateTransferResult::Created => accepted += counter.load(Ordering::Relaxed),
+                CreateTransferResult::Exists => {}
+                _ => refused += counter.load(Ordering::Relaxed),
+            }
+        }
+        (accepted, refused)
+    }
+
     /// Counts the expirations and new accounts in an outcome of a durable block.
     pub fn count_outcome(&self, outcome: &Outcome) {
         if !outcome.expired.is_empty() {

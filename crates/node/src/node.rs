@@ -496,6 +496,12 @@ impl Node {
         self.inner.shared.inbox.is_stopping()
     }
 
+    /// The numbers of transfers that this process has accepted and refused.
+    #[must_use]
+    pub fn transfer_counts(&self) -> (u64, u64) {
+        self.inner.shared.metrics.transfer_counts()
+    }
+
     /// Writes all metrics.
     pub fn write_metrics(&self, exposition: &mut metrics::Exposition) {
         crate::metrics::write_metrics(&self.inner.shared, exposition);

@@ -2,7 +2,7 @@
 //! order.
 
 use crate::config::Config;
-use crate::{cluster, first_administrator, journal, runtime_settings};
+use crate::{cluster, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
 use api::{ApiConfig, Listeners};
 use backup::archiving::{Archiving, require_own_archive};
@@ -90,8 +90,9 @@ impl Server {
             }
         };
         first_administrator::create(config, &node)?;
-        let mut settings_follower = None;
+        let (mut settings_follower, mut monitored) = (None, monitoring::Components::default());
         if let (Some(cluster), Some(member)) = (&config.cluster, &member) {
+            monitored.cluster = Some(monitoring::Cluster::new(config, cluster, member));
             api_config
                 .collectors
                 .push(Arc::new(cluster::start_sentinel(cluster, member)?));
@@ -107,12 +108,15 @@ impl Server {
         if let Some(backup) = &backup {
             let members = member.clone().map(|member| member as Arc<dyn ClusterView>);
             let started = Archiving::start(backup, &node, members, &mut tasks)?;
-            api_config.collectors.push(archiving.insert(started).collector());
-            if let Some(drills) = DrillScheduler::new(backup, &node) {
-                api_config.collectors.push(drills.collector());
-                tasks.spawn(drills)?;
-            }
+            let drills = DrillScheduler::new(backup, &node);
+            api_config
+                .collectors
+                .extend([started.collector(), drills.collector()]);
+            monitored.backup = Some((started.clone(), drills.control()));
+            archiving = Some(started);
+            tasks.spawn(drills)?;
         }
+        api_config.monitoring = Arc::new(monitored);
         api_config.collectors.push(tasks.collector());
         Ok(Self {
             runtime: build_runtime()?,

@@ -8,6 +8,7 @@ mod body;
 mod deserializer;
 pub(crate) mod handlers;
 pub(crate) mod login;
+mod monitoring;
 pub(crate) mod openapi;
 mod params;
 mod payment_files;

@@ -1,7 +1,7 @@
 //! Binds each REST operation to its handler. The method and path come from the operation table.
 
 use super::login::{issuers, page, passkeys, sign_on};
-use super::{access, accounts, handlers, login, payment_files, schedule, statements, transfers};
+use super::{access, accounts, handlers, login, monitoring, payment_files, schedule, statements, transfers};
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
 use axum::http::Method;
@@ -59,6 +59,11 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "activateRules" => on(method, schedule::activate_rules),
         "reports" => on(method, handlers::list_reports),
         "latestReport" => on(method, handlers::latest_report),
+        "getActivity" => on(method, monitoring::activity),
+        "getClusterMap" => on(method, monitoring::cluster_map),
+        "getSettingsHistory" => on(method, monitoring::settings_history),
+        "getBackups" => on(method, monitoring::backups),
+        "startDrill" => on(method, monitoring::start_drill),
         "openAccess" => on(method, access::bootstrap),
         "recoverAccess" => on(method, access::recover),
         "me" => on(method, access::me),
@@ -70,6 +75,7 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "endKey" => on(method, access::revoke_key),
         "getPolicies" => on(method, access::get_policies),
         "setPolicies" => on(method, access::set_policies),
+        "explainPolicy" => on(method, access::explain::explain_policy),
         "inviteActor" => on(method, access::invite_actor),
         "login" => on(method, login::log_in),
         "beginOwnFactor" => on(method, login::begin_factor),

@@ -5,9 +5,11 @@ use super::body::{Path, parse};
 use super::deserializer::RawJson;
 use crate::error::ApiError;
 use serde::de::{Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
+
+pub(super) use crate::service::number::Uint64;
 
 /// Declares a string type with a list of `condition => error detail` checks.
 macro_rules! checked_string {
@@ -107,16 +109,6 @@ ledger_field! {
 ledger_field! {
     /// Metadata in its stored form.
     Metadata(String), metadata
-}
-
-/// A 64-bit number. Responses have it as a decimal string; requests may also have it as an integer.
-#[derive(Deserialize)]
-pub(super) struct Uint64(pub u64);
-
-impl Serialize for Uint64 {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&self.0)
-    }
 }
 
 /// A point in time in a request, in nanoseconds since 1970.

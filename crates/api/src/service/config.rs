@@ -1,6 +1,7 @@
 //! The API server's configuration.
 
 use crate::service::bounds::LiveBounds;
+use crate::service::monitoring::{Monitoring, Standalone};
 use crate::service::settings::SharedSettingsStatus;
 use connect::Tls;
 use connect::tls::Listener;
@@ -43,6 +44,8 @@ pub struct ApiConfig {
     pub traces: Option<TraceOptions>,
     /// Additional collectors for `/metrics`.
     pub collectors: Vec<Arc<dyn Collector>>,
+    /// The source of reports on the cluster, the archive and the live settings. Default: the node has none.
+    pub monitoring: Arc<dyn Monitoring>,
     /// Whether to serve a read-only, point-in-time view that rejects all changes. Default: false.
     pub is_read_only: bool,
     /// The routes of the web console. Default: none.
@@ -76,6 +79,7 @@ impl Default for ApiConfig {
             drain_timeout: Duration::from_secs(10),
             traces: None,
             collectors: Vec::new(),
+            monitoring: Arc::new(Standalone),
             is_read_only: false,
             console: None,
         }

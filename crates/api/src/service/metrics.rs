@@ -14,10 +14,13 @@ pub(crate) enum Protocol {
 }
 
 /// Upper bounds of the latency buckets, in microseconds.
-const LATENCY_BOUNDS_US: [u64; 14] = [
+pub(crate) const LATENCY_BOUNDS_US: [u64; 14] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     5_000_000,
 ];
+
+/// The number of requests in each latency bucket, and then of those above the last bound.
+pub(crate) type LatencyCounts = [u64; LATENCY_BOUNDS_US.len() + 1];
 
 /// HTTP statuses that get their own label value. All others count as `other`.
 const HTTP_STATUSES: [&str; 17] = [
@@ -159,6 +162,20 @@ impl Metrics {
             Protocol::Grpc => &self.grpc[operation.index()].latency,
         };
         durations.set_exemplar(elapsed, trace.0);
+    }
+
+    /// The latencies of all requests that write to the ledger.
+    pub(crate) fn write_latencies(&self) -> LatencyCounts {
+        let mut totals = LatencyCounts::default();
+        for (operation, (rest, grpc)) in OPERATIONS.iter().zip(self.rest.iter().zip(&self.grpc)) {
+            if operation.changes_state && operation.is_ledger_operation() {
+                let counts = rest.latency.counts().zip(grpc.latency.counts());
+                for (total, (rest, grpc)) in totals.iter_mut().zip(counts) {
+                    *total += rest + grpc;
+                }
+            }
+        }
+        totals
     }
 
     /// Each REST series with its label (`method path` or `other`) and whether it belongs to a ledger

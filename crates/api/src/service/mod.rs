@@ -1,5 +1,6 @@
 //! What REST and gRPC share: configuration, per-request context, metrics, tracing and access to the cluster.
 
+pub(crate) mod activity;
 pub(crate) mod bounds;
 pub(crate) mod call;
 pub(crate) mod cluster;
@@ -8,6 +9,7 @@ pub(crate) mod config;
 pub(crate) mod gateway_port;
 pub(crate) mod idempotency;
 pub(crate) mod metrics;
+pub mod monitoring;
 pub(crate) mod number;
 pub(crate) mod page;
 pub(crate) mod read_balancing;

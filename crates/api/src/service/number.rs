@@ -1,4 +1,16 @@
-//! Parses decimal numbers strictly, so that each number has exactly one spelling.
+//! Writes and parses decimal numbers strictly, so that each number has exactly one spelling.
+
+use serde::{Deserialize, Serialize, Serializer};
+
+/// A 64-bit number. Responses have it as a decimal string; requests may also have it as an integer.
+#[derive(Debug, Deserialize)]
+pub struct Uint64(pub u64);
+
+impl Serialize for Uint64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
 
 /// Parses a decimal without sign, fraction, exponent or leading zeros. The error is `None` if the text does
 /// not have that form.

@@ -2,6 +2,7 @@
 //! transactions.
 
 use crate::error::{ApiError, ErrorLocation};
+use crate::service::activity::ActivityRing;
 use crate::service::call::Call;
 use crate::service::cluster::Cluster;
 use crate::service::completion::{CompletedRequest, RequestObserver, ResponseTrace};
@@ -26,6 +27,7 @@ pub(crate) struct ApiState {
     pub gateway: Arc<Gateway>,
     pub config: Arc<ApiConfig>,
     pub metrics: Arc<Metrics>,
+    pub activity: Arc<ActivityRing>,
     /// The cached result of the deep health check.
     pub health_cache: Arc<HealthCache>,
     /// Logs and traces completed requests.

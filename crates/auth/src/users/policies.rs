@@ -16,12 +16,7 @@ impl Gateway {
         text: String,
         expected_current: Option<String>,
     ) -> Result<Vec<String>, AuthError> {
-        let (actions, source) = (self.authorizer.policy_actions(), text.clone());
-        let validate = move |_: &_, _: &_, _| {
-            Policies::validate(&source, &actions)
-                .map_err(|error| AuthError::invalid_field("/policies", error.to_string()))
-        };
-        let new_policies = self.run_blocking(validate).await?;
+        let new_policies = self.validate_policies(text.clone()).await?;
         let change = Change::SetPolicies {
             instead_of: expected_current,
             text,
@@ -58,6 +53,16 @@ impl Gateway {
             );
         }
         Ok(warnings)
+    }
+
+    /// Compiles the `policies` field of a request, on a thread that may block.
+    pub(crate) async fn validate_policies(&self, text: String) -> Result<Policies, AuthError> {
+        let actions = self.authorizer.policy_actions();
+        let validate = move |_: &_, _: &_, _| {
+            Policies::validate(&text, &actions)
+                .map_err(|error| AuthError::invalid_field("/policies", error.to_string()))
+        };
+        self.run_blocking(validate).await
     }
 
     /// Warnings about invalid or questionable parts of the stored policies, which still apply.

@@ -186,6 +186,7 @@ impl BaseBackupTask {
             .base_backup_at
             .store(backup.made.as_second(), Relaxed);
         tracing::info!(height = %backup.height, bytes = backup.total_bytes(), "stored a base backup in the archive");
+        super::lock(&shared.base_backups).push(backup);
         match store.expire(ledger, shared.config.keep) {
             Ok(expired) => expired
                 .damage
@@ -202,11 +203,9 @@ impl BaseBackupTask {
     /// files are downloaded only once.
     fn newest_intact_backup_time(&mut self, store: &Store, ledger: &str) -> Result<Option<Timestamp>> {
         let blocks = self.shared.node.journal_reader();
-        let Some(backup) = store
-            .base_backups(ledger)?
-            .pop()
-            .filter(|backup| backup.height <= blocks.head())
-        else {
+        let mut backups = store.base_backups(ledger)?;
+        super::lock(&self.shared.base_backups).clone_from(&backups);
+        let Some(backup) = backups.pop().filter(|backup| backup.height <= blocks.head()) else {
             return Ok(None);
         };
         if !backup.is_at_block(blocks.read(backup.height)?.hash) {

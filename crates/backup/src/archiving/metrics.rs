@@ -34,7 +34,8 @@ impl ArchiveMetrics {
         self.bytes.fetch_add(bytes, Relaxed);
     }
 
-    fn write_recovery_point(&self, exposition: &mut Exposition) {
+    /// The last restorable block, its Unix time in seconds, and the archive's lag in seconds.
+    pub fn recovery_point(&self) -> (u64, i64, f64) {
         let mut height = self.uploaded_height.load(Relaxed);
         let mut recovery_point = self.uploaded_at.load(Relaxed);
         let mut lag_s = lock(&self.behind_since).map_or(0.0, |since| since.elapsed().as_secs_f64());
@@ -43,6 +44,11 @@ impl ArchiveMetrics {
             recovery_point = i64::try_from(gap_timestamp.0 / 1_000_000_000).unwrap_or(0);
             lag_s = lag_s.max(Timestamp::now().as_duration().as_secs_f64() - gap_timestamp.0 as f64 / 1e9);
         }
+        (height, recovery_point, lag_s)
+    }
+
+    fn write_recovery_point(&self, exposition: &mut Exposition) {
+        let (height, recovery_point, lag_s) = self.recovery_point();
         exposition
             .gauge(
                 "shanraq_archive_height",

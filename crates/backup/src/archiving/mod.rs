@@ -10,21 +10,35 @@ pub use self::config::ArchiveConfig;
 use self::metrics::ArchiveMetrics;
 use crate::settings::BackupSettings;
 use anyhow::{Context, Result, bail};
-use archive::{ArchiveError, ArchiveLocation, Store, Timeline};
+use archive::{ArchiveError, ArchiveLocation, BaseBackup, Store, Timeline};
 use ledger::{Height, TimestampNs};
 use node::{Clock as _, ClusterView, Node};
 use service::tasks::TaskRunner;
 use service::tasks::lock;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 
 /// `restore --test` leaves this file in the data directory.
 pub const TEST_RESTORE_MARKER: &str = "test-restore";
 
 /// Archives what a node writes, for as long as it is the writer.
+#[derive(Clone)]
 pub struct Archiving {
     shared: Arc<ArchivingState>,
+}
+
+/// What the writer knows of its archive without asking the store.
+#[derive(Clone, Debug)]
+pub struct ArchiveStatus {
+    /// The last block up to which the archive has no known gap.
+    pub height: Height,
+    /// The age of the oldest block that is missing or damaged.
+    pub lag_s: f64,
+    /// The number of data keys that the newest recovery bundle lacks.
+    pub bundle_missing_keys: u64,
+    /// Oldest first.
+    pub base_backups: Vec<BaseBackup>,
 }
 
 /// State shared by the archiving threads.
@@ -39,6 +53,8 @@ struct ArchivingState {
     settled_time: Mutex<Option<TimestampNs>>,
     /// Requests a scrub ahead of schedule.
     needs_scrub: AtomicBool,
+    /// The base backups at the last hourly check, and any stored since.
+    base_backups: Mutex<Vec<BaseBackup>>,
 }
 
 impl ArchivingState {
@@ -72,6 +88,7 @@ impl Archiving {
             last_uploaded: Mutex::default(),
             settled_time: Mutex::default(),
             needs_scrub: AtomicBool::new(false),
+            base_backups: Mutex::default(),
         });
         let (merge_sender, merge_receiver) = mpsc::channel();
         // A weak reference lets the member be dropped on the main thread.
@@ -90,6 +107,16 @@ impl Archiving {
     /// Returns the collector for `/metrics`.
     pub fn collector(&self) -> Arc<dyn ::metrics::Collector> {
         self.shared.metrics.clone()
+    }
+
+    pub fn status(&self) -> ArchiveStatus {
+        let (height, _, lag_s) = self.shared.metrics.recovery_point();
+        ArchiveStatus {
+            height: Height(height),
+            lag_s,
+            bundle_missing_keys: self.shared.metrics.bundle_missing_keys.load(Ordering::Relaxed),
+            base_backups: lock(&self.shared.base_backups).clone(),
+        }
     }
 
     /// Lets the last upload record that the archive is complete up to now.

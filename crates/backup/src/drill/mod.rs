@@ -8,7 +8,7 @@ mod unsynced;
 
 pub use history::{DrillHistory, DrillRecord};
 pub use runner::{is_running, remove_stale_scratch, run};
-pub use schedule::DrillScheduler;
+pub use schedule::{DrillControl, DrillScheduler};
 
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::Path;

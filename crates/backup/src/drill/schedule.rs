@@ -1,4 +1,4 @@
-//! Schedules drills on the writer and exports their metrics.
+//! Starts drills on the writer, on schedule or on request, and exports their metrics.
 //!
 //! Each drill runs in a separate process, which isolates its memory and CPU use from the ledger.
 
@@ -12,6 +12,7 @@ use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::io::Read as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 use topology::DrillPlan;
@@ -22,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const WRITER_WARM_UP_S: u64 = 300;
 const DAY: u64 = 86_400;
 
-/// Starts drills on schedule while the node is the writer. Shutdown kills a running drill.
+/// Starts drills on request, and on schedule while the node is the writer. Shutdown kills a running drill.
 pub struct DrillScheduler {
     schedule: Arc<DrillSchedule>,
     settings: BackupSettings,
@@ -31,9 +32,34 @@ pub struct DrillScheduler {
     history_modified: Option<SystemTime>,
 }
 
+/// Asks a [`DrillScheduler`] for a drill, and finds the results.
+pub struct DrillControl {
+    schedule: Arc<DrillSchedule>,
+    settings: BackupSettings,
+}
+
+impl DrillControl {
+    /// Asks for a drill now. Returns false if one is already running.
+    pub fn request(&self) -> bool {
+        !is_running(&self.settings) && !self.schedule.is_active.swap(true, Ordering::SeqCst)
+    }
+
+    /// Whether the scheduler is running a drill, or is about to.
+    pub fn is_running(&self) -> bool {
+        self.schedule.is_active.load(Ordering::SeqCst)
+    }
+
+    pub fn history(&self) -> DrillHistory {
+        DrillHistory::new(&self.settings.node_options.directory)
+    }
+}
+
 #[derive(Debug)]
 struct DrillSchedule {
-    plan: DrillPlan,
+    /// Without a plan, drills run only on request.
+    plan: Option<DrillPlan>,
+    /// Set from when a drill is requested or due until its result is recorded.
+    is_active: AtomicBool,
     state: Mutex<ScheduleState>,
 }
 
@@ -47,23 +73,29 @@ struct ScheduleState {
 }
 
 impl DrillScheduler {
-    /// Returns `None` if the configuration has no drill plan.
-    pub fn new(settings: &BackupSettings, node: &Node) -> Option<Self> {
-        let plan = settings.archive.drill.clone()?;
-        Some(Self {
+    pub fn new(settings: &BackupSettings, node: &Node) -> Self {
+        Self {
             schedule: Arc::new(DrillSchedule {
-                plan,
+                plan: settings.archive.drill.clone(),
+                is_active: AtomicBool::new(false),
                 state: Mutex::default(),
             }),
             settings: settings.clone(),
             node: node.clone(),
             history_modified: None,
-        })
+        }
     }
 
-    /// Returns the collector for `/metrics`.
+    /// Returns the collector for `/metrics`, which writes nothing unless drills are scheduled.
     pub fn collector(&self) -> Arc<dyn Collector> {
         self.schedule.clone()
+    }
+
+    pub fn control(&self) -> DrillControl {
+        DrillControl {
+            schedule: self.schedule.clone(),
+            settings: self.settings.clone(),
+        }
     }
 }
 
@@ -82,7 +114,9 @@ impl BackgroundTask for DrillScheduler {
         if std::mem::replace(&mut self.history_modified, modified) != modified {
             schedule.reload_history(settings);
         }
-        if schedule.is_due(now_s(), !self.node.status().is_follower) && !is_running(settings) {
+        let is_due = schedule.is_due(now_s(), !self.node.status().is_follower);
+        if (is_due || schedule.is_active.load(Ordering::SeqCst)) && !is_running(settings) {
+            schedule.is_active.store(true, Ordering::SeqCst);
             let started_at = Timestamp::now();
             let failure = match spawn_drill(settings) {
                 Ok(child) => DrillSchedule::wait_for_drill(child, shutdown),
@@ -93,6 +127,7 @@ impl BackgroundTask for DrillScheduler {
                 return NextRun::Done;
             }
             schedule.record_outcome(settings, started_at, failure);
+            schedule.is_active.store(false, Ordering::SeqCst);
         }
         NextRun::After(POLL_INTERVAL)
     }
@@ -106,14 +141,10 @@ impl DrillSchedule {
     fn is_due(&self, now: u64, is_writer: bool) -> bool {
         let mut state = self.lock_state();
         state.writer_since_s = is_writer.then(|| state.writer_since_s.unwrap_or(now));
-        let Some(writer_since_s) = state.writer_since_s else {
+        let (Some(plan), Some(writer_since_s)) = (&self.plan, state.writer_since_s) else {
             return false;
         };
-        now >= next_drill_time(
-            &self.plan,
-            state.last_drill.as_ref().map(start_time),
-            writer_since_s,
-        )
+        now >= next_drill_time(plan, state.last_drill.as_ref().map(start_time), writer_since_s)
     }
 
     /// Waits for the drill process. Returns the reason if it failed.
@@ -245,6 +276,7 @@ fn next_drill_time(plan: &DrillPlan, last_started_s: Option<u64>, writer_since_s
 
 impl Collector for DrillSchedule {
     fn write(&self, exposition: &mut Exposition) {
+        let Some(plan) = &self.plan else { return };
         let state = self.lock_state();
         let last_success = state.last_success.as_ref();
         exposition
@@ -282,7 +314,7 @@ impl Collector for DrillSchedule {
             "Seconds since a successful drill became due; negative until then. Reported only by the writer.",
         );
         if let Some(writer_since_s) = state.writer_since_s {
-            let due_at = next_drill_time(&self.plan, last_success.map(start_time), writer_since_s);
+            let due_at = next_drill_time(plan, last_success.map(start_time), writer_since_s);
             overdue.value(now_s() as i64 - due_at as i64);
         }
     }

@@ -13,12 +13,14 @@ mod decide;
 mod etcd_state;
 mod options;
 mod probe;
+mod servers;
 mod stop;
 mod streak;
 mod unfit;
 
 pub use decide::{ClusterSnapshot, Decision, InactionReason, PeerReport, decide};
 pub use options::SentinelOptions;
+pub use servers::{ServerStatus, list_servers};
 pub use streak::{FailureKind, ProbeResult, Streak, StreakTracker, Term};
 pub use unfit::{UnfitReason, choose_successor};
 

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod account;
+pub mod activity;
 pub mod backup;
 mod backup_base;
 mod backup_bundle;

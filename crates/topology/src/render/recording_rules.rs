@@ -116,7 +116,7 @@ pub const READ_OPERATIONS: [&str; 30] = [
 
 /// Operations outside the SLOs: statements and payment files, whose duration depends on their size, health
 /// checks and metrics, the endless feed, and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 11] = [
+const EXCLUDED_OPERATIONS: [&str; 15] = [
     "GET /v1/accounts/{id}/statement",
     "POST /v1/payment-files/plan",
     "POST /v1/payment-files",
@@ -126,6 +126,10 @@ const EXCLUDED_OPERATIONS: [&str; 11] = [
     "GET /status",
     "Status",
     "GET /metrics",
+    "GET /v1/activity",
+    "GET /v1/backups",
+    "GET /cluster/map",
+    "GET /cluster/settings",
     "Feed",
     "other",
 ];

@@ -3,6 +3,7 @@
 //!
 //! The names and doc comments of the response types are published in the OpenAPI specification.
 
+pub(crate) mod explain;
 pub(crate) mod requests;
 
 use super::deserializer::from_body;

@@ -9,6 +9,7 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
+use crate::service::{activity, monitoring};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -30,6 +31,7 @@ pub(super) fn all() -> Map<String, Value> {
         .with(|settings| settings.definitions_path = "/components/schemas".into())
         .with_transform(RecursiveTransform(simplify));
     let mut all = schemas!(settings.clone().for_deserialize();
+        access::explain::ExplainPolicy,
         access_requests::OpenAccess, access_requests::RecoverAccess, access_requests::CreateActor,
         access_requests::ChangeActor, access_requests::CreateKey, access_requests::EndKey,
         access_requests::SetPolicies, login_requests::Login, login_requests::SetOwnLogin,
@@ -39,6 +41,8 @@ pub(super) fn all() -> Map<String, Value> {
         payment_files::SetPaymentMapping, transfers::CreateRefund, transfers::CreateReversal,
     );
     all.extend(schemas!(settings.for_serialize();
+        access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
+        monitoring::SettingsHistory,
         access::ActorList, access::KeyList, access::GivenKey, access::GivenInvitation, access::AccessChanged,
         access::PoliciesInForce, access::Me, login::GivenSession, login::BegunFactor, issuers::IssuerList,
         passkeys::PasskeyList, passkeys::PasskeyQuestion,

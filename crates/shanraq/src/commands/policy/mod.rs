@@ -7,6 +7,7 @@ use crate::commands::user::print_done;
 use crate::output;
 use access::{Actor, ActorKind};
 use anyhow::{Context, Result, bail};
+use auth::{Explanation, TrialRequest};
 use clap::{Args, Subcommand};
 use policy::{Comparer, Party, Policies, PolicyError, Verdict};
 use remote::admin_client::{AdminClient, print_warnings};
@@ -179,7 +180,7 @@ fn find_operation(name: &str) -> Result<&'static auth::Action> {
 pub fn permissions_of_role(role: &str) -> Result<Vec<&'static str>> {
     let policies = Policies::load("", &api::policy_actions())?;
     let user = UserSpec::deserialize(json!({ "roles": [role] }))?.into_actor(1);
-    let environment = RequestSpec::default().environment()?;
+    let environment = TrialRequest::default().environment();
     let allowed = api::actions().into_iter().filter(|action| {
         action.permission != auth::Permission::Nothing
             && auth::evaluator(&policies, &user, action, environment).verdict() == Verdict::Always
@@ -199,44 +200,29 @@ impl ExplainArgs {
             .find(|user| user.name == self.name);
         let user =
             user.with_context(|| format!("{}: there is no such user, or they are disabled", self.name))?;
-        if client.get("/v1/access/me")?["closed"] == false {
-            output::print(
-                &[json!({ "allowed": true, "because": "authentication is not enabled" })],
-                json,
-            )?;
-            return Ok(true);
-        }
-        let mut request = self.of.clone();
-        request.fill_from_accounts(|id| {
-            let account = stored_account(client, id);
-            if account.is_none() {
-                eprintln!("warning: account {id} does not exist or you may not read it, so give its ledger, owner and code as options");
+        let explanation = match client.get("/v1/access/me")?["closed"] == false {
+            true => Explanation::without_authentication(),
+            false => {
+                let mut trial = self.of.to_trial()?;
+                trial.fill_from_accounts(|id| {
+                    let account = stored_account(client, id);
+                    if account.is_none() {
+                        eprintln!("warning: account {id} does not exist or you may not read it, so give its ledger, owner and code as options");
+                    }
+                    account
+                });
+                trial.explain(&stored_policies(client)?, &user, action)
             }
-            account
-        });
-        let evaluator = auth::evaluator(&stored_policies(client)?, &user, action, request.environment()?);
-        let decision = evaluator.explain(&request.event());
-        let because = match (decision.determining_policies.is_empty(), decision.is_allowed) {
-            (true, true) => "every user may do it".to_owned(),
-            (true, false) => "nothing permits it".to_owned(),
-            (false, _) => decision.determining_policies.join(", "),
         };
-        let mut row = json!({ "allowed": decision.is_allowed, "because": because });
-        let missing_inputs: Vec<&str> = evaluator
-            .grant()
-            .input_paths()
-            .into_iter()
-            .filter(|input| !request.has_input(input))
-            .collect();
-        if !missing_inputs.is_empty() {
-            row["not_given"] = missing_inputs.join(", ").into();
+        let mut row = json!({ "allowed": explanation.is_allowed, "because": explanation.because });
+        if !explanation.not_given.is_empty() {
+            row["not_given"] = explanation.not_given.join(", ").into();
         }
-        if decision.is_allowed && action.permission == auth::Permission::ManageAccess {
-            row["not_checked"] =
-                "whether the change raises the user's own permissions, or affects an administrator".into();
+        if let Some(rule) = explanation.not_checked {
+            row["not_checked"] = rule.into();
         }
         output::print(&[row], json)?;
-        Ok(decision.is_allowed)
+        Ok(explanation.is_allowed)
     }
 }
 
@@ -284,9 +270,9 @@ fn run_test_cases(file: &Path, cases_file: Option<&Path>, json: bool) -> Result<
     let mut failures = Vec::new();
     for (index, case) in (1..).zip(&cases) {
         let action = find_operation(&case.operation).with_context(|| format!("case {index}"))?;
-        let environment = case.of.environment().with_context(|| format!("case {index}"))?;
+        let trial = case.of.to_trial().with_context(|| format!("case {index}"))?;
         let user = case.user.clone().into_actor(index);
-        let decision = auth::evaluator(&policies, &user, action, environment).explain(&case.of.event());
+        let decision = auth::evaluator(&policies, &user, action, trial.environment()).explain(&trial.event());
         if decision.is_allowed != case.allowed {
             let because = decision.determining_policies.join(", ");
             failures.push(json!({ "case": index, "operation": case.operation, "allowed": decision.is_allowed, "because": because }));
@@ -308,7 +294,7 @@ fn diff(client: &AdminClient, file: &Path, json: bool) -> Result<bool> {
         stored_policies(client)?,
         validate_policies(&read_policy_file(file)?, file)?,
     );
-    let environment = RequestSpec::default().environment()?;
+    let environment = TrialRequest::default().environment();
     let mut comparer = Comparer::new(environment);
     let mut rows: Vec<Value> = Vec::new();
     // The users whose decisions may change for other values of an input, by that input.

@@ -1,11 +1,11 @@
 //! The request that `policy explain` or a `policy test` case evaluates.
 
 use anyhow::{Context, Result};
+use auth::{TrialAccount, TrialRequest};
 use clap::{Args, ValueEnum};
-use policy::{Environment, Event, Flags, Party};
+use policy::Flags;
 use serde::{Deserialize, Deserializer};
-use std::net::{IpAddr, Ipv4Addr};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::net::IpAddr;
 
 /// Omitted numbers default to 0.
 #[derive(Clone, Debug, Default, Args, Deserialize)]
@@ -97,32 +97,15 @@ fn wide<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u128>, D::E
 }
 
 impl RequestSpec {
-    pub fn environment(&self) -> Result<Environment> {
-        let time_s = match self.time {
-            Some(time) => u64::try_from(time.as_second()).context("time: is before 1970")?,
-            None => SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
-        };
-        let from_minutes = self
-            .second_factor_minutes
-            .map(|minutes| minutes.saturating_mul(60));
-        Ok(Environment {
-            network: self.network.unwrap_or(Ipv4Addr::LOCALHOST.into()),
-            time_s,
-            second_factor_age_s: self.second_factor_seconds.or(from_minutes),
-        })
-    }
-
-    pub fn event(&self) -> Event {
-        let party = |id: Option<u128>, owner: Option<u128>, code: Option<u16>| Party {
-            id: id.unwrap_or(0),
-            owner: owner.unwrap_or(0),
-            code: code.unwrap_or(0),
-        };
+    pub fn to_trial(&self) -> Result<TrialRequest> {
+        let account = |id, owner, code| TrialAccount { id, owner, code };
         let has_flag = |flag| self.flags.contains(&flag);
-        Event {
-            ledger: self.ledger.unwrap_or(0),
-            amount: self.amount.unwrap_or(0),
-            code: self.code.unwrap_or(0),
+        let time_s = self.time.map(|time| u64::try_from(time.as_second()));
+        let from_minutes = self.second_factor_minutes.map(|it| it.saturating_mul(60));
+        Ok(TrialRequest {
+            ledger: self.ledger,
+            amount: self.amount,
+            code: self.code,
             flags: Flags {
                 pending: has_flag(Flag::Pending),
                 post: has_flag(Flag::Post),
@@ -132,49 +115,12 @@ impl RequestSpec {
                 imported: has_flag(Flag::Imported),
                 scheduled: has_flag(Flag::Scheduled),
             },
-            debit: party(self.debit, self.debit_owner, self.debit_code),
-            credit: party(self.credit, self.credit_owner, self.credit_code),
-            account: party(self.account, self.account_owner, self.account_code),
-        }
-    }
-
-    /// Fills in omitted values from the stored accounts, as the node does. `lookup_account` returns the ledger and
-    /// party of an id.
-    pub fn fill_from_accounts(&mut self, lookup_account: impl Fn(u128) -> Option<(u32, Party)>) {
-        for (id, owner, code) in [
-            (self.debit, &mut self.debit_owner, &mut self.debit_code),
-            (self.credit, &mut self.credit_owner, &mut self.credit_code),
-            (self.account, &mut self.account_owner, &mut self.account_code),
-        ] {
-            if let Some((ledger, party)) = id.and_then(&lookup_account) {
-                self.ledger.get_or_insert(ledger);
-                owner.get_or_insert(party.owner);
-                code.get_or_insert(party.code);
-            }
-        }
-    }
-
-    /// Whether an input, named as in policies, was given. Flags and the time always count as given.
-    pub fn has_input(&self, input: &str) -> bool {
-        match input.trim_start_matches("context.") {
-            "resource" => self.ledger.is_some(),
-            "amount" => self.amount.is_some(),
-            "code" => self.code.is_some(),
-            "debit.id" => self.debit.is_some(),
-            "debit.owner" => self.debit_owner.is_some(),
-            "debit.code" => self.debit_code.is_some(),
-            "credit.id" => self.credit.is_some(),
-            "credit.owner" => self.credit_owner.is_some(),
-            "credit.code" => self.credit_code.is_some(),
-            "account.id" => self.account.is_some(),
-            "account.owner" => self.account_owner.is_some(),
-            "account.code" => self.account_code.is_some(),
-            "network" => self.network.is_some(),
-            "second_factor_age" => self
-                .second_factor_minutes
-                .or(self.second_factor_seconds)
-                .is_some(),
-            _ => true,
-        }
+            debit: account(self.debit, self.debit_owner, self.debit_code),
+            credit: account(self.credit, self.credit_owner, self.credit_code),
+            account: account(self.account, self.account_owner, self.account_code),
+            network: self.network,
+            time_s: time_s.transpose().context("time: is before 1970")?,
+            second_factor_age_s: self.second_factor_seconds.or(from_minutes),
+        })
     }
 }

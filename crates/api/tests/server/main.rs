@@ -18,6 +18,7 @@ mod limits;
 mod login;
 mod login_page;
 mod metrics;
+mod monitoring;
 mod openapi;
 mod passkeys;
 mod recovery;

@@ -1,10 +1,75 @@
-//! Operations pages: the cluster, backups, alerts, logs and settings.
+//! Operations pages: the cluster, backups and drills, and the history of the live settings.
+
+mod backups;
+mod cluster;
+pub(crate) mod confirmation;
+mod settings;
+
+pub(crate) use backups::is_archive_late;
+pub(crate) use cluster::hosts;
 
 use crate::layout::NavItem;
+use crate::problem::Problem;
+use crate::visitor::Visitor;
 use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::{get, post};
+use serde_json::{Value, json};
+use std::time::Duration;
 
-pub(crate) const NAVIGATION: &[NavItem] = &[];
+/// These pages matter most when something hangs, so no panel may hold up the others for longer.
+const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) const NAVIGATION: &[NavItem] = &[
+    NavItem {
+        label: "ops-cluster",
+        href: cluster::PATH,
+        operation: "getClusterMap",
+    },
+    NavItem {
+        label: "ops-backups",
+        href: backups::PATH,
+        operation: "getBackups",
+    },
+    NavItem {
+        label: "ops-settings",
+        href: settings::PATH,
+        operation: "getSettingsHistory",
+    },
+];
 
 pub(crate) fn routes() -> Router {
     Router::new()
+        .route(cluster::PATH, get(cluster::show))
+        .route(cluster::HANDOVER, post(cluster::hand_over))
+        .route(backups::PATH, get(backups::show).post(backups::start_drill))
+        .route(settings::PATH, get(settings::show))
+}
+
+/// Reads the data of one panel, or gives up after a few seconds.
+pub(crate) async fn read_promptly(v: &Visitor, path: &str) -> Result<Value, Problem> {
+    let timed_out = |_| Problem {
+        status: StatusCode::GATEWAY_TIMEOUT,
+        document: json!({ "code": "API-0012", "detail": "there was no answer in time" }),
+    };
+    tokio::time::timeout(PANEL_TIMEOUT, v.get(path))
+        .await
+        .map_err(timed_out)?
+}
+
+/// Formats a measurement with this many decimals.
+pub(crate) fn decimal(v: &Visitor, value: &Value, decimals: usize) -> String {
+    let scaled = value.as_f64().unwrap_or(0.0) * 10_f64.powi(decimals as i32);
+    v.amount(scaled.round() as u64, decimals)
+}
+
+/// Formats a size with a binary prefix.
+fn bytes(v: &Visitor, count: u128) -> String {
+    let power = (count.max(1).ilog2() / 10).min(4);
+    let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
+    let value = count as f64 / 1024_f64.powi(power as i32);
+    format!(
+        "{}\u{a0}{unit}",
+        decimal(v, &value.into(), usize::from(power > 0))
+    )
 }

@@ -1,11 +1,102 @@
-//! The overview, which is the console's first page.
+//! The overview, which is the console's first page. It shows each panel that the visitor may read, and each
+//! panel fails on its own.
 
-use crate::layout::NavItem;
+mod activity;
+mod books;
+mod health;
+
+use crate::layout::{HOME, NavItem};
+use crate::operations::{hosts, read_promptly};
+use crate::problem::Problem;
+use crate::ui;
+use crate::visitor::Visitor;
 use axum::Router;
+use axum::response::Response;
+use axum::routing::get;
+use maud::{Markup, html};
+use serde_json::Value;
 
-pub(crate) const NAVIGATION: &[NavItem] = &[];
+/// Serves the polled panels alone, because the ledgers' totals are too expensive to poll.
+const LIVE: &str = "/console/live";
+
+pub(crate) const NAVIGATION: &[NavItem] = &[NavItem {
+    label: "overview",
+    href: HOME,
+    operation: "me",
+}];
 
 pub(crate) fn routes() -> Router {
-    let accounts = axum::response::Redirect::to("/console/accounts");
-    Router::new().route("/console/", axum::routing::get(accounts))
+    Router::new().route(HOME, get(show)).route(LIVE, get(show_live))
+}
+
+/// The result of a read, or `None` if the visitor may not make it.
+type Reading = Option<Result<Value, Problem>>;
+
+/// What the polled panels show.
+struct Readings {
+    ready: Reading,
+    checks: Reading,
+    map: Reading,
+    backups: Reading,
+    activity: Reading,
+}
+
+impl Readings {
+    async fn take(v: &Visitor) -> Self {
+        let read = |operation: &'static str, path: &'static str| async move {
+            match v.can(operation) {
+                true => Some(read_promptly(v, path).await),
+                false => None,
+            }
+        };
+        let (ready, checks, map, backups, activity) = tokio::join!(
+            read("ready", "/readyz"),
+            read("deepHealth", "/healthz/deep"),
+            read("getClusterMap", "/cluster/map"),
+            read("getBackups", "/v1/backups"),
+            read("getActivity", "/v1/activity"),
+        );
+        Self {
+            ready,
+            checks,
+            map,
+            backups,
+            activity,
+        }
+    }
+}
+
+async fn show(v: Visitor) -> Response {
+    let (readings, ledgers, transfers) = tokio::join!(
+        Readings::take(&v),
+        books::ledgers(&v),
+        books::latest_transfers(&v)
+    );
+    page(&v, &readings, &ledgers, &transfers)
+}
+
+async fn show_live(v: Visitor) -> Response {
+    page(&v, &Readings::take(&v).await, &html! {}, &html! {})
+}
+
+fn page(v: &Visitor, readings: &Readings, ledgers: &Markup, transfers: &Markup) -> Response {
+    let findings = health::findings(v, readings);
+    let content = html! {
+        div.stack id="health" data-poll=(LIVE) {
+            (health::headline(v, readings, &findings))
+            @if let Some(activity) = &readings.activity { (activity::figures(v, activity.as_ref())) }
+        }
+        div.columns {
+            @if readings.map.is_some() {
+                div.fill id="attention" data-poll=(LIVE) { (health::attention(v, &findings)) }
+            }
+            (ledgers)
+        }
+        (transfers)
+        @if let Some(map) = &readings.map {
+            @let link = html! { a href="/console/cluster" { (t!(v, "ops-cluster")) } };
+            div id="hosts" data-poll=(LIVE) { (ui::card_with(&t!(v, "ops-hosts"), link, hosts(v, map.as_ref()))) }
+        }
+    };
+    v.page(&t!(v, "overview"), content)
 }

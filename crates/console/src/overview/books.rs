@@ -1,0 +1,123 @@
+//! The panels on the books: each ledger's totals, and the latest transfers.
+
+use crate::json::Json as _;
+use crate::money::directory::Directory;
+use crate::problem::Problem;
+use crate::ui::{self, Tone};
+use crate::visitor::Visitor;
+use futures::future::try_join_all;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+/// Each ledger's totals cost a scan of the accounts.
+const LEDGERS_MAX: usize = 6;
+const TRANSFERS_MAX: u32 = 5;
+
+pub(super) async fn ledgers(v: &Visitor) -> Markup {
+    if !v.can("listLedgers") || !v.can("trialBalance") {
+        return html! {};
+    }
+    let body = ledger_table(v)
+        .await
+        .unwrap_or_else(|problem| ui::failed(v, &problem));
+    let link = html! { a href="/console/trial-balance" { (t!(v, "overview-trial-balance")) } };
+    ui::card_with(&t!(v, "overview-ledgers"), link, body)
+}
+
+async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
+    let list = v.get("/v1/ledgers").await?;
+    let ledgers = list.list("ledgers");
+    if ledgers.is_empty() {
+        return Ok(ui::empty(&t!(v, "overview-no-ledgers"), html! {}));
+    }
+    let shown = ledgers.iter().take(LEDGERS_MAX);
+    let paths: Vec<_> = shown
+        .map(|it| format!("/v1/ledgers/{}/trial-balance", it["ledger"]))
+        .collect();
+    let balances = try_join_all(paths.iter().map(|path| v.get(path))).await?;
+    let head = html! {
+        th { (t!(v, "overview-ledger")) }
+        th.number.secondary { (t!(v, "overview-accounts")) }
+        th.number { (t!(v, "overview-posted")) }
+        th.number { (t!(v, "overview-books")) }
+    };
+    let rows = html! { @for balance in &balances { (ledger_row(v, balance)) } };
+    Ok(html! {
+        (ui::table(&t!(v, "overview-ledgers"), head, rows))
+        @if ledgers.len() > LEDGERS_MAX {
+            p.muted { (t!(v, "overview-more-ledgers", count = ledgers.len() - LEDGERS_MAX)) }
+        }
+    })
+}
+
+fn ledger_row(v: &Visitor, balance: &Value) -> Markup {
+    let totals = &balance["totals"];
+    let is_balanced = totals["debits_posted"] == totals["credits_posted"]
+        && totals["debits_pending"] == totals["credits_pending"];
+    // The totals of some accounts need not balance.
+    let verdict = match (balance["restricted"] == true, is_balanced) {
+        (true, _) => ui::badge(Tone::Neutral, &t!(v, "overview-partial")),
+        (false, true) => ui::badge(Tone::Good, &t!(v, "overview-balanced")),
+        (false, false) => ui::badge(Tone::Bad, &t!(v, "overview-unbalanced")),
+    };
+    html! {
+        tr {
+            td {
+                @match balance.text("currency") {
+                    "" => { (t!(v, "overview-ledger")) " " (balance.number("ledger")) }
+                    currency => { bdi { (currency) } }
+                }
+                @if balance["name"] != balance["currency"] { " " bdi.muted { (balance.text("name")) } }
+            }
+            td.number.secondary { (v.count(balance.number("accounts"))) }
+            td.number { (v.amount(totals.number("debits_posted"), balance.number("scale") as usize)) }
+            td.number { (verdict) }
+        }
+    }
+}
+
+pub(super) async fn latest_transfers(v: &Visitor) -> Markup {
+    if !v.can("queryTransfers") {
+        return html! {};
+    }
+    let body = transfer_table(v)
+        .await
+        .unwrap_or_else(|problem| ui::failed(v, &problem));
+    ui::card(&t!(v, "overview-latest"), body)
+}
+
+async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
+    let query = json!({ "order": "newest_first", "limit": TRANSFERS_MAX });
+    let page = v.query("/v1/transfers/query", &query).await?;
+    let transfers = page.list("transfers");
+    if transfers.is_empty() {
+        return Ok(ui::empty(&t!(v, "overview-no-transfers"), html! {}));
+    }
+    let directory = Directory::load(v, transfers).await?;
+    let head = html! {
+        th { (t!(v, "ops-time")) }
+        th.secondary { (t!(v, "overview-from")) }
+        th { (t!(v, "overview-to")) }
+        th.number { (t!(v, "overview-amount")) }
+    };
+    let rows = html! {
+        @for transfer in transfers {
+            @let is_expiry = transfer["kind"] == "expiry";
+            @let id = transfer.text(if is_expiry { "pending_id" } else { "id" });
+            tr {
+                td { a href={ "/console/transfers/" (id) } { (v.time(transfer.number("timestamp"))) } }
+                td.secondary { (directory.link(v, transfer.text("debit_account_id"))) }
+                td { (directory.link(v, transfer.text("credit_account_id"))) }
+                td.number {
+                    @if is_expiry || transfer.has("flags", "void_pending_transfer") {
+                        (ui::badge(Tone::Neutral, &t!(v, "overview-released"))) " "
+                    } @else if transfer.has("flags", "pending") {
+                        (ui::badge(Tone::Neutral, &t!(v, "overview-hold"))) " "
+                    }
+                    (directory.money(v, transfer, transfer.number("amount")))
+                }
+            }
+        }
+    };
+    Ok(ui::table(&t!(v, "overview-latest"), head, rows))
+}

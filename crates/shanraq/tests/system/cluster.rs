@@ -322,6 +322,23 @@ impl Cluster {
         );
     }
 
+    /// Takes down the primary and the node beside it, and follows both on the console's overview. They are
+    /// stopped, because a killed process may be back before anyone looks.
+    fn assert_overview_follows_an_outage(&self) {
+        let overview = format!("http://{}/console/", self.balancers[0]);
+        let host = self.host_with_role("primary");
+        for (process, subject) in [("patroni", "PostgreSQL"), ("node", "The node")] {
+            let target = format!("{host}/{process}");
+            let stopped = self.command("stop", &[&target]);
+            assert!(stopped.status.success(), "{stopped:?}");
+            wait_for_page(&overview, &format!("{subject} on {host} is down"));
+            let started = self.command("start", &[&target]);
+            assert!(started.status.success(), "{started:?}");
+            wait_for_page(&overview, "All systems operational");
+        }
+        self.wait_for_status("healthy after the outage", |status| status["healthy"] == true);
+    }
+
     /// Kills a process on the host that has a role, and waits until the cluster is healthy again.
     fn kill_on_role(&self, role: &str, process: &str) {
         self.kill_on_host(&self.host_with_role(role), process);
@@ -629,6 +646,7 @@ fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process(
     wait_for_page(cause_url(&resolved.message), "resolved at");
     cluster.assert_dashboards_have_data();
     cluster.run_all_runbooks();
+    cluster.assert_overview_follows_an_outage();
     cluster.wait_for_status("remote status matching local status", |status| {
         let remote = cluster.remote_status();
         remote["healthy"] == true

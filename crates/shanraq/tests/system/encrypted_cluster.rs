@@ -78,6 +78,21 @@ fn assert_key_recovery_works_on_every_node(cluster: &Cluster) {
     }
 }
 
+/// Asserts that the console still accepts the administrator's cookie after the node that issued it is lost.
+fn assert_login_survives_its_node(cluster: &Cluster) {
+    let status = cluster.wait_for_status("a writer", |status| status["writer"].is_string());
+    let target = format!("{}/node", status["writer"].as_str().unwrap());
+    let stopped = cluster.shanraq(&["cluster", "stop", &target, "--dir", cluster.topology_path()]);
+    assert!(stopped.status.success(), "{stopped:?}");
+    let key = fs::read_to_string(format!("{}/key", cluster.topology_path())).unwrap();
+    let mut open_console = Command::new("curl");
+    open_console.args(["-sS", "--fail", "--cacert"]);
+    open_console.arg(cluster.operator_cert_path("authorities.pem"));
+    open_console.args(["--cookie", &format!("__Host-shanraq-session={}", key.trim())]);
+    let page = cluster.retry_until_done(open_console.arg(format!("{}/console/", cluster.client_url())));
+    assert!(page.contains("<bdi>admin</bdi>"), "{page}");
+}
+
 /// Sends a request to etcd with the token and certificate of a host's Patroni.
 fn etcd_request_as_patroni(cluster: &Cluster, path: &str, token: &str, request: &Value) -> Value {
     let tls_dir = format!("{}/h1/etc/tls", cluster.topology_path());
@@ -200,4 +215,5 @@ fn an_encrypted_cluster_rejects_plaintext_survives_failover_and_is_rebuilt_from_
     assert_key_recovery_works_on_every_node(&cluster);
     // Monitoring must still work now that the nodes require authentication.
     cluster.wait_until_all_targets_are_scraped();
+    assert_login_survives_its_node(&cluster);
 }

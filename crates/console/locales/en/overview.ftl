@@ -36,7 +36,7 @@ overview-no-ledgers = There are no ledgers yet. Each currency gets its own.
 overview-more-ledgers = Further ledgers in the trial balance: { $count }
 overview-accounts = Accounts
 overview-posted = Total debits
-overview-books = Debits = credits
+overview-books = Check
 overview-balanced = Balanced
 overview-unbalanced = Unbalanced
 overview-partial = Partial view

@@ -66,7 +66,6 @@ security-revoke = Revoke
 security-revoke-question = Revoke { $id }?
 security-revoke-consequence = Every request that { $name } makes with it fails from now on. This cannot be undone.
 security-role = Role
-security-allows = Allows
 security-holders = Held by
 security-nobody = nobody
 security-roles-hint = A user has the permissions of all their roles. Policies can add to them or restrict them.

@@ -36,7 +36,7 @@ overview-no-ledgers = Тізілімдер әлі жоқ. Әр валютаны�
 overview-more-ledgers = Айналым ведомосындағы басқа тізілімдер: { $count }
 overview-accounts = Шоттар
 overview-posted = Дебет айналымы
-overview-books = Дебет = кредит
+overview-books = Тексеру
 overview-balanced = Тең
 overview-unbalanced = Тең емес
 overview-partial = Ішінара

@@ -66,7 +66,6 @@ security-revoke = Қайтару
 security-revoke-question = { $id } қайтарылсын ба?
 security-revoke-consequence = Бұдан былай { $name } онымен жіберген әр сұрау қабылданбайды. Мұны болдырмау мүмкін емес.
 security-role = Рөл
-security-allows = Рұқсат етеді
 security-holders = Иелері
 security-nobody = ешкім
 security-roles-hint = Пайдаланушы барлық рөлдерінің рұқсаттарына ие. Саясаттар оларды кеңейте не шектей алады.

@@ -36,7 +36,7 @@ overview-no-ledgers = Реестров пока нет. У каждой валю
 overview-more-ledgers = Ещё реестров в оборотной ведомости: { $count }
 overview-accounts = Счета
 overview-posted = Оборот по дебету
-overview-books = Дебет = кредит
+overview-books = Сверка
 overview-balanced = Сходится
 overview-unbalanced = Не сходится
 overview-partial = Видна часть

@@ -66,7 +66,6 @@ security-revoke = Отозвать
 security-revoke-question = Отозвать { $id }?
 security-revoke-consequence = Все запросы { $name } с ним будут отклоняться. Отменить это нельзя.
 security-role = Роль
-security-allows = Разрешает
 security-holders = У кого
 security-nobody = ни у кого
 security-roles-hint = Пользователь имеет разрешения всех своих ролей. Политики могут расширять или ограничивать их.

@@ -27,11 +27,11 @@ pub(super) fn figures(v: &Visitor, activity: Result<&Value, &Problem>) -> Markup
     let rate = complete
         .last()
         .map_or(0.0, |step| float(step, "transfers_per_second"));
-    let rate = decimal(v, &rate.into(), usize::from(rate < 100.0));
+    let rate = measurement(v, rate);
     let with_writes = steps.iter().rfind(|step| !step["write_p99_ms"].is_null());
     let (latency, latency_note) = match with_writes {
         Some(step) => (
-            decimal(v, &step["write_p99_ms"], 2),
+            measurement(v, float(step, "write_p99_ms")),
             t!(v, "overview-latency-note"),
         ),
         None => (
@@ -61,6 +61,16 @@ pub(super) fn figures(v: &Visitor, activity: Result<&Value, &Problem>) -> Markup
             (ui::stat(&t!(v, "overview-refused"), &refused_percent, "%", below("refusals", total(refused))))
         }
     }
+}
+
+/// Formats a value with fewer decimals the larger it is.
+fn measurement(v: &Visitor, value: f64) -> String {
+    let decimals = match value {
+        100.0.. | ..=0.0 => 0,
+        1.0.. => 1,
+        _ => 2,
+    };
+    decimal(v, &value.into(), decimals)
 }
 
 fn float(step: &Value, field: &str) -> f64 {

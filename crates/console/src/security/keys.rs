@@ -87,6 +87,7 @@ fn new_key_form(v: &Visitor, user_list: &Value, query: &Params) -> Markup {
         .iter()
         .filter(|user| user["kind"] == "program" && user["disabled"] == false);
     let owners: Vec<_> = owners
+        .rev()
         .map(|user| (user.text("name"), user.text("name").to_owned()))
         .collect();
     if owners.is_empty() {

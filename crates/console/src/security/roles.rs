@@ -38,14 +38,13 @@ pub(super) async fn list(v: Visitor) -> PageResult {
     let held = enabled.iter().flat_map(|user| strings(user, "roles"));
     let custom: BTreeSet<&str> = held.filter(|role| !BUILT_IN.contains(role)).collect();
     let head = html! {
-        th { (t!(v, "security-role")) } th { (t!(v, "security-allows")) } th { (t!(v, "security-holders")) }
+        th { (t!(v, "security-role")) } th { (t!(v, "security-holders")) }
     };
     let rows = html! {
         @for role in BUILT_IN.into_iter().chain(custom) {
             @let holders: Vec<_> = enabled.iter().filter(|user| user.has("roles", role)).collect();
             tr {
-                td.role { code { (role) } }
-                td { (purpose(&v, role)) }
+                td { code { strong { (role) } } p.muted { (purpose(&v, role)) } }
                 td {
                     @for (index, user) in holders.iter().take(HOLDERS_MAX).enumerate() {
                         @if index > 0 { ", " } (users::link(user.text("name")))

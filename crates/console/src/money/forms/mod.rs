@@ -177,7 +177,10 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
         let Err(problem) = response.and_then(|response| check_result(&response)) else {
             continue;
         };
-        if problem.is_outcome_unknown() {
+        // "Nothing was done" is true only of this attempt. Only the ledger's refusal settles an earlier one.
+        let is_still_unknown = draft.get("outcome") == "unknown" && problem.document["result"].is_null();
+        if problem.is_outcome_unknown() || is_still_unknown {
+            draft.params.set("outcome", "unknown");
             let notice = ui::notice(Tone::Bad, t!(v, "confirm-unknown"));
             return (problem.status, confirmation_page::<F>(draft, plan, notice, false)).into_response();
         }
@@ -254,7 +257,12 @@ fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Markup, 
         div.stack.narrow {
             (ui::card(&t!(v, "confirm-title"), plan.summary.clone()))
             (outlook)
-            (ui::form(v, &draft.action, fields))
+            // Asking again after an unknown outcome must stay possible while there is no writer.
+            @if draft.get("outcome") == "unknown" {
+                form method="post" action=(draft.action) { (fields) }
+            } @else {
+                (ui::form(v, &draft.action, fields))
+            }
         }
     };
     v.page(&F::title(v), content)

@@ -20,9 +20,8 @@ enum Control {
 }
 
 /// A labelled control with its hint and error: `(Field::new("name", t!(v, "key"), form.get("name")).required())`.
-/// Its name is also its id, unless [`Field::id`] gives another.
+/// Its name is also its id.
 pub(crate) struct Field {
-    id: String,
     name: String,
     label: String,
     value: String,
@@ -35,7 +34,6 @@ pub(crate) struct Field {
 impl Field {
     pub(crate) fn new(name: &str, label: String, value: &str) -> Self {
         Self {
-            id: name.to_owned(),
             name: name.to_owned(),
             label,
             value: value.to_owned(),
@@ -43,13 +41,6 @@ impl Field {
             hint: None,
             error: None,
             is_required: false,
-        }
-    }
-
-    pub(crate) fn id(self, id: &str) -> Self {
-        Self {
-            id: id.to_owned(),
-            ..self
         }
     }
 
@@ -108,33 +99,32 @@ impl Field {
 impl Render for Field {
     fn render(&self) -> Markup {
         let Self {
-            id,
             name,
             value,
             is_required,
             ..
         } = self;
-        let note_id = (self.hint.is_some() || self.error.is_some()).then(|| format!("{id}-note"));
+        let note_id = (self.hint.is_some() || self.error.is_some()).then(|| format!("{name}-note"));
         let note = note_id.as_deref();
         let invalid = self.error.as_ref().map(|_| "true");
         let input = |kind: &str, mode: Option<&str>| {
             html! {
-                input id=(id) name=(name) type=(kind) value=(value) inputmode=[mode] required[*is_required]
+                input id=(name) name=(name) type=(kind) value=(value) inputmode=[mode] required[*is_required]
                     autocomplete="off" aria-describedby=[note] aria-invalid=[invalid];
             }
         };
         html! {
             div.field {
-                label for=(id) { (self.label) }
+                label for=(name) { (self.label) }
                 @match &self.control {
                     Control::Input(kind) => { (input(kind, None)) }
                     Control::Amount => { (input("text", Some("decimal"))) }
                     Control::Lines(rows) => {
-                        textarea id=(id) name=(name) rows=(rows) required[*is_required] spellcheck="false"
+                        textarea id=(name) name=(name) rows=(rows) required[*is_required] spellcheck="false"
                             aria-describedby=[note] aria-invalid=[invalid] { (value) }
                     }
                     Control::Select(options) => {
-                        select id=(id) name=(name) required[*is_required] aria-describedby=[note] aria-invalid=[invalid] {
+                        select id=(name) name=(name) required[*is_required] aria-describedby=[note] aria-invalid=[invalid] {
                             @for (option, label) in options { option value=(option) selected[option == value] { (label) } }
                         }
                     }

@@ -330,7 +330,7 @@ pub(crate) static OPERATIONS: [Operation; 86] = [
         .rest(RestBinding::new("POST", "/v1/access/me/logout", Schema("AccessChanged"))
             .parameters(&["SessionPlace"]).error_statuses(&[422])),
     Operation::new(AnyNode, Nothing, "loginPage", "Get the web page where users log in and manage their passkeys.")
-        .rest(RestBinding::new("GET", "/login", Page).error_statuses(&[400])),
+        .rest(RestBinding::new("GET", "/login", Page).parameters(&["NextPage"]).error_statuses(&[400])),
     Operation::new(AnyNode, Nothing, "beginSignOn", "Start single sign-on in a browser. A command-line client adds its port and a challenge.")
         .rest(RestBinding::new("GET", "/login/{name}", Redirect).parameters(&["IssuerName", "Port", "Challenge", "ToPage"]).error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Nothing, "finishSignOn", "Finish single sign-on. The identity provider redirects the browser here.")

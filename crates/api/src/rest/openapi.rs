@@ -250,6 +250,7 @@ fn parameters() -> Value {
         "IssuerName": parameter("path", "name", fields::text("The name of an identity provider.")),
         "Port": parameter("query", "port", uint32("The port on which the command-line client listens, on the browser's machine.")),
         "Challenge": parameter("query", "challenge", fields::text("The base64url SHA-256 hash of the verifier that the command-line client will present.")),
+        "NextPage": parameter("query", "next", fields::text("A path under /console/ that the browser opens after the login.")),
         "ToPage": parameter("query", "page", boolean("Whether the browser continues to /login, with its session in a cookie.")),
         "SessionPlace": parameter("header", "Shanraq-Session",
             string_enum(&["cookie"], "Delivers the session to a page of this ledger in an HttpOnly cookie; `key` is then empty.")),

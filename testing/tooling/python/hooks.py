@@ -1,13 +1,16 @@
 """Widens the OpenAPI specification to everything that the API accepts.
 
 The specification is written for client generators: ids and amounts are strings, and a field is required if the ledger would reject
-the request without it. The API also parses numbers and requests that omit those fields, so Schemathesis must not treat them as
+the request without it. The API also parses numbers, nulls and requests that omit those fields, so Schemathesis must not treat them as
 invalid.
 """
 
 import schemathesis
 
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
+REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
+# In these, a field that is null counts as absent.
+NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
 DIGITS = "[0-9]"
 
 
@@ -30,3 +33,7 @@ def before_load_schema(context, raw_schema):
     # A transfer that posts or voids a hold needs no amount. A missing ledger or code yields a result code, not an error.
     for name, required in [("NewAccount", []), ("NewTransfer", []), ("CreateTransaction", ["postings"])]:
         schemas[name]["required"] = required
+    for name in NULLABLE:
+        fields = schemas[name]["properties"]
+        for field in fields.keys() - set(schemas[name]["required"]):
+            fields[field] = {"anyOf": [fields[field], {"type": "null"}]}

@@ -172,3 +172,25 @@ async fn the_balance_is_on_the_accounts_normal_side_now_and_over_time() {
         assert_eq!(response.problem(400)["parameter"], parameter);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_that_a_policy_hides_cannot_be_renamed() {
+    let bank = Bank::with_accounts().await;
+    let key = bank.create_service_account("clerk", &["accountant"]).await;
+    let managing_key = bank
+        .issue_key(json!({ "name": "clerk", "scope": ["manage_accounts"] }))
+        .await;
+    let policy =
+        r#"forbid (principal, action in Action::"read_books", resource) when { context.account.id == "2" };"#;
+    bank.set_policies(policy).await;
+    for (key, id, status) in [(&key, 2, 404), (&key, 1, 200), (&managing_key, 1, 200)] {
+        let response = bank
+            .put(
+                key,
+                &format!("/v1/accounts/{id}/label"),
+                json!({ "name": "Renamed" }),
+            )
+            .await;
+        assert_eq!(response.status, status, "{id}");
+    }
+}

@@ -65,14 +65,17 @@ impl Gateway {
                 .permissions(&self.node.access(), request.caller, request.action, None)?;
         let ids: Vec<AccountId> = labels.iter().map(|(id, _)| *id).collect();
         let facts = self.account_facts(request.deadline, &ids).await?;
+        let filter = self.write_result_filter(request.caller);
         for (index, (id, facts)) in ids.into_iter().zip(facts).enumerate() {
-            if facts.is_some_and(|facts| permissions.allows(&facts.read_event(id))) {
-                continue;
+            let is_allowed = facts.is_some_and(|facts| permissions.allows(&facts.read_event(id)));
+            // A key that only manages accounts reads none, but may still name the accounts that it opens.
+            let is_known =
+                facts.is_some() && filter.shows_totals(id, facts) || is_allowed && filter.shows_no_totals();
+            match (is_known, is_allowed) {
+                (false, _) => return Ok(Err(index)),
+                (true, false) => return Err(AuthError::NotAllowed(request.action.name)),
+                (true, true) => {}
             }
-            return match facts.is_some() && self.write_result_filter(request.caller).shows_totals(id, facts) {
-                true => Err(AuthError::NotAllowed(request.action.name)),
-                false => Ok(Err(index)),
-            };
         }
         let documents = labels.iter().map(|(id, label)| {
             let json = serde_json::to_vec(label).expect("strings serialize to JSON");

@@ -292,3 +292,48 @@ async fn pages_hide_what_a_policy_hides_from_rest() {
     assert_eq!(secrets.map(|secret| after.contains(secret)), [false; 3]);
     assert!(after.contains("Aida Customer"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn going_back_to_open_another_account_does_not_rename_the_first() {
+    let console = Console::with_bank().await;
+    let (key, path) = (&console.root_key, "/console/accounts/new");
+    let fields = [
+        ("name", "Carl"),
+        ("ledger", "1"),
+        ("kind", "customer"),
+        ("code", "1"),
+    ];
+    let carl = preview(&console, key, path, &fields).await;
+    for _ in 0..2 {
+        assert_eq!(console.submit(key, path, &carl, &CONFIRM).await.status, 303);
+    }
+    let dana = console
+        .submit(key, path, &carl, &[("name", "Dana"), CONFIRM[0]])
+        .await;
+    assert_eq!(dana.status, 422);
+    assert_ne!(form_id(&dana), form_id(&carl));
+    let account = console
+        .rest("GET", &format!("/v1/accounts/{}", form_id(&carl)), Value::Null)
+        .await;
+    assert_eq!(account["name"], "Carl");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reversal_asks_again_if_its_amount_has_changed_since_the_preview() {
+    let console = Console::with_bank().await;
+    let (key, path) = (&console.root_key, format!("/console/transfers/{RENT}/reversal"));
+    let first_preview = preview(&console, key, &path, &[]).await;
+    book_twice(
+        &console,
+        &format!("/console/transfers/{RENT}/refund"),
+        &[("amount", "5")],
+    )
+    .await;
+    let funds = console.funds(AIDA).await;
+    let second_preview = console.submit(key, &path, &first_preview, &CONFIRM).await;
+    assert_eq!((second_preview.status, console.funds(AIDA).await), (200, funds));
+    assert_eq!(
+        console.submit(key, &path, &second_preview, &CONFIRM).await.status,
+        303
+    );
+}

@@ -210,6 +210,15 @@ impl MoneyForm for Reversal {
     }
 
     async fn plan(draft: &mut Draft) -> Option<Plan> {
+        // If another refund was booked since the preview, the amount has changed and needs a new confirmation.
+        let remaining = refundable(draft).to_string();
+        let is_repeat = draft.subject["refunds"]
+            .list("ids")
+            .contains(&draft.get("id").into());
+        if !is_repeat && draft.get("previewed") != remaining {
+            draft.params.set("previewed", remaining);
+            draft.params.set("step", "preview");
+        }
         Some(refund(draft, None))
     }
 }

@@ -6,9 +6,10 @@ use crate::json::Json as _;
 use crate::money::account::kind_key;
 use crate::money::directory::ledger_name;
 use crate::money::label;
+use crate::problem::refusal;
 use crate::ui;
 use crate::visitor::Visitor;
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
@@ -76,6 +77,21 @@ async fn chosen_ledger(draft: &mut Draft) -> Option<Value> {
         .or_else(|| draft.reject("ledger", t!(draft.v, "ledgers-empty")))
 }
 
+/// Whether an earlier submission of this form opened an account that now has another name or other aliases. The
+/// ledger does not compare labels, so going back to open the next customer's account would rename the first.
+async fn has_other_label(draft: &mut Draft) -> Option<bool> {
+    let stored = match draft.v.get(&format!("/v1/accounts/{}", draft.get("id"))).await {
+        Ok(account) => account,
+        Err(problem) if problem.status == StatusCode::NOT_FOUND || problem.is_forbidden() => {
+            return Some(false);
+        }
+        Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
+    };
+    let entered = label::body(&draft.params);
+    let [stored, entered] = [&stored, &entered].map(|label| (label.text("name"), label.list("aliases")));
+    Some(stored != entered && stored != ("", &[][..]))
+}
+
 impl MoneyForm for OpenAccount {
     const OPERATION: &'static str = "createAccounts";
 
@@ -119,6 +135,13 @@ impl MoneyForm for OpenAccount {
         let (code, ledger) = (draft.code(), chosen_ledger(draft).await?);
         if label::validity(&draft.params) != [true; 2] {
             return None;
+        }
+        if has_other_label(draft).await? {
+            draft.replace_id();
+            return draft.reject(
+                WHOLE_FORM,
+                refusal(draft.v.language, "exists_with_different_label"),
+            );
         }
         let flags: &[&str] = match draft.get("kind") {
             "asset" => &["credits_must_not_exceed_debits"],

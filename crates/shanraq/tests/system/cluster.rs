@@ -233,7 +233,15 @@ impl Cluster {
             std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
             let path = path.to_str().unwrap();
             let args = ["--watch", "1", "--within-seconds", timeout_s, "--program", path];
-            self.command("upgrade", &args)
+            // On a busy machine, one of the initial health checks can time out.
+            let started = Instant::now();
+            loop {
+                let output = self.command("upgrade", &args);
+                let has_not_begun = String::from_utf8_lossy(&output.stderr).contains("nothing was changed");
+                if !has_not_begun || started.elapsed() > TIMEOUT {
+                    return output;
+                }
+            }
         };
         let installed_binary = || std::fs::read(self.path().join("bin/shanraq")).unwrap();
         let upgraded = upgrade("new", &new_binary, "300");

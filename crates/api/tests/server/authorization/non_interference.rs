@@ -721,9 +721,15 @@ impl Transcript<'_> {
                 let path = path.replace("{name}", "nobody").replace("{id}", "nothing");
                 let response =
                     send_as(&self.bank.server, self.key, &method.to_uppercase(), &path, body).await;
-                // These have random ids or challenges, or are the documented exception.
-                let is_compared =
-                    !["listKeys", "listOwnKeys", "beginPasskeyLogin", "metrics"].contains(&name);
+                // These have random ids or challenges, or are the documented exception: counts for the whole node.
+                let is_compared = ![
+                    "listKeys",
+                    "listOwnKeys",
+                    "beginPasskeyLogin",
+                    "metrics",
+                    "getActivity",
+                ]
+                .contains(&name);
                 self.record(
                     name,
                     &format!(

@@ -15,7 +15,6 @@ use wire::v1 as proto;
 const FIELD_ORDER: &[&str] = &[
     "result",
     "id",
-    "name",
     "at",
     "ledger",
     "currency",

@@ -11,6 +11,8 @@ REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
 # In these, a field that is null counts as absent.
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
+# In these, an empty query parameter counts as absent, as a form sends it.
+FORM_PATHS = ("/v1/accounts/{id}/statement", "/v1/payment-files")
 DIGITS = "[0-9]"
 
 
@@ -19,6 +21,14 @@ def or_number(schema):
     if schema.get("type") == "string" and DIGITS in schema.get("pattern", ""):
         return {"anyOf": [schema, {"type": "integer", "minimum": 0}]}
     return schema
+
+
+def or_empty(raw_schema, reference):
+    """Also allows a query parameter to be empty."""
+    parameter = raw_schema["components"]["parameters"][reference["$ref"].rsplit("/", 1)[1]]
+    if parameter["in"] != "query":
+        return reference
+    return {**parameter, "schema": {"anyOf": [parameter["schema"], {"type": "string", "maxLength": 0}]}}
 
 
 @schemathesis.hook
@@ -37,3 +47,7 @@ def before_load_schema(context, raw_schema):
         fields = schemas[name]["properties"]
         for field in fields.keys() - set(schemas[name]["required"]):
             fields[field] = {"anyOf": [fields[field], {"type": "null"}]}
+    for path, methods in raw_schema["paths"].items():
+        if path.startswith(FORM_PATHS):
+            for operation in methods.values():
+                operation["parameters"] = [or_empty(raw_schema, reference) for reference in operation["parameters"]]

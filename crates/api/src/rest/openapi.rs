@@ -66,7 +66,8 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         ResponseKind::Schema(name) => ("application/json", reference(name)),
         ResponseKind::AnyObject(text) => ("application/json", fields::any_object(text)),
         ResponseKind::Metrics | ResponseKind::Redirect => ("text/plain", json!({ "type": "string" })),
-        ResponseKind::File => (FILE_MEDIA_TYPE, file_schema()),
+        // The media type depends on the requested format.
+        ResponseKind::File => ("*/*", file_schema()),
         ResponseKind::Page => ("text/html", json!({ "type": "string" })),
     };
     let mut content = json!({ "schema": schema });

@@ -9,8 +9,9 @@ import schemathesis
 
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
-# In these, a field that is null counts as absent.
+# In these, a field that is null counts as absent, even if it is unknown.
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
+NULLABLE += ["DescribeAccounts", "ExplainPolicy", "SetPaymentMapping"]
 # In these, an empty query parameter counts as absent, as a form sends it.
 FORM_PATHS = ("/v1/accounts/{id}/statement", "/v1/payment-files")
 DIGITS = "[0-9]"
@@ -44,6 +45,7 @@ def before_load_schema(context, raw_schema):
     for name, required in [("NewAccount", []), ("NewTransfer", []), ("CreateTransaction", ["postings"])]:
         schemas[name]["required"] = required
     for name in NULLABLE:
+        schemas[name]["additionalProperties"] = {"type": "null"}
         fields = schemas[name]["properties"]
         for field in fields.keys() - set(schemas[name]["required"]):
             fields[field] = {"anyOf": [fields[field], {"type": "null"}]}

@@ -69,12 +69,6 @@ impl BooksClient {
         values
     }
 
-    /// An account, with its name and aliases.
-    pub fn account(&self, id: u128) -> Result<Value> {
-        let account = self.client.get(&format!("/v1/accounts/{id}"))?;
-        Ok(self.with_currency(vec![account]).remove(0))
-    }
-
     /// Replaces an account's name, its aliases or both, and keeps the other. Returns the new label.
     pub fn describe_account(
         &self,

@@ -16,7 +16,7 @@ use tokio::time::MissedTickBehavior;
 const STEP_S: u32 = 5;
 const STEPS_MAX: usize = 720;
 
-/// The writer's recent activity. It starts anew when the writer changes or restarts.
+/// The writer's recent activity. It is reset when the writer changes or restarts.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Activity {
     /// The length of one step.

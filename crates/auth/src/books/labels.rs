@@ -1,5 +1,5 @@
-//! Account labels: the name and aliases by which people find an account. Whoever may read an account may read
-//! its label.
+//! Account labels: the name and aliases by which people find an account. A user who may read an account may
+//! read its label.
 
 use super::documents::decrypt;
 use super::{Filtered, Page};

@@ -39,7 +39,13 @@ enum Task {
     Test(steps::Options),
     /// Install everything that the Rust tests need. Requires root.
     Setup,
-    /// Run the long suites: packages, upgrade, hosts, Kubernetes and the fault campaign. Requires root.
+    /// Run the cluster tests that the merge gate leaves out, such as the migration to TLS. Requires root.
+    Clusters {
+        /// Run only the tests that match this nextest filterset.
+        #[arg(long, short = 'E', value_name = "FILTERSET")]
+        filter: Option<String>,
+    },
+    /// Run the long suites: clusters, packages, upgrade, hosts, Kubernetes and the fault campaign. Requires root.
     Nightly(nightly::Options),
     /// Benchmark Shanraq against its budgets, or against a PostgreSQL ledger under the same load.
     Bench(bench::Options),
@@ -85,6 +91,7 @@ fn main() -> ExitCode {
     let result = match Cli::parse().task {
         Task::Test(options) => steps::run(&options),
         Task::Setup => setup::install(tier::Tier::value_variants()),
+        Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::Crash(options) => campaigns::crash(&options, BuildScope::Package),

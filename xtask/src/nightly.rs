@@ -16,6 +16,8 @@ pub struct Options {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Suite {
+    /// Run the cluster tests that the merge gate leaves out.
+    Clusters,
     /// Install, upgrade and remove the Debian package and the container image.
     Packages,
     /// Upgrade a cluster under load from the last release.
@@ -48,6 +50,7 @@ pub fn run(options: &Options) -> Result<()> {
 impl Suite {
     fn arguments(self) -> &'static [&'static str] {
         match self {
+            Self::Clusters => &["clusters"],
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],
             Self::Hosts => &["hosts"],

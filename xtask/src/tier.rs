@@ -60,6 +60,13 @@ pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
     result
 }
 
+/// Runs the cluster tests that do not fit into the merge gate's time.
+pub fn test_clusters(filter: Option<&str>) -> Result<()> {
+    setup::install(&[Tier::System])?;
+    let mut command = nextest_command("clusters", "all")?;
+    run(command.args(filter.iter().flat_map(|filter| ["--filterset", filter])))
+}
+
 /// Repeats the tests whose queries depend on the PostgreSQL version with a newer server than Debian's.
 pub fn test_newer_postgres() -> Result<()> {
     let Some(bin_directory) = NEWER_POSTGRES.bin_directory()? else {

@@ -22,8 +22,9 @@ use topology::{DurabilityMode, Host, HostAddress, HostName, ProcessKind, Role, m
 
 /// A few seconds of blocks. A node that lags further would have to catch up before it could write.
 const LAG_BLOCKS_MAX: u64 = 2_000;
-/// A service that does not respond within this time counts as down.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
+/// A service that does not respond within this time counts as down. All hosts share one machine, on which a
+/// healthy service can take more than a second.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A snapshot of a local cluster's status.
 #[derive(Clone, Debug, Serialize)]
@@ -167,7 +168,7 @@ pub struct ProjectionStatus {
     pub lag_seconds: Option<f64>,
 }
 
-/// Queries all components concurrently. Each kind of unresponsive endpoint adds at most a second.
+/// Queries all components concurrently. Each kind of unresponsive endpoint adds a few seconds at most.
 ///
 /// # Errors
 /// The process table or the list of partitions is corrupt, or a disk cannot be measured.

@@ -11,6 +11,13 @@ use std::time::{Duration, Instant};
 /// Generous, because a whole cluster may have to start on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
 
+/// Pauses a polling loop for twice as long as its last attempt took, and for 0.1 to 5 seconds. On a busy
+/// machine, a loop without this pause takes the CPU from the servers that it waits for.
+pub fn back_off(attempt_started: Instant) {
+    let pause = 2 * attempt_started.elapsed();
+    thread::sleep(pause.clamp(Duration::from_millis(100), Duration::from_secs(5)));
+}
+
 /// The lines of a pipe, until it closes. Panics if the next line does not arrive within [`TIMEOUT`].
 ///
 /// The pipe is drained even after this is dropped, so the process never blocks on it or finds it closed.

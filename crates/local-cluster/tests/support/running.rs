@@ -118,6 +118,7 @@ impl RunningCluster {
     pub fn wait_for(&self, what: &str, condition: impl Fn(&Status) -> bool) -> Status {
         let started = Instant::now();
         loop {
+            let attempt_started = Instant::now();
             let status = local_cluster::observe(&self.cluster).unwrap();
             if condition(&status) {
                 eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
@@ -129,7 +130,7 @@ impl RunningCluster {
                 status.problems,
                 self.log_tails()
             );
-            std::thread::sleep(Duration::from_millis(50));
+            harness::deadlines::back_off(attempt_started);
         }
     }
 

@@ -315,6 +315,7 @@ fn wait_until_healthy(
 ) -> bool {
     let (started_at, mut is_late) = (Instant::now(), false);
     while !is_stopping() {
+        let attempt_started_at = Instant::now();
         let Err(problems) = try_finish_startup(cluster, progress) else {
             return true;
         };
@@ -325,10 +326,12 @@ fn wait_until_healthy(
                 "shanraq: {error}; startup continues, see `shanraq cluster status`"
             ));
         }
-        std::thread::sleep(if is_late {
-            LATE_POLL_INTERVAL
-        } else {
-            POLL_INTERVAL
+        // A slow attempt means a busy machine, where the services need the CPU more than this loop does.
+        std::thread::sleep(match is_late {
+            true => LATE_POLL_INTERVAL,
+            false => attempt_started_at
+                .elapsed()
+                .clamp(POLL_INTERVAL, LATE_POLL_INTERVAL),
         });
     }
     false

@@ -8,7 +8,7 @@ use connect::Tls;
 use connect::tls::{Credentials, KeyPairPaths, TlsPaths};
 use etcd::EtcdError;
 use etcd::proto::TxnRequest;
-use harness::deadlines::OutputWithTimeout as _;
+use harness::deadlines::{OutputWithTimeout as _, back_off};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -218,6 +218,7 @@ impl Cluster {
     pub fn retry_until_done(&self, command: &mut Command) -> String {
         let started = Instant::now();
         loop {
+            let attempt_started = Instant::now();
             let output = command.output_with_timeout();
             if output.status.success() || String::from_utf8_lossy(&output.stderr).contains("already") {
                 return String::from_utf8(output.stdout).unwrap();
@@ -227,6 +228,7 @@ impl Cluster {
                 "{command:?}: {output:?}{}",
                 self.log_tails()
             );
+            back_off(attempt_started);
         }
     }
 
@@ -238,6 +240,7 @@ impl Cluster {
     pub fn wait_for_status(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
         let started = Instant::now();
         loop {
+            let attempt_started = Instant::now();
             let status = self.status();
             if condition(&status) {
                 eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
@@ -248,7 +251,7 @@ impl Cluster {
                 "timed out waiting for {what}: {status:#}{}",
                 self.log_tails()
             );
-            std::thread::sleep(Duration::from_millis(100));
+            back_off(attempt_started);
         }
     }
 

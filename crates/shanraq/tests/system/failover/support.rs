@@ -78,6 +78,7 @@ impl TestCluster {
     pub fn wait_for_status(&self, what: &str, condition: impl Fn(&Status) -> bool) -> Status {
         let started = Instant::now();
         loop {
+            let attempt_started = Instant::now();
             let status = local_cluster::observe(&self.local).unwrap();
             if condition(&status) {
                 eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
@@ -90,7 +91,7 @@ impl TestCluster {
                 status.problems,
                 logs()
             );
-            std::thread::sleep(Duration::from_millis(50));
+            harness::deadlines::back_off(attempt_started);
         }
     }
 

@@ -1,8 +1,8 @@
 //! A ledger wrapper that simulates writes, so that a dry run follows exactly the same steps as a real import.
 //!
 //! Reads go to the real ledger, overlaid with the simulated writes. An import checks funds and accounts
-//! before it sends anything, so every simulated write succeeds. Denials by the caller's policies are not
-//! predicted.
+//! before it sends anything, so every simulated write succeeds, unless
+//! [`LedgerPort::authorize_transfers`] predicts a denial.
 
 use crate::PortError;
 use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
@@ -122,6 +122,11 @@ impl LedgerPort for DryRun<'_> {
     }
 
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
+        // A policy cannot be evaluated for an account that does not exist yet.
+        let between_real_accounts = transfers.iter().map(|new| new.transfer).filter(|transfer| {
+            !self.is_simulated(transfer.debit_account_id) && !self.is_simulated(transfer.credit_account_id)
+        });
+        self.ledger.authorize_transfers(between_real_accounts.collect())?;
         transfers.iter().for_each(|new| self.apply(new));
         let (result, zero) = (CreateTransferResult::Created, Balances::default());
         Ok(vec![

@@ -97,6 +97,15 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError>;
 
+    /// Checks for a dry run that the caller may create these transfers, whose accounts all exist. By default
+    /// nothing is checked.
+    ///
+    /// # Errors
+    /// Fails as [`Self::create_transfers`] would if a policy denies them.
+    fn authorize_transfers(&mut self, _transfers: Vec<Transfer>) -> Result<(), PortError> {
+        Ok(())
+    }
+
     /// Returns the existing accounts with these ids, in any order.
     ///
     /// # Errors

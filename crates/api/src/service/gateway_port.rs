@@ -24,6 +24,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
+/// The only operation that books through this port.
+const UPLOAD: &str = "uploadPaymentFile";
 /// Transfers are read this many at a time, which bounds memory.
 const PAGE_TRANSFERS: u32 = 2_000;
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -179,6 +181,13 @@ impl GatewayPort {
         port_error
     }
 
+    /// Applies the policies of an operation to transfers, without booking them.
+    fn require_may_book(&mut self, operation: &str, transfers: &[Transfer]) -> Result<(), PortError> {
+        self.call(operation, &transfers.to_vec(), |step, transfers| async move {
+            step.gateway.require_may_book(step.request(), &transfers).await
+        })
+    }
+
     /// One page of transfers, and the query for the next. An account that is missing or hidden has none.
     fn transfer_page(
         &mut self,
@@ -236,11 +245,7 @@ impl LedgerPort for GatewayPort {
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
         let metadata = indexed(transfers.iter().map(|new| &new.metadata));
         let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
-        self.call(
-            self.call.operation.action.name,
-            &transfers,
-            |step, transfers| async move { step.gateway.require_may_book(step.request(), &transfers).await },
-        )?;
+        self.require_may_book(UPLOAD, &transfers)?;
         let events = self.state.gateway.build_events(transfers, metadata);
         let holder = self.locks.as_ref().filter(|it| it.has_keys).map(|it| it.holder);
         let replies = self.call("createTransfers", &events, |step, events| async move {
@@ -253,6 +258,14 @@ impl LedgerPort for GatewayPort {
         self.may_have_booked |=
             replies.is_ok() || self.last_error.as_ref().is_some_and(ApiError::is_outcome_unknown);
         replies
+    }
+
+    fn authorize_transfers(&mut self, transfers: Vec<Transfer>) -> Result<(), PortError> {
+        if transfers.is_empty() {
+            return Ok(());
+        }
+        self.require_may_book(UPLOAD, &transfers)?;
+        self.require_may_book("createTransfers", &transfers)
     }
 
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {

@@ -39,6 +39,10 @@ async fn upload(bank: &Bank, key: &str, rows: &str) -> HttpResponse {
     send_file(&bank.server, key, FILES, &csv(rows)).await
 }
 
+async fn plan(bank: &Bank, key: &str, rows: &str) -> HttpResponse {
+    send_file(&bank.server, key, &format!("{FILES}/plan"), &csv(rows)).await
+}
+
 async fn bank_with_mapping() -> Bank {
     let bank = Bank::empty().await;
     bank.put(
@@ -220,6 +224,8 @@ async fn an_upload_is_bound_by_the_policies_on_each_of_its_steps() {
     for action in ["createTransfers", "uploadPaymentFile"] {
         bank.set_policies(&format!(r#"forbid (principal in Role::"teller", action == Action::"{action}", resource) when {{ context.amount > 500 }};"#)).await;
         upload(&bank, &teller, "F,CFUND,C1,6.00,EUR\n").await.problem(403);
+        plan(&bank, &teller, "F,CFUND,C1,6.00,EUR\n").await.problem(403);
+        plan(&bank, &teller, "F,CFUND,C1,5.00,EUR\n").await.ok();
     }
     assert_eq!(euro_balance(&bank, "C1").await, "1100");
     assert_eq!(

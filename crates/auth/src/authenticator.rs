@@ -62,6 +62,16 @@ impl Authenticator {
 }
 
 impl Gateway {
+    /// Returns an updated caller for a stream that monitoring opened before the user `probe` existed. Any other
+    /// credential is created after its user, so its caller never needs this.
+    #[must_use]
+    pub fn identify_again(&self, caller: &Caller) -> Option<Caller> {
+        matches!(caller.identity, Identity::Monitor(None)).then(|| Caller {
+            identity: monitor_identity(&self.node.access()),
+            ..caller.clone()
+        })
+    }
+
     /// Identifies the sender, and removes the headers that only a node may set. This may wait for an identity
     /// provider.
     ///

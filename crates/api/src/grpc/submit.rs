@@ -83,7 +83,7 @@ pub(super) fn start(state: ApiState, call: Call, requests: Streaming<v1::SubmitR
 /// dropped.
 async fn read_requests(
     state: ApiState,
-    call: Call,
+    mut call: Call,
     mut requests: Streaming<v1::SubmitRequest>,
     sender: mpsc::Sender<Result<InFlight, Status>>,
 ) {
@@ -124,6 +124,9 @@ async fn read_requests(
                     .await,
             )
         };
+        if let Some(caller) = state.gateway.identify_again(&call.caller) {
+            call.caller = Arc::new(caller);
+        }
         let submission = submit(&state, &call, request, earlier_requests_done).await;
         slot.send(Ok(InFlight {
             sequence,

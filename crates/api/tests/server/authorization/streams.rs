@@ -1,8 +1,9 @@
 //! Open streams and sessions follow every permission change.
 
 use super::bank::{Bank, transfer, wire_transfer};
-use crate::access::send_as;
+use crate::access::{enable_authentication, send_as};
 use crate::login::{create_invited_user, json_str, log_in};
+use crate::support::Server;
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -165,4 +166,34 @@ async fn a_page_of_another_site_cannot_send_an_unsafe_request() {
             "{method} {header:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_probes_stream_keeps_working_when_authentication_is_enabled() {
+    let bank = Bank {
+        server: Server::start().await,
+        root_key: String::new(),
+    };
+    let [debit, credit] = auth::probe_accounts(0);
+    let accounts = [debit, credit].map(|id| json!({ "id": id.0.to_string(), "ledger": u32::MAX, "code": 1 }));
+    bank.server
+        .post("/v1/accounts", &json!({ "accounts": accounts }).to_string())
+        .await
+        .ok();
+    let probe_transfer = |number: u128| {
+        wire::convert::event_to_wire(&ledger::Transfer {
+            id: auth::probe_transfer_id(number << 32),
+            debit_account_id: debit,
+            credit_account_id: credit,
+            amount: ledger::Amount(1),
+            ledger: auth::PROBE_LEDGER,
+            code: ledger::Code(1),
+            ..ledger::Transfer::default()
+        })
+    };
+    let key = storage::monitor_keys(bank.server.node.keys()).swap_remove(0);
+    let mut stream = bank.open_submit_stream(&key).await.unwrap();
+    assert_eq!(stream.book(probe_transfer(1)).await, "Created");
+    enable_authentication(&bank.server).await;
+    assert_eq!(stream.book(probe_transfer(2)).await, "Created");
 }

@@ -188,6 +188,11 @@ impl BooksClient {
         self.client.query("/v1/transfers/preview", &body)
     }
 
+    /// What the ledger would answer to a transaction, given in its REST form.
+    pub fn preview_transaction(&self, transaction: &Value) -> Result<Value> {
+        self.client.query("/v1/transactions/preview", transaction)
+    }
+
     /// Books a refund with the id `id`. If the ledger refuses it, the inner error has the `result`.
     pub fn refund(
         &self,

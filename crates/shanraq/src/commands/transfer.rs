@@ -35,6 +35,11 @@ enum Action {
     Create(Box<CreateTransferArgs>),
     /// Show what creating a transfer would do, without creating it. Exits with 2 if it would be rejected.
     Preview(Box<CreateTransferArgs>),
+    /// Show what a multi-leg transaction would do, without booking it. Exits with 2 if it would be rejected.
+    PreviewTransaction {
+        /// A JSON file with the body of `POST /v1/transactions`.
+        file: PathBuf,
+    },
     /// Refund part of a transfer. Exits with 2 if the ledger rejects it.
     Refund {
         /// The transfer to refund.
@@ -152,8 +157,13 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             if matches!(args.action, Action::Create(_)) {
                 return create_transfer(&mut remote, &transfer, json);
             }
-            let preview = [BooksClient::new(&args.remote)?.preview(&transfer)?];
-            output::print(&preview, json).map(|()| preview[0]["accepted"] == true)
+            print_preview(BooksClient::new(&args.remote)?.preview(&transfer)?, json)
+        }
+        Action::PreviewTransaction { file } => {
+            let cannot_read = || format!("cannot read {}", file.display());
+            let text = toml_file::read_source(file, "//").with_context(cannot_read)?;
+            let body = serde_json::from_str(&text).with_context(cannot_read)?;
+            print_preview(BooksClient::new(&args.remote)?.preview_transaction(&body)?, json)
         }
         &Action::Refund { transfer, id, amount } => refund(&args.remote, id, Refund::Part(transfer, amount)),
         &Action::Reverse {
@@ -200,6 +210,12 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             Ok(output::report_missing("transfer", &others, &values) && scheduled.is_empty())
         }
     }
+}
+
+/// Returns whether the ledger would accept the request.
+fn print_preview(preview: Value, json: bool) -> Result<bool> {
+    let is_accepted = preview["accepted"] == true;
+    output::print(&[preview], json).map(|()| is_accepted)
 }
 
 /// Creates the transfer and prints the result with the booked amount, or the requested amount if nothing was

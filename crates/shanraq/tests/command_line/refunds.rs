@@ -60,6 +60,17 @@ fn labels_and_refunds_survive_a_restore_and_a_replay_of_what_it_discarded() {
         json!(["62", "63", "64"])
     );
 
+    let postings = [("1", "debit"), ("2", "credit")]
+        .map(|(id, side)| json!({ "account_id": id, "ledger": 1, "side": side, "amount": "5" }));
+    let file = fixture.path("transaction.json");
+    std::fs::write(
+        &file,
+        format!("\u{feff}{}", json!({ "code": 1, "postings": postings })),
+    )
+    .expect("the file is written");
+    let preview = first(&node, &format!("transfer preview-transaction {}", file.display()));
+    assert_eq!(preview["result"], "created");
+
     let account = first(&node, "account search users 17");
     assert_eq!((&account["id"], &account["name"]), (&json!("2"), &json!("Anna")));
     assert_eq!(node.run("account search muller").code, 2);

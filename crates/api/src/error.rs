@@ -1,13 +1,11 @@
 //! The API's error type, its stable codes, and its two renderings (RFC 9457 problem documents and gRPC
 //! statuses). Errors go to clients, so they must not carry text meant for operators.
 
-use auth::AuthError;
+mod conversions;
+
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use history::FilterError;
-use node::{ReadError, SubmitError};
-use payments::PaymentsError;
 use serde::Serialize;
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -163,6 +161,9 @@ pub enum ApiError {
     /// The history of the live settings cannot be read from etcd.
     #[error("the settings cannot be read from etcd: {0}")]
     SettingsUnreadable(String),
+    /// No monitoring host returned the requested alerts or logs.
+    #[error("no monitoring host could provide this: {0}")]
+    MonitorUnreachable(String),
     /// Deep health checks failed. The text lists the checks and the reasons.
     #[error("the node is unhealthy. {0}")]
     Unhealthy(String),
@@ -216,8 +217,6 @@ const IDEMPOTENCY_KEY_HEADER: &str = "Idempotency-Key";
 
 /// How long health check results are cached, and so the earliest useful retry.
 const UNHEALTHY_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How long a client waits after [`ReadError::Unavailable`], which carries no delay of its own.
-const READ_RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The static properties of one kind of error.
 struct ProblemType {
@@ -247,6 +246,8 @@ const fn problem_type(
 impl ApiError {
     /// The refusal of a drill by a node without an archive.
     pub const NO_ARCHIVE: Self = Self::DrillRefused("the node's configuration has no [archive] table");
+    /// The answer about alerts and logs from a node without `cluster.monitors`.
+    pub const NO_MONITOR: Self = Self::NotFound("monitoring host that would report alerts and logs");
 
     pub(crate) fn invalid_field(location: ErrorLocation, detail: impl Into<String>) -> Self {
         Self::Invalid {
@@ -255,7 +256,8 @@ impl ApiError {
         }
     }
 
-    pub(crate) fn invalid_parameter(name: &str, detail: impl Into<String>) -> Self {
+    /// Rejects a path or query parameter.
+    pub fn invalid_parameter(name: &str, detail: impl Into<String>) -> Self {
         Self::invalid_field(ErrorLocation::Parameter(name.to_owned()), detail)
     }
 
@@ -282,6 +284,7 @@ impl ApiError {
             Self::ReadOnly => problem_type("API-0026", "read-only", "The ledger is read-only", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::DrillRefused(_) => problem_type("API-0050", "drill-refused", "The drill cannot start", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::SettingsUnreadable(_) => problem_type("API-0051", "settings-unreadable", "The settings cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::MonitorUnreachable(_) => problem_type("API-0052", "monitor-unreachable", "Alerts and logs cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unhealthy(_) => problem_type("API-0027", "unwell", "The node is unhealthy", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unauthenticated(_) => problem_type("API-0018", "unauthenticated", "Authentication required", S::UNAUTHORIZED, Code::Unauthenticated),
             Self::NotAllowed(_) | Self::Forbidden(_) => problem_type("API-0019", "not-allowed", "Permission denied", S::FORBIDDEN, Code::PermissionDenied),
@@ -493,104 +496,6 @@ impl From<ApiError> for Status {
     }
 }
 
-impl From<AuthError> for ApiError {
-    fn from(error: AuthError) -> Self {
-        match error {
-            AuthError::Unauthenticated(reason) => Self::Unauthenticated(reason),
-            AuthError::NotAllowed(operation) => Self::NotAllowed(operation),
-            AuthError::Forbidden(reason) => Self::Forbidden(reason),
-            AuthError::AccessChangeRejected(reason) => Self::AccessChangeRejected(reason),
-            AuthError::LoginRefused => Self::LoginRefused,
-            AuthError::TooManyLogins { retry_after } => Self::TooManyLogins { retry_after },
-            AuthError::Blocked { retry_after } => Self::Blocked { retry_after },
-            AuthError::Invalid { pointer, detail } => {
-                Self::invalid_field(ErrorLocation::Pointer(pointer), detail)
-            }
-            AuthError::InvalidHeader { name, detail } => {
-                Self::invalid_field(ErrorLocation::Header(name), detail)
-            }
-            AuthError::NotFound(resource) => Self::NotFound(resource),
-            AuthError::RulesNotActive => Self::RulesNotActive,
-            AuthError::DeadlineExceeded => Self::DeadlineExceeded,
-            AuthError::OutcomeUnknown => Self::OutcomeUnknown,
-            AuthError::ResponseLost => Self::ResponseLost,
-            AuthError::Internal => Self::Internal,
-            AuthError::Submit(error) => error.into(),
-            AuthError::Read(error) => error.into(),
-        }
-    }
-}
-
-impl From<SubmitError> for ApiError {
-    fn from(error: SubmitError) -> Self {
-        match error {
-            SubmitError::Overloaded { retry_after } => Self::Overloaded { retry_after },
-            SubmitError::Unavailable { retry_after } => Self::Unavailable { retry_after },
-            SubmitError::StorageFull { retry_after } => Self::StorageFull { retry_after },
-            SubmitError::Expired => Self::DeadlineExceeded,
-            SubmitError::Unknown => Self::OutcomeUnknown,
-            SubmitError::PreconditionFailed => Self::Unavailable {
-                retry_after: READ_RETRY_AFTER,
-            },
-            SubmitError::IdempotencyKeyConflict => Self::IdempotencyKeyReused,
-            SubmitError::RefundRefused(refusal) => Self::TransferRefused {
-                result: refusal.name(),
-                new_id_required: false,
-            },
-            SubmitError::LockLost => Self::LockLost,
-            SubmitError::AccessRevoked => {
-                Self::Unauthenticated("a key is required, or yours is no longer valid")
-            }
-            SubmitError::Invalid(detail) => {
-                Self::invalid_field(ErrorLocation::Pointer(String::new()), detail)
-            }
-        }
-    }
-}
-
-impl From<ReadError> for ApiError {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Filter(error) => Self::from(error),
-            ReadError::InvalidIdCount => {
-                Self::invalid_field(ErrorLocation::Pointer("/ids".to_owned()), error.to_string())
-            }
-            ReadError::AccountNotFound(_) => Self::AccountNotFound,
-            ReadError::Unavailable => Self::Unavailable {
-                retry_after: READ_RETRY_AFTER,
-            },
-            ReadError::HistoryUnreadable => Self::Internal,
-        }
-    }
-}
-
-impl From<&PaymentsError> for ApiError {
-    fn from(error: &PaymentsError) -> Self {
-        match (error, error.location()) {
-            (PaymentsError::Statement(_), _) => Self::StatementRefused(error.to_string()),
-            (PaymentsError::Ledger { .. }, location) | (_, location @ Some(_)) => Self::InvalidFile {
-                detail: error.to_string(),
-                line: location.map(|it| it.line as usize).filter(|line| *line > 0),
-            },
-            _ => {
-                tracing::error!(?error, "failed to process a payment file or statement");
-                Self::Internal
-            }
-        }
-    }
-}
-
-impl From<FilterError> for ApiError {
-    fn from(error: FilterError) -> Self {
-        let field = match error {
-            FilterError::LimitOutOfRange => "limit",
-            FilterError::EmptyTimeRange => "timestamp_min",
-            FilterError::NoSideSelected => "debits",
-        };
-        Self::invalid_field(ErrorLocation::Pointer(format!("/{field}")), error.to_string())
-    }
-}
-
 /// Stops browsers from sniffing the content type of a response.
 pub(crate) const NO_SNIFF: (HeaderName, HeaderValue) = (
     header::X_CONTENT_TYPE_OPTIONS,
@@ -642,6 +547,7 @@ mod tests {
             ApiError::Internal,
             ApiError::IdempotencyKeyReused,
             ApiError::LockLost,
+            ApiError::MonitorUnreachable("connection refused".into()),
             ApiError::NotFound("transfer"),
             ApiError::RulesNotActive,
             ApiError::Unauthenticated("a key is required"),
@@ -690,6 +596,7 @@ mod tests {
             "API-0014 500 Internal urn:shanraq:problem:fault",
             "API-0015 422 FailedPrecondition urn:shanraq:problem:idempotency-key-taken",
             "API-0029 409 Aborted urn:shanraq:problem:lock-lost",
+            "API-0052 503 Unavailable urn:shanraq:problem:monitor-unreachable",
             "API-0016 404 NotFound urn:shanraq:problem:not-found",
             "API-0017 422 FailedPrecondition urn:shanraq:problem:not-in-force",
             "API-0018 401 Unauthenticated urn:shanraq:problem:unauthenticated",

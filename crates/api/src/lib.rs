@@ -22,11 +22,11 @@ pub use operations::{actions, policy_actions};
 pub use server::{Listeners, serve, serve_member, serve_router};
 pub use service::bounds::{LiveBounds, RequestBounds};
 pub use service::config::{ApiConfig, ServerTls};
-pub use service::monitoring;
 pub use service::number::Uint64;
 pub use service::settings::{SettingsStatus, SharedSettingsStatus};
 pub use service::stages::stage_names;
 pub use service::trace::{RequestLogContext, TraceId};
+pub use service::{diagnostics, monitoring};
 pub use traces::TraceOptions;
 
 /// The OpenAPI 3.1 specification of the REST API, as served at `/openapi.json`.

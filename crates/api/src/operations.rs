@@ -46,7 +46,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 86] = [
+pub(crate) static OPERATIONS: [Operation; 89] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state().audited()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -232,6 +232,16 @@ pub(crate) static OPERATIONS: [Operation; 86] = [
         .rest(RestBinding::new("GET", "/cluster/map", Schema("ClusterMap")).error_statuses(&[400])),
     Operation::new(AnyNode, Watch, "getSettingsHistory", "List the versions of the live settings, newest first.")
         .rest(RestBinding::new("GET", "/cluster/settings", Schema("SettingsHistory")).error_statuses(&[400, 503])),
+    Operation::new(AnyNode, Watch, "listAlerts", "List the alerts of the last day.")
+        .rest(RestBinding::new("GET", "/cluster/alerts", Schema("AlertList"))
+            .parameters(&["OnlyFiring"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "getAlert", "Get an alert's likely cause, and the events and log lines around its start.")
+        .rest(RestBinding::new("GET", "/cluster/alerts/{name}", Schema("AlertContext"))
+            .parameters(&["AlertName", "AlertTime", "HostFilter"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "listLogLines", "List the newest 500 matching log lines of all hosts and services.")
+        .rest(RestBinding::new("GET", "/cluster/logs", Schema("LogLines"))
+            .parameters(&["LogsSince", "LogsUntil", "LogLevel", "HostFilter", "ServiceFilter", "TraceFilter", "OnlyRequests"])
+            .error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Watch, "getBackups", "Get the archive's lag, the base backups and the results of restore drills.")
         .rest(RestBinding::new("GET", "/v1/backups", Schema("Backups"))),
     Operation::new(Writer, Operate, "startDrill", "Start a restore drill on the writer's host, unless one is running.")

@@ -242,6 +242,7 @@ fn is_allowed(row: &(String, String), host: &Host, source: &str, source_host: Op
     let (process, sources) = row;
     let is_listening = process.contains("all") || role_named_in(process).is_some_and(|role| host.has(role));
     let is_listed = sources.split(", ").any(|group| match source_host {
+        Some(_) if group.ends_with("(only to a monitoring host)") && !host.has(Role::Monitor) => false,
         Some(source_host) => {
             group == "cluster" || role_named_in(group).is_some_and(|role| source_host.has(role))
         }

@@ -13,6 +13,7 @@ pub mod config;
 mod first_administrator;
 pub mod journal;
 pub mod maintenance;
+mod monitor_client;
 mod monitoring;
 pub mod point_in_time;
 pub mod projection_service;

@@ -1,7 +1,8 @@
-//! Reports a node's cluster, archive and live settings to its API. This module only reads, except that it can
-//! ask for a restore drill.
+//! Reports a node's cluster, archive, live settings and monitoring hosts to its API. This module only reads,
+//! except that it can ask for a restore drill.
 
 use crate::config::{ClusterConfig, Config};
+use crate::monitor_client::MonitorClient;
 use anyhow::{Context, Result};
 use api::monitoring::{
     ArchiveState, Backups, ClusterMap, DrillResult, MapNode, MapPostgres, Monitoring, Pending,
@@ -37,6 +38,7 @@ pub(crate) struct Cluster {
     servers: Vec<String>,
     /// Created on first use, because it belongs to the API's runtime.
     etcd: OnceLock<Arc<etcd::Client>>,
+    monitors: Arc<MonitorClient>,
 }
 
 impl fmt::Debug for Components {
@@ -100,17 +102,25 @@ impl Monitoring for Components {
             history.map_err(ApiError::SettingsUnreadable)
         })
     }
+
+    fn ask_monitor(&self, path_and_query: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+        Box::pin(async {
+            let cluster = self.cluster.as_ref().ok_or(ApiError::NO_MONITOR)?;
+            cluster.monitors.clone().get(path_and_query).await
+        })
+    }
 }
 
 impl Cluster {
-    pub(crate) fn new(config: &Config, cluster: &ClusterConfig, member: &Arc<Member>) -> Self {
+    pub(crate) fn new(config: &Config, cluster: &ClusterConfig, member: &Arc<Member>) -> Result<Self> {
         let postgres = config.journal.postgres.as_ref();
-        Self {
+        Ok(Self {
             member: member.clone(),
             config: cluster.clone(),
             servers: postgres.map(|it| it.standbys.clone()).unwrap_or_default(),
             etcd: OnceLock::new(),
-        }
+            monitors: Arc::new(MonitorClient::new(&cluster.monitors, &cluster.tls)?),
+        })
     }
 
     fn etcd(&self) -> Result<Arc<etcd::Client>> {

@@ -92,7 +92,7 @@ impl Server {
         first_administrator::create(config, &node)?;
         let (mut settings_follower, mut monitored) = (None, monitoring::Components::default());
         if let (Some(cluster), Some(member)) = (&config.cluster, &member) {
-            monitored.cluster = Some(monitoring::Cluster::new(config, cluster, member));
+            monitored.cluster = Some(monitoring::Cluster::new(config, cluster, member)?);
             api_config
                 .collectors
                 .push(Arc::new(cluster::start_sentinel(cluster, member)?));

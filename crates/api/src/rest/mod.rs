@@ -6,6 +6,7 @@ pub(crate) mod access;
 mod accounts;
 mod body;
 mod deserializer;
+mod diagnostics;
 pub(crate) mod handlers;
 pub(crate) mod login;
 mod monitoring;

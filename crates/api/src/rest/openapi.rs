@@ -11,6 +11,8 @@
 mod derived;
 mod examples;
 mod fields;
+mod node_schemas;
+mod request_schemas;
 mod schemas;
 
 use crate::operations::{OPERATIONS, Operation, ResponseKind, RestBinding};
@@ -66,8 +68,8 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         ResponseKind::Schema(name) => ("application/json", reference(name)),
         ResponseKind::AnyObject(text) => ("application/json", fields::any_object(text)),
         ResponseKind::Metrics | ResponseKind::Redirect => ("text/plain", json!({ "type": "string" })),
-        // The media type depends on the requested format.
-        ResponseKind::File => ("*/*", file_schema()),
+        // Generators use the first media type, and this one makes their clients return the bytes unparsed.
+        ResponseKind::File => ("application/octet-stream", file_schema()),
         ResponseKind::Page => ("text/html", json!({ "type": "string" })),
     };
     let mut content = json!({ "schema": schema });
@@ -91,6 +93,11 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         ),
         _ => responses.insert("200".into(), response_object(meaning, media_type, content)),
     };
+    if matches!(rest.response, ResponseKind::File) {
+        for format in ["application/xml", "text/csv", "application/json"] {
+            responses["200"]["content"][format] = json!({});
+        }
+    }
     let common_errors: &[u16] = if is_under_v1 { &COMMON_ERROR_STATUSES } else { &[] };
     let body_errors: &[u16] = if rest.body_schema.is_some() || rest.takes_file {
         &BODY_ERROR_STATUSES
@@ -270,7 +277,8 @@ fn parameters() -> Value {
         "RequestTimeout": parameter("header", "Request-Timeout", timeout),
     }));
     parameters.extend(into_members(file_parameters()));
-    for (name, schema) in schemas::filter_fields(page_token(Kind::Transfers)) {
+    parameters.extend(into_members(diagnostics_parameters()));
+    for (name, schema) in request_schemas::filter_fields(page_token(Kind::Transfers)) {
         let component = match name {
             "user_data_128" => "UserData128Filter",
             "user_data_64" => "UserData64Filter",
@@ -307,6 +315,27 @@ fn file_parameters() -> Value {
         "OnlyRefused": flag("refused", "Whether to list only the refused payments."),
         "ReceiptLimit": query("limit", fields::int32(1, 1_000, "The maximum number of results. Default: 100.")),
         "ReceiptPageToken": query("page", fields::text("The `next_page` value of the previous page.")),
+    })
+}
+
+/// The parameters of alerts and logs.
+#[rustfmt::skip]
+fn diagnostics_parameters() -> Value {
+    use super::diagnostics::{NAME_PATTERN, TRACE_ID_PATTERN};
+    let query = |name: &str, schema: Value| parameter("query", name, schema);
+    let flag = |name: &str, text: &str| query(name, json!({ "type": "boolean", "description": format!("{text} Default: false.") }));
+    let name = |text: &str| fields::string_matching(NAME_PATTERN, text);
+    json!({
+        "OnlyFiring": flag("firing", "Whether to list only the alerts that are firing now."),
+        "AlertName": parameter("path", "name", name("The name of an alerting rule.")),
+        "AlertTime": query("at", timestamp("Selects the occurrence at this time, or the last one in the day before. Default: now.")),
+        "HostFilter": query("host", name("Only this host. Default: all hosts.")),
+        "ServiceFilter": query("service", name("Only this service, such as `node` or `postgres`. Default: all services.")),
+        "LogsSince": query("since", timestamp("The start of the period, which lasts at most 24 hours. Default: one hour before `until`.")),
+        "LogsUntil": query("until", timestamp("The end of the period. Default: now.")),
+        "LogLevel": query("level", string_enum(&crate::diagnostics::LOG_LEVELS, "The lowest severity. Default: `info`.")),
+        "TraceFilter": query("trace_id", fields::string_matching(TRACE_ID_PATTERN, "Only the lines of this request.")),
+        "OnlyRequests": flag("requests", "Whether to list only the lines that report a slow or failed request."),
     })
 }
 

@@ -1,7 +1,10 @@
 //! Binds each REST operation to its handler. The method and path come from the operation table.
 
 use super::login::{issuers, page, passkeys, sign_on};
-use super::{access, accounts, handlers, login, monitoring, payment_files, schedule, statements, transfers};
+use super::{
+    access, accounts, diagnostics, handlers, login, monitoring, payment_files, schedule, statements,
+    transfers,
+};
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
 use axum::http::Method;
@@ -62,6 +65,9 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "getActivity" => on(method, monitoring::activity),
         "getClusterMap" => on(method, monitoring::cluster_map),
         "getSettingsHistory" => on(method, monitoring::settings_history),
+        "listAlerts" => on(method, diagnostics::list_alerts),
+        "getAlert" => on(method, diagnostics::get_alert),
+        "listLogLines" => on(method, diagnostics::list_log_lines),
         "getBackups" => on(method, monitoring::backups),
         "startDrill" => on(method, monitoring::start_drill),
         "openAccess" => on(method, access::bootstrap),

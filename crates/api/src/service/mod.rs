@@ -6,6 +6,7 @@ pub(crate) mod call;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
+pub mod diagnostics;
 pub(crate) mod gateway_port;
 pub(crate) mod idempotency;
 pub(crate) mod metrics;

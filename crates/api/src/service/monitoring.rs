@@ -37,6 +37,12 @@ pub trait Monitoring: Debug + Send + Sync + 'static {
     fn settings_history(&self) -> Pending<'_, Result<SettingsHistory, ApiError>> {
         Box::pin(async { Ok(SettingsHistory::default()) })
     }
+
+    /// Gets a JSON document of the [`crate::diagnostics`] module from a monitoring host. Unlike the other
+    /// methods, this one may wait longer than a request's deadline.
+    fn ask_monitor(&self, _path_and_query: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+        Box::pin(async { Err(ApiError::NO_MONITOR) })
+    }
 }
 
 /// A node with nothing around it.

@@ -1,4 +1,4 @@
-//! Activity, the cluster map, backups, the settings history, and policy try-outs.
+//! Activity, the cluster map, backups, the settings history, alerts, logs, and policy try-outs.
 
 use crate::access::{accounts_body, create_service_account, enable_authentication, send_as, transfer_body};
 use crate::support::Server;
@@ -7,8 +7,8 @@ use api::monitoring::{
 };
 use api::{ApiConfig, ApiError, Uint64};
 use serde_json::{Value, json};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 
 /// A cluster of three hosts with an archive, whose etcd cannot be read.
 #[derive(Debug, Default)]
@@ -16,6 +16,34 @@ pub struct FakeCluster {
     /// Whether h3 is down.
     pub has_lost_host: AtomicBool,
     pub is_drilling: AtomicBool,
+    /// The last request to the monitoring host.
+    pub monitor_path: Mutex<String>,
+}
+
+/// A log message that would run a script if a page treated it as markup.
+pub const LOGGED_MARKUP: &str = "<img src=x onerror=alert(1)> was slow";
+
+/// What a monitoring host answers. Its alert fires while h3 is down.
+fn monitor_document(path: &str, is_firing: bool) -> Value {
+    const TIME: &str = "1790000000000000000";
+    let alert = json!({ "name": "HostLost", "severity": "page", "host": "h3", "last_seen": TIME, "firing": is_firing });
+    let line = json!({
+        "time": TIME, "host": "h1", "service": "node", "level": "warn", "message": LOGGED_MARKUP,
+        "trace_id": "0af7651916cd43dd8448eb211c80319c", "took_ms": 812.5, "stages": [{ "name": "commit", "ms": 800.0 }],
+        "fields": { "operation": "createTransfers", "status": "503", "waited_for": "the journal" },
+    });
+    let logs =
+        json!({ "lines": [line, line], "truncated": true, "unreadable_hosts": { "h3": "the host is down" } });
+    match path {
+        "/api/alerts?firing=true" if !is_firing => json!({ "alerts": [] }),
+        _ if path.starts_with("/api/alerts?") => json!({ "alerts": [alert] }),
+        _ if path.starts_with("/api/lines?") => logs,
+        _ => json!({
+            "summaries": ["h3 does not answer."], "runbook": "runbooks/host-lost.md", "started": TIME,
+            "likely_cause": "Host h3 stopped answering", "events": [{ "description": "Host h3 stopped answering" }],
+            "other_alerts": [alert], "slow_requests": [line], "logs": logs,
+        }),
+    }
 }
 
 impl Monitoring for FakeCluster {
@@ -64,6 +92,12 @@ impl Monitoring for FakeCluster {
     fn settings_history(&self) -> Pending<'_, Result<SettingsHistory, ApiError>> {
         Box::pin(async { Err(ApiError::SettingsUnreadable("no endpoint answered".to_owned())) })
     }
+
+    fn ask_monitor(&self, path: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+        let document = monitor_document(&path, self.has_lost_host.load(SeqCst));
+        *self.monitor_path.lock().unwrap() = path;
+        Box::pin(std::future::ready(Ok(document.to_string().into_bytes())))
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +135,7 @@ async fn a_standalone_node_reports_itself_and_no_archive() {
         (&json!(true), &json!("writer"))
     );
     assert_eq!(server.get("/v1/backups").await.ok()["archive"], Value::Null);
+    server.get("/cluster/alerts").await.problem(404);
     assert_eq!(
         server.post("/v1/backups/drills", "").await.problem(422)["code"],
         "API-0050"
@@ -132,6 +167,49 @@ async fn reports_need_watch_and_a_drill_needs_operate() {
             statuses.push(send_as(&server, &key, method, path, Value::Null).await.status);
         }
         assert_eq!(statuses, expected, "{role}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alerts_and_logs_need_watch_and_only_valid_questions_reach_the_monitor() {
+    let cluster = Arc::new(FakeCluster::default());
+    let config = ApiConfig {
+        monitoring: cluster.clone(),
+        ..ApiConfig::default()
+    };
+    let server = Server::start_with(config, |_| {}).await;
+    for (path, parameter) in [
+        ("/cluster/alerts/..%2Flines", "name"),
+        ("/cluster/alerts/HostLost?host=h1%26job=x", "host"),
+        ("/cluster/logs?level=loud", "level"),
+        ("/cluster/logs?trace_id=abc", "trace_id"),
+        (
+            "/cluster/logs?since=2026-01-01T00:00:00Z&until=2026-01-03T00:00:00Z",
+            "since",
+        ),
+    ] {
+        assert_eq!(server.get(path).await.problem(400)["parameter"], parameter);
+    }
+    assert_eq!(*cluster.monitor_path.lock().unwrap(), "");
+    server
+        .get("/cluster/logs?until=2026-01-01T06:00:00+05:00&host=h2")
+        .await
+        .ok();
+    assert_eq!(
+        *cluster.monitor_path.lock().unwrap(),
+        "/api/lines?since=2026-01-01T00:00:00Z&until=2026-01-01T01:00:00Z&level=info&host=h2&service=&requests=false"
+    );
+
+    let root_key = enable_authentication(&server).await;
+    for (role, status) in [("teller", 403), ("operator", 200)] {
+        let key = create_service_account(&server, &root_key, role, &[role]).await;
+        for path in ["/cluster/alerts", "/cluster/alerts/HostLost", "/cluster/logs"] {
+            assert_eq!(
+                send_as(&server, &key, "GET", path, Value::Null).await.status,
+                status,
+                "{role} {path}"
+            );
+        }
     }
 }
 

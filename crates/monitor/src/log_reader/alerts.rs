@@ -92,6 +92,13 @@ impl AlertSources {
         self.fired_alerts("1d:15s", now)
     }
 
+    /// Returns the alerts that are firing now. This is much cheaper than [`Self::recent_alerts`].
+    pub fn firing_alerts(&self, now: Timestamp) -> Result<Vec<FiredAlert>> {
+        let mut alerts = self.fired_alerts("5s:5s", now)?;
+        alerts.retain(|alert| !alert.is_resolved);
+        Ok(alerts)
+    }
+
     /// Returns the alerts that fired in the subquery range `subquery_range` before `until`.
     fn fired_alerts(&self, subquery_range: &str, until: Timestamp) -> Result<Vec<FiredAlert>> {
         let last_seen_query = format!("timestamp(ALERTS{{{FIRING_SELECTOR}}})");
@@ -130,10 +137,12 @@ impl AlertSources {
         let events = events::between(&self.prometheus, since, until)?;
         let is_symptom =
             firing_period.is_some() && SYMPTOM_NAME_FRAGMENTS.iter().any(|part| name.contains(part));
-        let cause = events::likely_cause(&events, name, host, job);
+        let cause = events::likely_cause(&events, name, host, job, started_at);
         let (mut warnings, failover_lines) = self.warning_and_failover_lines(since, until)?;
-        let is_slow = |record: &Record| record.trace_id().is_some() && request_duration_ms(record).is_some();
-        let (slow_requests, lines) = warnings.lines.into_iter().partition::<Vec<_>, _>(is_slow);
+        let (slow_requests, lines) = warnings
+            .lines
+            .into_iter()
+            .partition::<Vec<_>, _>(is_request_report);
         warnings.lines = lines;
         warnings.lines.retain_mut(condense);
         let window_s = (until.as_second() - since.as_second()).max(1);
@@ -158,6 +167,17 @@ impl AlertSources {
         })
     }
 
+    /// The hosts on which no service answers. A request for logs must not wait for them.
+    fn down_hosts(&self) -> Result<Vec<String>> {
+        let samples = self
+            .prometheus
+            .query_instant("max by (host) (up) < 1", Timestamp::now())?;
+        Ok(samples
+            .into_iter()
+            .filter_map(|(mut labels, _)| labels.remove("host"))
+            .collect())
+    }
+
     /// Returns the warnings and errors, and the log lines of a failover. They are read separately so that
     /// routine lines cannot crowd warnings out.
     fn warning_and_failover_lines(
@@ -165,20 +185,13 @@ impl AlertSources {
         since: Timestamp,
         until: Timestamp,
     ) -> Result<(CollectedLines, CollectedLines)> {
-        // The page about a lost host must not wait for that host.
-        let down_hosts = self
-            .prometheus
-            .query_instant("max by (host) (up) < 1", Timestamp::now())?;
-        let down_hosts: Vec<_> = down_hosts
-            .into_iter()
-            .filter_map(|(mut labels, _)| labels.remove("host"))
-            .collect();
+        let down_hosts = self.down_hosts()?;
         let read_at_level = |level: Level| {
             let query = LogQuery {
                 since,
                 until,
                 level: level.as_str().to_owned(),
-                trace: None,
+                ..LogQuery::default()
             };
             anyhow::Ok(
                 self.log_readers
@@ -280,6 +293,11 @@ fn group_slow_requests(mut records: Vec<Record>) -> Vec<(Record, usize)> {
     }
     groups.truncate(SLOW_REQUEST_GROUPS_MAX);
     groups
+}
+
+/// Whether a line reports a slow or failed request.
+pub fn is_request_report(record: &Record) -> bool {
+    record.trace_id().is_some() && request_duration_ms(record).is_some()
 }
 
 /// Returns the duration of a slow request.

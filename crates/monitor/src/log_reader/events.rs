@@ -2,11 +2,13 @@
 
 use crate::prometheus::PrometheusClient;
 use anyhow::Result;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use std::collections::BTreeSet;
 
 /// The scrape interval of most services, in seconds.
 const STEP_S: i64 = 5;
+/// Prometheus can notice a cause this much later than its symptom.
+const DETECTION_DELAY_MAX: SignedDuration = SignedDuration::from_secs(60);
 const START_TIME_SELECTOR: &str = "{__name__=~\"((haproxy|patroni)_)?process_start_time_seconds\"}";
 
 /// A change in the cluster.
@@ -115,6 +117,7 @@ pub fn likely_cause<'e>(
     alert: &str,
     host: &str,
     job: &str,
+    started_at: Timestamp,
 ) -> Option<&'e ClusterEvent> {
     let is_on_alert_host = |event: &ClusterEvent| !host.is_empty() && event.host.as_deref() == Some(host);
     // Only these services stop or restart because of events on other hosts.
@@ -122,6 +125,11 @@ pub fn likely_cause<'e>(
     let is_about_speed = alert.contains("Slow") || alert.contains("Network");
     let candidates = events
         .iter()
+        .filter(|event| {
+            event
+                .first_seen
+                .is_none_or(|seen| seen <= started_at + DETECTION_DELAY_MAX)
+        })
         .filter(|event| depends_on_others || is_on_alert_host(event));
     candidates.min_by_key(|event| (event.is_slowdown && !is_about_speed, !is_on_alert_host(event)))
 }
@@ -138,9 +146,14 @@ mod tests {
             first_seen: None,
             is_slowdown,
         };
-        let events = [event("busy", "h2", true), event("lost", "h3", false)];
+        let later = ClusterEvent {
+            first_seen: Some(Timestamp::from_second(180).unwrap()),
+            ..event("later", "h1", false)
+        };
+        let events = [later, event("busy", "h2", true), event("lost", "h3", false)];
         let cause = |alert, host, job| {
-            likely_cause(&events, alert, host, job).map(|event| event.description.as_str())
+            likely_cause(&events, alert, host, job, Timestamp::UNIX_EPOCH)
+                .map(|event| event.description.as_str())
         };
         assert_eq!(cause("LedgerIsDown", "", ""), Some("lost"));
         assert_eq!(cause("RequestsAreSlow", "", ""), Some("busy"));

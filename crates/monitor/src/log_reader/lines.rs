@@ -1,40 +1,55 @@
 //! Log queries: reads this host's lines, and merges the lines of all hosts. Results are bounded, and an
 //! unresponsive host never hides the others.
 
+use super::alerts::is_request_report;
 use crate::log_view::{LocalLogs, LogFilter, MergeEvent, merge};
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use connect::http::{HttpRequest, Options, send};
 use connect::{Address, Tls};
 use jiff::{SignedDuration, Timestamp};
-use logs::{Level, Record};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use logs::{Level, Record, SERVICES};
+use serde::Deserialize;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The limit per host. The first lines show the cause, and nobody reads more on one page.
+/// The limit per host. Nobody reads more on one page.
 const LINES_MAX: usize = 2_000;
-/// Long enough for a host with large logs.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// A request to a node times out after 10 seconds by default, and must still get the other hosts' lines.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(7);
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 /// How far before and after a request's timestamp its lines are searched for.
 const TRACE_WINDOW: SignedDuration = SignedDuration::from_hours(1);
 
 /// The URL query that selects log lines.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogQuery {
     pub since: Timestamp,
     pub until: Timestamp,
     /// The minimum severity.
     pub level: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
+    /// Empty selects all hosts.
+    #[serde(default)]
+    pub host: String,
+    /// Empty selects all services.
+    #[serde(default)]
+    pub service: String,
+    /// Whether to select only the lines that report a slow or failed request.
+    #[serde(default)]
+    pub requests: bool,
+    /// Whether a host with too many lines returns its newest, instead of its oldest.
+    #[serde(default)]
+    pub newest: bool,
 }
 
 /// A validated query.
 pub struct ValidLogQuery {
     path: String,
     filter: LogFilter,
+    host: String,
+    only_requests: bool,
+    keeps_newest: bool,
 }
 
 impl LogQuery {
@@ -45,6 +60,7 @@ impl LogQuery {
             until: at + TRACE_WINDOW,
             level: Level::Trace.as_str().to_owned(),
             trace: Some(id.to_owned()),
+            ..Self::default()
         }
     }
 
@@ -60,6 +76,7 @@ impl LogQuery {
         if self.until < self.since {
             return Err("until: is before since".to_owned());
         }
+        require_one_of("service", &self.service, &SERVICES)?;
         let mut query = form_urlencoded::Serializer::new(String::from("/lines?"));
         query
             .append_pair("since", &self.since.to_string())
@@ -68,17 +85,38 @@ impl LogQuery {
         if let Some(trace) = &self.trace {
             query.append_pair("trace", trace);
         }
+        // Defaults are left out, because a host with an older release rejects these parameters.
+        let services = Vec::from_iter(Some(self.service).filter(|name| !name.is_empty()));
+        query.extend_pairs(services.iter().map(|name| ("service", name)));
+        let flags = [("requests", self.requests), ("newest", self.newest)];
+        query.extend_pairs(
+            flags
+                .iter()
+                .filter(|(_, is_set)| *is_set)
+                .map(|(name, _)| (name, "true")),
+        );
         Ok(ValidLogQuery {
             path: query.finish(),
+            host: self.host,
+            only_requests: self.requests,
+            keeps_newest: self.newest,
             filter: LogFilter {
                 since: self.since,
                 until: Some(self.until),
                 level,
                 trace_id: self.trace,
-                services: Vec::new(),
+                services,
                 follow: false,
             },
         })
+    }
+}
+
+/// Accepts an empty filter, or one that can match something.
+fn require_one_of(field: &str, filter: &str, names: &[&str]) -> Result<(), String> {
+    match filter.is_empty() || names.contains(&filter) {
+        true => Ok(()),
+        false => Err(format!("{field}: must be one of {}", names.join(", "))),
     }
 }
 
@@ -88,16 +126,16 @@ struct LimitReached;
 
 /// Returns this host's lines, one JSON object each.
 pub fn read_local(local_logs: &LocalLogs, query: &ValidLogQuery) -> Result<String> {
-    let (mut text, mut count) = (String::new(), 0);
+    let mut lines = VecDeque::new();
     let result = merge(local_logs.sources(&query.filter), |event| {
         match event {
+            MergeEvent::Line(record) if query.only_requests && !is_request_report(record) => {}
             MergeEvent::Line(record) => {
-                text += &record.to_json();
-                text.push('\n');
-                count += 1;
-                if count == LINES_MAX {
-                    bail!(LimitReached);
+                if lines.len() == LINES_MAX {
+                    ensure!(query.keeps_newest, LimitReached);
+                    lines.pop_front();
                 }
+                lines.push_back(record.clone());
             }
             MergeEvent::Idle => {}
             // One unreadable source must not hide the others.
@@ -110,7 +148,7 @@ pub fn read_local(local_logs: &LocalLogs, query: &ValidLogQuery) -> Result<Strin
     });
     match result {
         Err(error) if !error.is::<LimitReached>() => Err(error),
-        _ => Ok(text),
+        _ => Ok(lines.iter().map(|record| record.to_json() + "\n").collect()),
     }
 }
 
@@ -140,10 +178,21 @@ impl LogReaders {
         addresses.iter().map(entry).collect::<Result<_>>().map(Self)
     }
 
-    /// Queries all hosts in parallel, except those in `down_hosts`.
+    /// Validates a query, including its host. Errors name the invalid field.
+    pub fn check(&self, query: LogQuery) -> Result<ValidLogQuery, String> {
+        let hosts: Vec<&str> = self.0.iter().map(|(host, ..)| host.as_str()).collect();
+        require_one_of("host", &query.host, &hosts)?;
+        query.check()
+    }
+
+    /// Queries the selected hosts in parallel, except those in `down_hosts`.
     pub fn collect_lines(&self, query: &ValidLogQuery, down_hosts: &[String]) -> CollectedLines {
         let responses: Vec<_> = std::thread::scope(|scope| {
-            let requests = self.0.iter().map(|(host, address, options)| {
+            let selected = self
+                .0
+                .iter()
+                .filter(|(host, ..)| query.host.is_empty() || *host == query.host);
+            let requests = selected.map(|(host, address, options)| {
                 let response = scope.spawn(move || match down_hosts.contains(host) {
                     true => bail!("the host is down"),
                     false => fetch_lines(address, options, &query.path),
@@ -180,4 +229,62 @@ fn fetch_lines(address: &Address, options: &Options, path: &str) -> Result<Vec<R
     }
     let text = String::from_utf8_lossy(&response.body);
     Ok(text.lines().filter_map(Record::from_json).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn query() -> LogQuery {
+        LogQuery {
+            until: Timestamp::MAX,
+            level: "info".to_owned(),
+            ..LogQuery::default()
+        }
+    }
+
+    #[test]
+    fn a_host_that_never_answers_is_named_and_so_are_unknown_filters() {
+        let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addresses = BTreeMap::from([("h1".to_owned(), frozen.local_addr().unwrap().to_string())]);
+        let readers = LogReaders::new(&addresses, &Tls::Off).unwrap();
+        let collected = readers.collect_lines(&readers.check(query()).unwrap(), &[]);
+        assert_eq!(collected.failed_hosts[0].0, "h1");
+
+        let problem = |host: &str, service: &str| {
+            let (host, service) = (host.to_owned(), service.to_owned());
+            readers
+                .check(LogQuery {
+                    host,
+                    service,
+                    ..query()
+                })
+                .err()
+                .unwrap()
+        };
+        assert_eq!(problem("H1", ""), "host: must be one of h1");
+        assert!(problem("h1", "postgresql").starts_with("service: must be one of alertmanager, "));
+    }
+
+    #[test]
+    fn a_long_log_yields_its_oldest_or_its_newest_lines() {
+        let directory = tempfile::tempdir().unwrap();
+        let line = |number| {
+            format!(
+                r#"{{"@timestamp":"2026-12-22T07:54:00Z","log.level":"info","message":"line {number}."}}"#
+            )
+        };
+        let lines: Vec<String> = (0..=LINES_MAX).map(line).collect();
+        std::fs::write(directory.path().join("node.log"), lines.join("\n") + "\n").unwrap();
+        let logs = LocalLogs {
+            host: "h1".to_owned(),
+            directory: directory.path().to_owned(),
+            reads_journal: false,
+        };
+        for newest in [false, true] {
+            let text = read_local(&logs, &LogQuery { newest, ..query() }.check().unwrap()).unwrap();
+            let ends = ["line 0.", &format!("line {LINES_MAX}.")].map(|message| text.contains(message));
+            assert_eq!((text.lines().count(), ends), (LINES_MAX, [!newest, newest]));
+        }
+    }
 }

@@ -1,8 +1,9 @@
-//! Serves a host's log lines over HTTP and, on a monitoring host, the detail pages for alerts. This module
-//! defines the routes and limits concurrent reads.
+//! Serves a host's log lines over HTTP and, on a monitoring host, the detail pages for alerts and the
+//! same data as JSON for the nodes. This module defines the routes and limits concurrent reads.
 
 mod alerts;
 mod events;
+mod json;
 mod lines;
 mod pages;
 
@@ -18,7 +19,7 @@ use axum::routing::get;
 use connect::tls::TlsTable;
 use jiff::Timestamp;
 use lines::{LogQuery, LogReaders};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use service::tls_config::TlsConfig;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -83,6 +84,13 @@ struct PageParams {
     job: String,
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AlertListParams {
+    /// Whether to omit resolved alerts.
+    firing: bool,
+}
+
 /// An error, rendered as an HTML page.
 struct ErrorPage(StatusCode, String);
 
@@ -133,7 +141,10 @@ pub fn router(config: &Config, tls_config: &TlsConfig, reads_journal: bool) -> R
             .route("/alerts", get(recent_alerts_page))
             .route("/alerts/{name}", get(alert_details))
             .route("/traces/{id}", get(trace_page))
-            .route("/style.css", get(stylesheet));
+            .route("/style.css", get(stylesheet))
+            .route("/api/alerts", get(alerts_json))
+            .route("/api/alerts/{name}", get(alert_details_json))
+            .route("/api/lines", get(lines_json));
     }
     Ok(router.with_state(state))
 }
@@ -230,6 +241,70 @@ async fn trace_page(
         ))
     })
     .await
+}
+
+/// Responds with a JSON document, or with the error as plain text.
+async fn render_json<T: Serialize>(
+    state: Arc<ReaderState>,
+    read: impl FnOnce(&AlertSources) -> Result<T> + Send + 'static,
+) -> Response {
+    let json = run_blocking(state, move |state| {
+        let document = read(state.alerts.as_ref().context("this is not a monitoring host")?)?;
+        Ok(serde_json::to_vec(&document)?)
+    });
+    match json.await {
+        Ok(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
+        Err(error) => (StatusCode::BAD_GATEWAY, format!("{error:#}")).into_response(),
+    }
+}
+
+async fn alerts_json(
+    State(state): State<Arc<ReaderState>>,
+    Query(params): Query<AlertListParams>,
+) -> Response {
+    render_json(state, move |sources| {
+        Ok(json::alert_list(match params.firing {
+            true => sources.firing_alerts(Timestamp::now())?,
+            false => sources.recent_alerts(Timestamp::now())?,
+        }))
+    })
+    .await
+}
+
+async fn alert_details_json(
+    State(state): State<Arc<ReaderState>>,
+    Path(name): Path<String>,
+    Query(params): Query<PageParams>,
+) -> PageResult {
+    let at = params.timestamp()?;
+    let read = move |sources: &AlertSources| {
+        Ok(json::alert_context(sources.details(
+            &name,
+            &params.host,
+            &params.job,
+            at,
+        )?))
+    };
+    Ok(render_json(state, read).await)
+}
+
+/// Does not use Prometheus, so that logs stay readable while it is down.
+async fn lines_json(State(state): State<Arc<ReaderState>>, Query(query): Query<LogQuery>) -> Response {
+    let Some(sources) = &state.alerts else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    match sources.log_readers.check(LogQuery {
+        newest: true,
+        ..query
+    }) {
+        Ok(query) => {
+            render_json(state, move |sources| {
+                Ok(json::newest_lines(sources.log_readers.collect_lines(&query, &[])))
+            })
+            .await
+        }
+        Err(problem) => (StatusCode::BAD_REQUEST, problem).into_response(),
+    }
 }
 
 impl PageParams {

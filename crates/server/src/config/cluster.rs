@@ -35,6 +35,10 @@ pub struct ClusterConfig {
     /// 300 to 60,000. Default: 1,200.
     #[serde(default = "default_silent_after_ms")]
     pub silent_after_ms: u32,
+    /// The log readers of the monitoring hosts, `http://host:port` or `https://host:port`. The node asks them
+    /// for alerts and logs. Default: none.
+    #[serde(default)]
+    pub monitors: Vec<String>,
     /// Monitoring of the PostgreSQL primary. If unset, failover is left to Patroni's own timeouts.
     pub sentinel: Option<SentinelConfig>,
     /// TLS settings for etcd and other members, derived from `[tls]`.

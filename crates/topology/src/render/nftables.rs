@@ -121,6 +121,12 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             &log_viewers,
         ),
         (
+            runs(ProcessKind::LogReader) && host.has(Role::Monitor),
+            Some(monitor_ports.logs),
+            Some(Role::Node),
+            &cluster_only,
+        ),
+        (
             runs(ProcessKind::PostgresExporter),
             Some(monitor_ports.postgres),
             Some(Role::Monitor),

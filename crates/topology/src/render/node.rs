@@ -3,7 +3,7 @@
 use super::HEADER;
 use super::etcd::endpoints;
 use super::haproxy::API_CONNECTIONS_MAX;
-use super::tls::{ServiceTls, tls_mode};
+use super::tls::{ServiceTls, scheme, tls_mode};
 use crate::address::{host_port, hosts_local_first, listen_address};
 use crate::{Archive, DurabilityMode, Host, Role, Secrets, TlsMode, Topology};
 use serde::Serialize;
@@ -59,7 +59,7 @@ etcd = [{etcd}]
 advertise = \"{advertise}\"
 {members}{only_reads}lease_s = 5
 silent_after_ms = 1200
-{sentinel}
+{monitors}{sentinel}
 [log]
 level = \"info\"
 format = \"ecs\"
@@ -84,6 +84,7 @@ format = \"ecs\"
         } else {
             "only_reads = true\n"
         },
+        monitors = monitors_line(topology, host),
         sentinel = sentinel_table(topology, host),
         for_clients = tls
             .as_ref()
@@ -96,6 +97,17 @@ format = \"ecs\"
 fn public_url_line(topology: &Topology) -> String {
     let url = topology.public_url.as_ref();
     url.map_or_else(String::new, |url| format!("public_url = \"{url}\"\n"))
+}
+
+/// The log readers that the node asks for alerts and logs, its own host's first.
+fn monitors_line(topology: &Topology, host: &Host) -> String {
+    if !topology.is_monitored() {
+        return String::new();
+    }
+    let port = topology.monitor().ports.logs;
+    let monitors = hosts_local_first(topology, host, Role::Monitor);
+    let urls = monitors.map(|monitor| format!("{}://{}", scheme(topology), host_port(monitor, port)));
+    format!("monitors = [{}]\n", quoted_list(urls))
 }
 
 /// Copies an optional table from the topology into the node's configuration.

@@ -116,7 +116,7 @@ pub const READ_OPERATIONS: [&str; 30] = [
 
 /// Operations outside the SLOs: statements and payment files, whose duration depends on their size, health
 /// checks and metrics, the endless feed, and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 15] = [
+const EXCLUDED_OPERATIONS: [&str; 18] = [
     "GET /v1/accounts/{id}/statement",
     "POST /v1/payment-files/plan",
     "POST /v1/payment-files",
@@ -130,6 +130,9 @@ const EXCLUDED_OPERATIONS: [&str; 15] = [
     "GET /v1/backups",
     "GET /cluster/map",
     "GET /cluster/settings",
+    "GET /cluster/alerts",
+    "GET /cluster/alerts/{name}",
+    "GET /cluster/logs",
     "Feed",
     "other",
 ];

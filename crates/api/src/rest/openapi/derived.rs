@@ -9,7 +9,7 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
-use crate::service::{activity, monitoring};
+use crate::service::{activity, diagnostics, monitoring};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -42,7 +42,7 @@ pub(super) fn all() -> Map<String, Value> {
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
-        monitoring::SettingsHistory,
+        monitoring::SettingsHistory, diagnostics::AlertList, diagnostics::AlertContext,
         access::ActorList, access::KeyList, access::GivenKey, access::GivenInvitation, access::AccessChanged,
         access::PoliciesInForce, access::Me, login::GivenSession, login::BegunFactor, issuers::IssuerList,
         passkeys::PasskeyList, passkeys::PasskeyQuestion,

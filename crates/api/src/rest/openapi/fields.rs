@@ -23,7 +23,8 @@ pub(super) fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-fn string_matching(pattern: &str, description: &str) -> Value {
+/// A string with a pattern.
+pub(super) fn string_matching(pattern: &str, description: &str) -> Value {
     json!({ "type": "string", "pattern": pattern, "description": description })
 }
 
@@ -151,4 +152,9 @@ pub(super) fn request_schema(description: &str, required: Vec<Field>, optional: 
     let mut object = response_schema(description, required, optional);
     object["additionalProperties"] = json!(false);
     object
+}
+
+pub(super) fn join_fields(mut first: Vec<Field>, rest: Vec<Field>) -> Vec<Field> {
+    first.extend(rest);
+    first
 }

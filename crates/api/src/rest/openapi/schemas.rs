@@ -1,23 +1,21 @@
-//! OpenAPI schemas for the ledger's and the node's requests and responses.
+//! OpenAPI schemas for the ledger's records and results, and the list of all schemas.
 //!
 //! Records read from the ledger are named `Stored…`, so that a generated constructor `NewX` never collides
 //! with a schema `NewX`.
 
 use super::fields::{
-    Field, any_object, array_of, code, flag_array, id, int32, int129, page_token, reference,
-    request_array_of, request_schema, response_schema, string_array, string_enum, text, text_or_null,
-    timestamp, uint32, uint64, uint128,
+    Field, any_object, array_of, code, flag_array, id, int32, int129, join_fields, reference,
+    request_array_of, request_schema, response_schema, string_array, string_enum, text, uint32, uint64,
+    uint128,
 };
-use crate::service::page::Kind;
-use ledger::{
-    CancelTransferResult, CreateAccountResult, CreateTransferResult, DescribeLedgerResult,
-    EVENTS_PER_REQUEST_MAX,
+use super::node_schemas::node_schemas;
+use super::request_schemas::{
+    METADATA_DESCRIPTION, new_event_schemas, posting_fields, query_schemas, user_data_fields,
 };
+use ledger::{CancelTransferResult, CreateAccountResult, CreateTransferResult, DescribeLedgerResult};
 use serde_json::{Map, Value, json};
 use wire::flags;
 
-const METADATA_DESCRIPTION: &str =
-    "Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.";
 const APPLIED_AT_DESCRIPTION: &str = "When the event was applied, in nanoseconds since 1970.";
 
 /// All schemas by name.
@@ -34,199 +32,6 @@ pub(super) fn all() -> Value {
     let mut all = Map::from_iter(hand_written.map(|(name, schema)| (name.to_owned(), schema)));
     all.extend(super::derived::all());
     Value::Object(all)
-}
-
-/// User data: the client's own references.
-fn user_data_fields(user_data_128_schema: fn(&str) -> Value) -> Vec<Field> {
-    vec![
-        (
-            "user_data_128",
-            user_data_128_schema("For your own reference, such as an order."),
-        ),
-        ("user_data_64", uint64("For your own reference, such as a time.")),
-        ("user_data_32", uint32("For your own reference, such as a place.")),
-    ]
-}
-
-fn new_event_schemas() -> Vec<Field> {
-    let no_balance = || uint128("Must be 0 or omitted, because a new account has no balance.");
-    let import_timestamp =
-        || uint64("Only with the `imported` flag: the event's original time, in nanoseconds since 1970.");
-    let mut optional_fields = vec![
-        (
-            "id",
-            id(
-                "Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.",
-            ),
-        ),
-        ("debits_pending", no_balance()),
-        ("debits_posted", no_balance()),
-        ("credits_pending", no_balance()),
-        ("credits_posted", no_balance()),
-        (
-            "flags",
-            flag_array(
-                flags::account_names(),
-                "Flags that control the account's behaviour.",
-            ),
-        ),
-        ("timestamp", import_timestamp()),
-        ("metadata", any_object(METADATA_DESCRIPTION)),
-    ];
-    optional_fields.extend(user_data_fields(id));
-    let ledger_and_code = vec![
-        (
-            "ledger",
-            uint32("The account's ledger; must not be 0. Each ledger holds one currency or asset."),
-        ),
-        (
-            "code",
-            code("A user-defined chart of accounts code; must not be 0."),
-        ),
-    ];
-    vec![
-        (
-            "NewAccount",
-            request_schema("An account to be created.", ledger_and_code, optional_fields),
-        ),
-        ("NewTransfer", new_transfer_schema(import_timestamp())),
-        (
-            "CreateAccounts",
-            request_schema(
-                "Accounts to be created, in order.",
-                vec![("accounts", request_array_of("NewAccount", "The accounts."))],
-                vec![],
-            ),
-        ),
-        (
-            "CreateTransfers",
-            request_schema(
-                "Transfers to be created, in order.",
-                vec![("transfers", request_array_of("NewTransfer", "The transfers."))],
-                vec![],
-            ),
-        ),
-    ]
-}
-
-fn new_transfer_schema(import_timestamp: Value) -> Value {
-    let amount_description = "In minor units: 1250 for 12.50. Required unless the transfer posts or voids a hold. With `post_pending_transfer` it is \
-        the part of the hold to post, and the rest is released; 340282366920938463463374607431768211455 (2^128 - 1), or an omitted \
-        amount, posts the whole hold. With `void_pending_transfer` it must be 0 or omitted.";
-    let mut optional = vec![
-        (
-            "id",
-            id(
-                "Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.",
-            ),
-        ),
-        (
-            "debit_account_id",
-            id("The account to debit. Optional when posting or voiding a hold."),
-        ),
-        (
-            "credit_account_id",
-            id("The account to credit. Optional when posting or voiding a hold."),
-        ),
-        ("pending_id", id("The `pending` transfer (hold) to post or void.")),
-        (
-            "timeout",
-            uint32("With the `pending` flag: seconds until the hold expires, or 0 for never."),
-        ),
-        (
-            "ledger",
-            uint32("The ledger of both accounts. Optional when posting or voiding a hold."),
-        ),
-        (
-            "code",
-            code("A user-defined transfer category; must not be 0. Optional when posting or voiding a hold."),
-        ),
-        (
-            "flags",
-            flag_array(flags::transfer_names(), "Flags that select the kind of transfer."),
-        ),
-        ("timestamp", import_timestamp),
-        (
-            "not_before",
-            timestamp(
-                "The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then.",
-            ),
-        ),
-        ("metadata", any_object(METADATA_DESCRIPTION)),
-    ];
-    optional.extend(user_data_fields(id));
-    request_schema(
-        "A transfer to be created: money moves from the debit account to the credit account.",
-        vec![("amount", uint128(amount_description))],
-        optional,
-    )
-}
-
-fn side_field() -> Field {
-    (
-        "side",
-        string_enum(
-            &["debit", "credit"],
-            "Whether the posting debits or credits the account.",
-        ),
-    )
-}
-
-fn posting_fields() -> Vec<Field> {
-    vec![
-        ("ledger", uint32("The account's ledger.")),
-        side_field(),
-        ("amount", uint128("In minor units; must be greater than 0.")),
-    ]
-}
-
-fn query_schemas() -> Vec<Field> {
-    // The schema name `Uint128` is kept for compatibility with generated clients.
-    let ids = request_array_of("Uint128", "The ids.");
-    let query = |kind: Kind| {
-        request_schema(
-            "Filters that must all match. A filter that is 0 or omitted matches everything.",
-            vec![],
-            filter_fields(page_token(kind)),
-        )
-    };
-    vec![
-        ("Uint128", id("An id.")),
-        (
-            "Lookup",
-            request_schema("The ids to look up.", vec![("ids", ids)], vec![]),
-        ),
-        ("QueryAccounts", query(Kind::Accounts)),
-        ("QueryTransfers", query(Kind::Transfers)),
-    ]
-}
-
-/// The filters of a query, used both in bodies and as parameters.
-pub(super) fn filter_fields(page_token_schema: Value) -> Vec<Field> {
-    let mut filters = user_data_fields(id);
-    filters.extend([
-        ("ledger", uint32("The ledger.")),
-        ("code", code("The code.")),
-        ("timestamp_min", timestamp("The earliest timestamp, inclusive.")),
-        ("timestamp_max", timestamp("The latest timestamp, inclusive.")),
-        (
-            "limit",
-            int32(
-                1,
-                EVENTS_PER_REQUEST_MAX as u32,
-                "The maximum number of results. Default: 100.",
-            ),
-        ),
-        (
-            "order",
-            string_enum(
-                &["newest_first", "oldest_first"],
-                "The sort order. Default: `newest_first`.",
-            ),
-        ),
-        ("page", page_token_schema),
-    ]);
-    filters
 }
 
 /// The four running totals.
@@ -265,11 +70,6 @@ fn balance_fields() -> Vec<Field> {
         ("normal_side", string_enum(&["credit", "debit"], normal_side)),
     ];
     join_fields(totals_fields(), net)
-}
-
-fn join_fields(mut first: Vec<Field>, rest: Vec<Field>) -> Vec<Field> {
-    first.extend(rest);
-    first
 }
 
 fn next_page_field() -> Vec<Field> {
@@ -804,150 +604,4 @@ fn ledger_schemas() -> Vec<Field> {
             ),
         ),
     ]
-}
-
-fn progress_fields() -> Vec<Field> {
-    vec![
-        ("height", uint64("The last block applied on this node.")),
-        ("indexed", uint64("The last block in the history index.")),
-        ("epoch", uint64("The writer's term.")),
-    ]
-}
-
-fn node_schemas() -> Vec<Field> {
-    let mut version = uint64("The version of the settings in etcd, or null if there is none.");
-    version["type"] = json!(["string", "null"]);
-    let mut settings = response_schema(
-        "The live settings that the node applies, or null if it uses none.",
-        vec![
-            ("version", version),
-            (
-                "origin",
-                string_enum(&["etcd", "copy", "file"], "The source of the settings."),
-            ),
-            (
-                "problem",
-                text_or_null("Why newer settings were not applied, or null if there is no problem."),
-            ),
-        ],
-        vec![],
-    );
-    settings["type"] = json!(["object", "null"]);
-    let status_fields = vec![
-        (
-            "name",
-            text_or_null("This member's name; null outside a cluster."),
-        ),
-        (
-            "role",
-            string_enum(&["writer", "follower"], "The node's current role."),
-        ),
-        (
-            "writer",
-            text_or_null("The writer that this node knows of; null if there is none, or outside a cluster."),
-        ),
-        (
-            "reason",
-            text("Why the node accepts no writes. Empty if it does."),
-        ),
-        (
-            "process_id",
-            json!({ "type": "integer", "format": "int64", "description": "The node's process id." }),
-        ),
-        ("settings", settings),
-    ];
-    let ready = json!({ "type": "boolean", "description": "Whether the node accepts writes." });
-    let rules_fields = vec![
-        ("rules_version", uint32("The active rules version.")),
-        (
-            "rules_known",
-            uint32("The latest rules version that this binary supports."),
-        ),
-    ];
-    vec![
-        (
-            "Health",
-            response_schema(
-                "The process is responding.",
-                vec![("status", string_enum(&["ok"], "Always `ok`."))],
-                vec![],
-            ),
-        ),
-        (
-            "Ready",
-            response_schema(
-                "The node's readiness and progress.",
-                join_fields(vec![("ready", ready)], progress_fields()),
-                vec![],
-            ),
-        ),
-        (
-            "NodeStatus",
-            response_schema(
-                "The node's status.",
-                join_fields(status_fields, progress_fields()),
-                rules_fields,
-            ),
-        ),
-        ("Report", any_object("The report on one writer change.")),
-        (
-            "ReportList",
-            response_schema(
-                "Reports on writer changes.",
-                vec![("reports", array_of("Report", "Newest first."))],
-                vec![],
-            ),
-        ),
-        ("Problem", problem_schema()),
-    ]
-}
-
-fn problem_schema() -> Value {
-    let number =
-        |description: &str| json!({ "type": "integer", "format": "int32", "description": description });
-    let code = json!({ "type": "string", "pattern": "^API-[0-9]{4}$", "description": "A stable error code. Clients should match on this field." });
-    response_schema(
-        "An error response (RFC 9457).",
-        vec![
-            ("type", text("A URN that names the kind of problem.")),
-            ("title", text("A human-readable summary of the kind of problem.")),
-            ("status", number("The HTTP status.")),
-            ("code", code),
-            ("detail", text("A human-readable explanation of this error.")),
-            (
-                "outcome",
-                string_enum(
-                    &["nothing_done", "unknown"],
-                    "`unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.",
-                ),
-            ),
-        ],
-        vec![
-            ("pointer", text("A JSON pointer to the invalid field (RFC 6901).")),
-            ("parameter", text("The invalid parameter.")),
-            ("header", text("The invalid header.")),
-            (
-                "state",
-                string_enum(&["scheduled"], "The transfer exists but is still scheduled."),
-            ),
-            (
-                "not_before",
-                text("The due time of that transfer, in nanoseconds since 1970."),
-            ),
-            (
-                "result",
-                text("For a refused or conflicting transfer: the result code, such as `exceeds_credits`."),
-            ),
-            (
-                "new_id_required",
-                json!({ "type": "boolean", "description": "Whether the transfer's id is used up, so that another attempt needs a new one." }),
-            ),
-            ("line", number("The 1-based line of the JSON syntax error.")),
-            ("column", number("The 1-based column of the JSON syntax error.")),
-            (
-                "retry_after_ms",
-                json!({ "type": "integer", "format": "int64", "description": "How many milliseconds to wait before retrying." }),
-            ),
-        ],
-    )
 }

@@ -1,0 +1,109 @@
+//! Decides which error a client sees for each error of the layers below the API.
+
+use super::{ApiError, ErrorLocation};
+use auth::AuthError;
+use history::FilterError;
+use node::{ReadError, SubmitError};
+use payments::PaymentsError;
+use std::time::Duration;
+
+/// How long a client waits after [`ReadError::Unavailable`], which carries no delay of its own.
+const READ_RETRY_AFTER: Duration = Duration::from_millis(200);
+
+impl From<AuthError> for ApiError {
+    fn from(error: AuthError) -> Self {
+        match error {
+            AuthError::Unauthenticated(reason) => Self::Unauthenticated(reason),
+            AuthError::NotAllowed(operation) => Self::NotAllowed(operation),
+            AuthError::Forbidden(reason) => Self::Forbidden(reason),
+            AuthError::AccessChangeRejected(reason) => Self::AccessChangeRejected(reason),
+            AuthError::LoginRefused => Self::LoginRefused,
+            AuthError::TooManyLogins { retry_after } => Self::TooManyLogins { retry_after },
+            AuthError::Blocked { retry_after } => Self::Blocked { retry_after },
+            AuthError::Invalid { pointer, detail } => {
+                Self::invalid_field(ErrorLocation::Pointer(pointer), detail)
+            }
+            AuthError::InvalidHeader { name, detail } => {
+                Self::invalid_field(ErrorLocation::Header(name), detail)
+            }
+            AuthError::NotFound(resource) => Self::NotFound(resource),
+            AuthError::RulesNotActive => Self::RulesNotActive,
+            AuthError::DeadlineExceeded => Self::DeadlineExceeded,
+            AuthError::OutcomeUnknown => Self::OutcomeUnknown,
+            AuthError::ResponseLost => Self::ResponseLost,
+            AuthError::Internal => Self::Internal,
+            AuthError::Submit(error) => error.into(),
+            AuthError::Read(error) => error.into(),
+        }
+    }
+}
+
+impl From<SubmitError> for ApiError {
+    fn from(error: SubmitError) -> Self {
+        match error {
+            SubmitError::Overloaded { retry_after } => Self::Overloaded { retry_after },
+            SubmitError::Unavailable { retry_after } => Self::Unavailable { retry_after },
+            SubmitError::StorageFull { retry_after } => Self::StorageFull { retry_after },
+            SubmitError::Expired => Self::DeadlineExceeded,
+            SubmitError::Unknown => Self::OutcomeUnknown,
+            SubmitError::PreconditionFailed => Self::Unavailable {
+                retry_after: READ_RETRY_AFTER,
+            },
+            SubmitError::IdempotencyKeyConflict => Self::IdempotencyKeyReused,
+            SubmitError::RefundRefused(refusal) => Self::TransferRefused {
+                result: refusal.name(),
+                new_id_required: false,
+            },
+            SubmitError::LockLost => Self::LockLost,
+            SubmitError::AccessRevoked => {
+                Self::Unauthenticated("a key is required, or yours is no longer valid")
+            }
+            SubmitError::Invalid(detail) => {
+                Self::invalid_field(ErrorLocation::Pointer(String::new()), detail)
+            }
+        }
+    }
+}
+
+impl From<ReadError> for ApiError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Filter(error) => Self::from(error),
+            ReadError::InvalidIdCount => {
+                Self::invalid_field(ErrorLocation::Pointer("/ids".to_owned()), error.to_string())
+            }
+            ReadError::AccountNotFound(_) => Self::AccountNotFound,
+            ReadError::Unavailable => Self::Unavailable {
+                retry_after: READ_RETRY_AFTER,
+            },
+            ReadError::HistoryUnreadable => Self::Internal,
+        }
+    }
+}
+
+impl From<&PaymentsError> for ApiError {
+    fn from(error: &PaymentsError) -> Self {
+        match (error, error.location()) {
+            (PaymentsError::Statement(_), _) => Self::StatementRefused(error.to_string()),
+            (PaymentsError::Ledger { .. }, location) | (_, location @ Some(_)) => Self::InvalidFile {
+                detail: error.to_string(),
+                line: location.map(|it| it.line as usize).filter(|line| *line > 0),
+            },
+            _ => {
+                tracing::error!(?error, "failed to process a payment file or statement");
+                Self::Internal
+            }
+        }
+    }
+}
+
+impl From<FilterError> for ApiError {
+    fn from(error: FilterError) -> Self {
+        let field = match error {
+            FilterError::LimitOutOfRange => "limit",
+            FilterError::EmptyTimeRange => "timestamp_min",
+            FilterError::NoSideSelected => "debits",
+        };
+        Self::invalid_field(ErrorLocation::Pointer(format!("/{field}")), error.to_string())
+    }
+}

@@ -28,10 +28,19 @@ impl Visitor {
 
     /// A `time` element for nanoseconds since 1970: `27 Dec 2026, 14:05`.
     pub(crate) fn time(&self, nanoseconds: u128) -> Markup {
+        self.time_as(nanoseconds, "%H:%M")
+    }
+
+    /// Like [`Self::time`], with seconds.
+    pub(crate) fn precise_time(&self, nanoseconds: u128) -> Markup {
+        self.time_as(nanoseconds, "%T")
+    }
+
+    fn time_as(&self, nanoseconds: u128, clock_format: &str) -> Markup {
         let time = timestamp(nanoseconds);
         html! {
             time datetime=(format!("{time:.3}")) title=(time.strftime("%F %T UTC")) {
-                (self.date(nanoseconds)) ", " (time.strftime("%H:%M"))
+                (self.date(nanoseconds)) ", " (time.strftime(clock_format))
             }
         }
     }

@@ -10,4 +10,5 @@ pub mod external_server;
 pub mod ports;
 pub mod postgres;
 pub mod provider;
+pub mod totp;
 pub mod user_agent;

@@ -2,25 +2,10 @@
 
 use crate::access::{enable_authentication, send_as};
 use crate::support::{HttpResponse, Server};
-use aws_lc_rs::hmac;
-use data_encoding::BASE32_NOPAD;
+pub use harness::totp::totp_code;
 use serde_json::{Value, json};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 pub const PASSWORD: &str = "nine herons over Tengiz";
-
-/// The TOTP code (RFC 6238) for this secret, `step_offset` 30-second steps from now.
-pub fn totp_code(secret: &str, step_offset: i64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let step = (now / 30).checked_add_signed(step_offset).unwrap();
-    let key = BASE32_NOPAD.decode(secret.as_bytes()).unwrap();
-    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &key);
-    let hash = hmac::sign(&key, &step.to_be_bytes());
-    let hash = hash.as_ref();
-    let offset = usize::from(hash[19] & 15);
-    let truncated = u32::from_be_bytes(hash[offset..offset + 4].try_into().unwrap()) & 0x7fff_ffff;
-    format!("{:06}", truncated % 1_000_000)
-}
 
 pub fn json_str(value: &Value) -> &str {
     value

@@ -191,3 +191,6 @@ money-done-scheduled = The transfer was scheduled. Funds are checked when it is 
 money-done-cancelled = The transfer was cancelled.
 money-done-opened = The account was opened.
 money-done-saved = The name and aliases were saved.
+probe-account = Monitoring probe
+probe-units = test units
+ledger-choose = Choose a currency

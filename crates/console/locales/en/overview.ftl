@@ -47,3 +47,4 @@ overview-to = To
 overview-amount = Amount
 overview-hold = Hold
 overview-released = Released
+overview-as-of = As of

@@ -106,3 +106,4 @@ files-reason-DT01 = The date is invalid or in the future.
 files-reason-FF01 = The format is invalid.
 files-reason-RC03 = The payer's bank is invalid.
 files-reason-RC04 = The payee's bank is invalid or unreachable.
+files-refused-by-line = A receipt stores no text from the file. To identify a refused payment, look up its line in your file, or check the file again.

@@ -188,3 +188,6 @@ money-done-scheduled = Аударым жоспарланды. Қаражат о�
 money-done-cancelled = Аударымнан бас тартылды.
 money-done-opened = Шот ашылды.
 money-done-saved = Атауы мен бүркеншік аттары сақталды.
+probe-account = Мониторинг зонды
+probe-units = сынақ бірлігі
+ledger-choose = Валютаны таңдаңыз

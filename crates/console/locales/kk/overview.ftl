@@ -47,3 +47,4 @@ overview-to = Кімге
 overview-amount = Сома
 overview-hold = Бұғаттау
 overview-released = Босатылды
+overview-as-of = Деректер уақыты:

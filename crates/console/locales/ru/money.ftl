@@ -188,3 +188,6 @@ money-done-scheduled = Перевод запланирован. Наличие �
 money-done-cancelled = Перевод отменён.
 money-done-opened = Счёт открыт.
 money-done-saved = Название и псевдонимы сохранены.
+probe-account = Зонд мониторинга
+probe-units = тест. ед.
+ledger-choose = Выберите валюту

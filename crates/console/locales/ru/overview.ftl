@@ -47,3 +47,4 @@ overview-to = Куда
 overview-amount = Сумма
 overview-hold = Блокировка
 overview-released = Снята
+overview-as-of = По состоянию на

@@ -176,6 +176,7 @@ impl AccountPage<'_> {
             account,
         } = *self;
         let aliases = account.list("aliases").iter().filter_map(Value::as_str);
+        let aliases = aliases.filter(|alias| account["metadata"]["account"] != *alias);
         let ledger = html! { bdi { (directory.ledger(account).text("name")) } " " span.muted { "#" (account["ledger"]) } };
         let facts = ui::facts(&[
             (

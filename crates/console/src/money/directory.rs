@@ -8,6 +8,11 @@ use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
 use std::fmt::Display;
 
+/// Whether a ledger, account or transfer belongs to the monitoring probe, which has the highest ledger number.
+pub(crate) fn is_probe(row: &Value) -> bool {
+    row["ledger"] == u32::MAX
+}
+
 /// The ledgers and accounts that a page mentions, as far as the visitor may read them.
 #[derive(Default)]
 pub(crate) struct Directory {
@@ -28,6 +33,7 @@ impl Directory {
             directory.ledgers = unless_forbidden(v.get("/v1/ledgers").await)?
                 .list("ledgers")
                 .to_vec();
+            directory.ledgers.retain(|ledger| !is_probe(ledger));
         }
         let mut ids = BTreeSet::new();
         for row in rows {
@@ -66,6 +72,7 @@ impl Directory {
 
     pub(crate) fn currency(&self, v: &Visitor, row: &Value) -> String {
         match self.ledger(row).text("currency") {
+            "" if is_probe(row) => t!(v, "probe-units"),
             "" => t!(v, "units-of-ledger", ledger = row["ledger"].to_string()),
             currency => currency.to_owned(),
         }
@@ -116,6 +123,7 @@ pub(crate) fn account_name(v: &Visitor, account: &Value) -> String {
     ];
     match names.into_iter().find(|name| !name.trim().is_empty()) {
         Some(name) => name.to_owned(),
+        None if is_probe(account) => t!(v, "probe-account"),
         None => t!(v, "account-unnamed", id = short_id(account.text("id"))),
     }
 }

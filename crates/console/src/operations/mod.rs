@@ -1,8 +1,10 @@
-//! Operations pages: the cluster, backups and drills, and the history of the live settings.
+//! Operations pages: the cluster, alerts, logs and traces, backups and drills, and the live settings.
 
+pub(crate) mod alerts;
 mod backups;
 mod cluster;
 pub(crate) mod confirmation;
+mod logs;
 mod settings;
 
 pub(crate) use backups::is_archive_late;
@@ -27,6 +29,21 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
         operation: "getClusterMap",
     },
     NavItem {
+        label: "alerts",
+        href: alerts::PATH,
+        operation: "listAlerts",
+    },
+    NavItem {
+        label: "logs",
+        href: logs::LOGS,
+        operation: "listLogLines",
+    },
+    NavItem {
+        label: "traces",
+        href: logs::TRACES,
+        operation: "listLogLines",
+    },
+    NavItem {
         label: "ops-backups",
         href: backups::PATH,
         operation: "getBackups",
@@ -42,17 +59,26 @@ pub(crate) fn routes() -> Router {
     Router::new()
         .route(cluster::PATH, get(cluster::show))
         .route(cluster::HANDOVER, post(cluster::hand_over))
+        .route(alerts::PATH, get(alerts::list))
+        .route("/console/alerts/{name}", get(alerts::show))
+        .route(logs::LOGS, get(logs::show_logs))
+        .route(logs::TRACES, get(logs::show_traces))
         .route(backups::PATH, get(backups::show).post(backups::start_drill))
         .route(settings::PATH, get(settings::show))
 }
 
 /// Reads the data of one panel, or gives up after a few seconds.
 pub(crate) async fn read_promptly(v: &Visitor, path: &str) -> Result<Value, Problem> {
+    promptly(v.get(path)).await
+}
+
+/// Gives up on a panel after a few seconds.
+pub(crate) async fn promptly<T>(panel: impl Future<Output = Result<T, Problem>>) -> Result<T, Problem> {
     let timed_out = |_| Problem {
         status: StatusCode::GATEWAY_TIMEOUT,
         document: json!({ "code": "API-0012", "detail": "there was no answer in time" }),
     };
-    tokio::time::timeout(PANEL_TIMEOUT, v.get(path))
+    tokio::time::timeout(PANEL_TIMEOUT, panel)
         .await
         .map_err(timed_out)?
 }

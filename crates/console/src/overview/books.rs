@@ -1,7 +1,8 @@
 //! The panels on the books: each ledger's totals, and the latest transfers.
 
 use crate::json::Json as _;
-use crate::money::directory::Directory;
+use crate::money::directory::{Directory, is_probe};
+use crate::operations::promptly;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
@@ -11,7 +12,9 @@ use serde_json::{Value, json};
 
 /// Each ledger's totals cost a scan of the accounts.
 const LEDGERS_MAX: usize = 6;
-const TRANSFERS_MAX: u32 = 5;
+const TRANSFERS_MAX: usize = 5;
+/// Enough to look past an hour of the probe's transfers.
+const TRANSFERS_READ: usize = 100;
 
 pub(super) async fn ledgers(v: &Visitor) -> Markup {
     if !v.can("listLedgers") || !v.can("trialBalance") {
@@ -21,12 +24,19 @@ pub(super) async fn ledgers(v: &Visitor) -> Markup {
         .await
         .unwrap_or_else(|problem| ui::failed(v, &problem));
     let link = html! { a href="/console/trial-balance" { (t!(v, "overview-trial-balance")) } };
+    // Unlike the other panels, this one is not refreshed.
+    let now = jiff::Timestamp::now().as_nanosecond().unsigned_abs();
+    let body = html! { (body) p.muted { (t!(v, "overview-as-of")) " " (v.time(now)) } };
     ui::card_with(&t!(v, "overview-ledgers"), link, body)
 }
 
 async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
     let list = v.get("/v1/ledgers").await?;
-    let ledgers = list.list("ledgers");
+    let ledgers: Vec<_> = list
+        .list("ledgers")
+        .iter()
+        .filter(|ledger| !is_probe(ledger))
+        .collect();
     if ledgers.is_empty() {
         return Ok(ui::empty(&t!(v, "overview-no-ledgers"), html! {}));
     }
@@ -80,20 +90,24 @@ pub(super) async fn latest_transfers(v: &Visitor) -> Markup {
     if !v.can("queryTransfers") {
         return html! {};
     }
-    let body = transfer_table(v)
+    let body = promptly(transfer_table(v))
         .await
         .unwrap_or_else(|problem| ui::failed(v, &problem));
     ui::card(&t!(v, "overview-latest"), body)
 }
 
 async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
-    let query = json!({ "order": "newest_first", "limit": TRANSFERS_MAX });
+    let query = json!({ "order": "newest_first", "limit": TRANSFERS_READ });
     let page = v.query("/v1/transfers/query", &query).await?;
-    let transfers = page.list("transfers");
+    let mut transfers = page.list("transfers").to_vec();
+    if page["next_page"].is_null() || !transfers.iter().all(is_probe) {
+        transfers.retain(|transfer| !is_probe(transfer));
+    }
+    transfers.truncate(TRANSFERS_MAX);
     if transfers.is_empty() {
         return Ok(ui::empty(&t!(v, "overview-no-transfers"), html! {}));
     }
-    let directory = Directory::load(v, transfers).await?;
+    let directory = Directory::load(v, &transfers).await?;
     let head = html! {
         th { (t!(v, "ops-time")) }
         th.secondary { (t!(v, "overview-from")) }
@@ -101,7 +115,7 @@ async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
         th.number { (t!(v, "overview-amount")) }
     };
     let rows = html! {
-        @for transfer in transfers {
+        @for transfer in &transfers {
             @let is_expiry = transfer["kind"] == "expiry";
             @let id = transfer.text(if is_expiry { "pending_id" } else { "id" });
             tr {

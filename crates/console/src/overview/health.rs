@@ -2,7 +2,7 @@
 
 use super::{Reading, Readings};
 use crate::json::Json as _;
-use crate::operations::{decimal, is_archive_late};
+use crate::operations::{alerts, decimal, is_archive_late};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use maud::{Markup, html};
@@ -17,19 +17,19 @@ pub(super) struct Finding {
     message: String,
     /// The API's own words, in English.
     detail: String,
-    href: &'static str,
+    href: String,
 }
 
 #[derive(Default)]
 struct Findings(Vec<Finding>);
 
 impl Findings {
-    fn add(&mut self, tone: Tone, href: &'static str, message: String, detail: &str) {
+    fn add(&mut self, tone: Tone, href: &str, message: String, detail: &str) {
         self.0.push(Finding {
             tone,
             message,
             detail: detail.to_owned(),
-            href,
+            href: href.to_owned(),
         });
     }
 
@@ -55,6 +55,23 @@ impl Findings {
         }
         if let Some(problem) = map["postgres_problem"].as_str() {
             self.add(Tone::Warn, CLUSTER, t!(v, "ops-postgres-unknown"), problem);
+        }
+    }
+
+    /// Only an alert that pages somebody changes the headline.
+    fn add_alerts(&mut self, v: &Visitor, list: &Value) {
+        for alert in list.list("alerts") {
+            let name = alert.text("name");
+            let message = match alert["host"].as_str() {
+                Some(host) => t!(v, "alerts-is-firing-on", name = name, host = host),
+                None => t!(v, "alerts-is-firing", name = name),
+            };
+            let tone = if alert["severity"] == "page" {
+                Tone::Warn
+            } else {
+                Tone::Neutral
+            };
+            self.add(tone, &alerts::link(alert), message, "");
         }
     }
 
@@ -96,6 +113,9 @@ pub(super) fn findings(v: &Visitor, readings: &Readings) -> Vec<Finding> {
     if let Some(map) = value_of(&readings.map) {
         findings.add_cluster(v, map);
     }
+    if let Some(list) = value_of(&readings.alerts) {
+        findings.add_alerts(v, list);
+    }
     if let Some(backups) = value_of(&readings.backups) {
         findings.add_backups(v, backups);
     }
@@ -103,6 +123,7 @@ pub(super) fn findings(v: &Visitor, readings: &Readings) -> Vec<Finding> {
         (&readings.ready, CLUSTER, "overview-not-ready"),
         (&readings.checks, CLUSTER, "overview-check-failed"),
         (&readings.map, CLUSTER, "overview-cluster-unknown"),
+        (&readings.alerts, alerts::PATH, "alerts-unknown"),
         (&readings.backups, BACKUPS, "overview-backups-unknown"),
     ] {
         if let Some(Err(problem)) = reading

@@ -37,6 +37,7 @@ struct Readings {
     ready: Reading,
     checks: Reading,
     map: Reading,
+    alerts: Reading,
     backups: Reading,
     activity: Reading,
 }
@@ -49,10 +50,11 @@ impl Readings {
                 false => None,
             }
         };
-        let (ready, checks, map, backups, activity) = tokio::join!(
+        let (ready, checks, map, alerts, backups, activity) = tokio::join!(
             read("ready", "/readyz"),
             read("deepHealth", "/healthz/deep"),
             read("getClusterMap", "/cluster/map"),
+            read("listAlerts", "/cluster/alerts?firing=true"),
             read("getBackups", "/v1/backups"),
             read("getActivity", "/v1/activity"),
         );
@@ -60,6 +62,8 @@ impl Readings {
             ready,
             checks,
             map,
+            // A node without a monitoring host has no alerts.
+            alerts: alerts.filter(|alerts| !alerts.as_ref().is_err_and(Problem::is_not_found)),
             backups,
             activity,
         }
@@ -76,7 +80,8 @@ async fn show(v: Visitor) -> Response {
 }
 
 async fn show_live(v: Visitor) -> Response {
-    page(&v, &Readings::take(&v).await, &html! {}, &html! {})
+    let (readings, transfers) = tokio::join!(Readings::take(&v), books::latest_transfers(&v));
+    page(&v, &readings, &html! {}, &transfers)
 }
 
 fn page(v: &Visitor, readings: &Readings, ledgers: &Markup, transfers: &Markup) -> Response {
@@ -92,7 +97,7 @@ fn page(v: &Visitor, readings: &Readings, ledgers: &Markup, transfers: &Markup) 
             }
             (ledgers)
         }
-        (transfers)
+        @if !transfers.0.is_empty() { div id="latest" data-poll=(LIVE) { (transfers) } }
         @if let Some(map) = &readings.map {
             @let link = html! { a href="/console/cluster" { (t!(v, "ops-cluster")) } };
             div id="hosts" data-poll=(LIVE) { (ui::card_with(&t!(v, "ops-hosts"), link, hosts(v, map.as_ref()))) }

@@ -127,8 +127,11 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
             "files-payments"
         }
     );
-    let list =
-        html! { (tables::payments(&v, &title, &payments, false)) (page_links(&v, &path, &params, &page)) };
+    let list = html! {
+        @if receipt["counts"].number("refused") > 0 { p.muted { (t!(v, "files-refused-by-line")) } }
+        (tables::payments(&v, &title, &payments, false))
+        (page_links(&v, &path, &params, &page))
+    };
     let content = html! {
         @if receipt.is_null() { (ui::notice(Tone::Neutral, t!(v, "files-partly-hidden"))) } @else { (summary(&v, receipt)) }
         @if !payments.is_empty() { (ui::card_with(&title, filter, list)) }

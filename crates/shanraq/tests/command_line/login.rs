@@ -1,35 +1,13 @@
 //! Tests a user's invitation and login on the command line, and that the session survives a node restart.
 
 use crate::command_line::support::{CommandOutput, Node, shanraq};
-use aws_lc_rs::hmac;
-use data_encoding::BASE32_NOPAD;
 use harness::deadlines::Lines;
+use harness::totp::totp_code;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 pub const PASSWORD: &str = "nine herons over Tengiz";
-
-/// Returns the TOTP code (RFC 6238) for this secret, the given number of 30-second steps from now.
-fn totp_code(secret: &str, step_offset: i64) -> String {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("the clock is after 1970");
-    let step = (now.as_secs() / 30)
-        .checked_add_signed(step_offset)
-        .expect("the step fits");
-    let key = BASE32_NOPAD
-        .decode(secret.as_bytes())
-        .expect("the secret is base32");
-    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &key);
-    let hash = hmac::sign(&key, &step.to_be_bytes());
-    let offset = usize::from(hash.as_ref()[19] & 15);
-    let truncated = hash.as_ref()[offset..offset + 4]
-        .try_into()
-        .expect("the slice has four bytes");
-    format!("{:06}", (u32::from_be_bytes(truncated) & 0x7fff_ffff) % 1_000_000)
-}
 
 /// A CLI user, identified by the path of their key file.
 pub struct CliUser(pub PathBuf);

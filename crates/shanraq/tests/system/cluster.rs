@@ -5,7 +5,7 @@
 mod supervision;
 use crate::support::webhook;
 
-use harness::deadlines::OutputWithTimeout as _;
+use harness::deadlines::{OutputWithTimeout as _, back_off};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -20,6 +20,7 @@ use webhook::{Webhook, wait_for_data, wait_for_page, wait_for_targets};
 /// Generous, because the machine is shared and processes may stall for a minute.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const CLIENTS: u64 = 4;
+const CLIENT_PAUSE: Duration = Duration::from_millis(20);
 /// A failover normally fires the first of these. If a busy machine stalls writes for half a minute, a paging
 /// alert replaces it.
 const FAILOVER_ALERTS: [&str; 4] = [
@@ -170,6 +171,7 @@ impl Cluster {
     fn wait_for_status(&self, what: &str, mut condition: impl FnMut(&Value) -> bool) {
         let started = Instant::now();
         loop {
+            let attempt_started = Instant::now();
             let status = self.status();
             if condition(&status) {
                 eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
@@ -181,7 +183,7 @@ impl Cluster {
                 status["problems"],
                 self.log_tails()
             );
-            std::thread::sleep(Duration::from_millis(100));
+            back_off(attempt_started);
         }
     }
 
@@ -330,6 +332,25 @@ impl Cluster {
         );
     }
 
+    /// Follows the console's links from a failover's alert to its cause, and from a slow request to its stages.
+    fn assert_console_explains(&self, message: &Value) {
+        let origin = format!("http://{}", self.balancers[0]);
+        let follow = |path: &str, link_start: &str, expected: &str| {
+            let page = wait_for_page(&format!("{origin}{path}"), link_start);
+            let link = page[page.find(link_start).unwrap()..].split('"').next().unwrap();
+            wait_for_page(&format!("{origin}{}", link.replace("&amp;", "&")), expected);
+        };
+        let name = message["groupLabels"]["alertname"].as_str().unwrap();
+        follow(
+            "/console/alerts",
+            &format!("/console/alerts/{name}?"),
+            "Likely cause",
+        );
+        follow("/console/traces", "/console/traces?id=", "<meter");
+        let logs = format!("{origin}/console/logs?level=info&service=patroni");
+        assert!(!wait_for_page(&logs, " · patroni</td>").contains(" · node</td>"));
+    }
+
     /// Takes down the primary and the node beside it, and follows both on the console's overview. They are
     /// stopped, because a killed process may be back before anyone looks.
     fn assert_overview_follows_an_outage(&self) {
@@ -342,7 +363,8 @@ impl Cluster {
             wait_for_page(&overview, &format!("{subject} on {host} is down"));
             let started = self.command("start", &[&target]);
             assert!(started.status.success(), "{started:?}");
-            wait_for_page(&overview, "All systems operational");
+            // The headline may still mention an alert about the earlier faults.
+            wait_for_page(&overview, "3 of 3 nodes up · 3 of 3 PostgreSQL servers up");
         }
         self.wait_for_status("healthy after the outage", |status| status["healthy"] == true);
     }
@@ -518,6 +540,8 @@ fn send_transfers(cluster: &Cluster, client: u64, acks: &Mutex<Acknowledgements>
             "transfer {id}: {response}"
         );
         acks.lock().unwrap().record(id);
+        // Unpaced clients would use all the CPU that recovery needs.
+        std::thread::sleep(CLIENT_PAUSE);
     }
 }
 
@@ -613,6 +637,7 @@ fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process(
             cluster.wait_for_report(term, &["primary_changed", "stepped_down", "unknown"]);
             print_gap("PostgreSQL primary");
             assert_links_to_cause(&notification.message);
+            cluster.assert_console_explains(&notification.message);
             cluster.kill_on_role("etcd_leader", "etcd");
             print_gap("etcd leader");
             cluster.kill_on_role("primary", "patroni");

@@ -10,6 +10,7 @@ use certificates::{CertificateSpec, TestCa};
 use data_encoding::BASE64;
 use encrypted::{Cluster, TIMEOUT};
 use harness::deadlines::OutputWithTimeout as _;
+use harness::totp::totp_code;
 use rebuilding::Archive;
 use serde_json::{Value, json};
 use std::fs;
@@ -78,19 +79,67 @@ fn assert_key_recovery_works_on_every_node(cluster: &Cluster) {
     }
 }
 
-/// Asserts that the console still accepts the administrator's cookie after the node that issued it is lost.
+/// Returns a `curl` command for a path of the load balancer, which sends `header`.
+fn curl_with_header(cluster: &Cluster, path: &str, header: &str) -> Command {
+    let header_file = cluster.hosts_dir().join("header");
+    fs::write(&header_file, header).unwrap();
+    let mut curl = Command::new("curl");
+    curl.args([
+        "-sS",
+        "--fail",
+        "--cacert",
+        &cluster.operator_cert_path("authorities.pem"),
+    ]);
+    curl.arg("--header").arg(format!("@{}", header_file.display()));
+    curl.arg(format!("{}{path}", cluster.client_url()));
+    curl
+}
+
+/// Invites an operator, who sets a password and an authenticator app. Returns the session of that login.
+fn log_in_new_operator(cluster: &Cluster) -> String {
+    let call = |key: &str, path: &str, args: &[&str]| {
+        let mut curl = curl_with_header(cluster, path, &format!("authorization: Bearer {}", key.trim()));
+        serde_json::from_slice::<Value>(&curl.args(args).output_with_timeout().stdout).ok()
+    };
+    let root_key = fs::read_to_string(format!("{}/key", cluster.topology_path())).unwrap();
+    let attempt = || {
+        let person = json!({ "name": "dana", "kind": "person", "roles": ["operator"] });
+        // This is refused if an earlier attempt created the user.
+        call(&root_key, "/v1/access/actors", &["--json", &person.to_string()]);
+        let invitation = call(
+            &root_key,
+            "/v1/access/actors/dana/invitation",
+            &["--request", "POST"],
+        )?;
+        let invitation = invitation["key"].as_str()?;
+        let app = call(invitation, "/v1/access/me/factor", &[])?;
+        let code = totp_code(app["secret"].as_str()?, 0);
+        let login = json!({ "password": "a steppe wind at dawn", "factor": app["factor"], "code": code });
+        let session = call(invitation, "/v1/access/me/login", &["--json", &login.to_string()])?;
+        session["key"].as_str().map(str::to_owned)
+    };
+    let started = Instant::now();
+    loop {
+        if let Some(session) = attempt() {
+            return session;
+        }
+        assert!(started.elapsed() < TIMEOUT, "no login{}", cluster.log_tails());
+    }
+}
+
+/// Asserts that a login survives the writer that created it, and that the console reads logs over TLS.
 fn assert_login_survives_its_node(cluster: &Cluster) {
+    let cookie = format!("cookie: __Host-shanraq-session={}", log_in_new_operator(cluster));
     let status = cluster.wait_for_status("a writer", |status| status["writer"].is_string());
     let target = format!("{}/node", status["writer"].as_str().unwrap());
     let stopped = cluster.shanraq(&["cluster", "stop", &target, "--dir", cluster.topology_path()]);
     assert!(stopped.status.success(), "{stopped:?}");
-    let key = fs::read_to_string(format!("{}/key", cluster.topology_path())).unwrap();
-    let mut open_console = Command::new("curl");
-    open_console.args(["-sS", "--fail", "--cacert"]);
-    open_console.arg(cluster.operator_cert_path("authorities.pem"));
-    open_console.args(["--cookie", &format!("__Host-shanraq-session={}", key.trim())]);
-    let page = cluster.retry_until_done(open_console.arg(format!("{}/console/", cluster.client_url())));
-    assert!(page.contains("<bdi>admin</bdi>"), "{page}");
+    let path = "/console/logs?level=info&service=node";
+    let page = cluster.retry_until_done(&mut curl_with_header(cluster, path, &cookie));
+    assert!(
+        page.contains("<bdi>dana</bdi>") && page.contains(" · node</td>"),
+        "{page}"
+    );
 }
 
 /// Sends a request to etcd with the token and certificate of a host's Patroni.

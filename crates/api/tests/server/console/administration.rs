@@ -37,7 +37,7 @@ fn secret(page: &HttpResponse) -> String {
     found.unwrap_or_else(|| panic!("no secret in {}", page.text()))[1].to_owned()
 }
 
-async fn start_in_cluster() -> (Console, Arc<FakeCluster>) {
+pub async fn start_in_cluster() -> (Console, Arc<FakeCluster>) {
     let cluster = Arc::new(FakeCluster::default());
     let config = ApiConfig {
         console: Some(web_console::router()),
@@ -79,6 +79,7 @@ async fn a_lost_host_appears_on_the_overview_and_clears() {
             "The node on h3 is down",
             "PostgreSQL on h3 is down",
             "2 of 3 nodes up",
+            "The alert HostLost is firing on h3",
         ] {
             assert_eq!(page.text().contains(finding), is_lost, "{finding}");
         }

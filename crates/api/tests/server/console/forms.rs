@@ -321,19 +321,82 @@ async fn going_back_to_open_another_account_does_not_rename_the_first() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reversal_asks_again_if_its_amount_has_changed_since_the_preview() {
     let console = Console::with_bank().await;
-    let (key, path) = (&console.root_key, format!("/console/transfers/{RENT}/reversal"));
-    let first_preview = preview(&console, key, &path, &[]).await;
+    let key = &console.root_key;
+    let transaction = console
+        .rest("GET", &format!("/v1/transactions/{TRANSACTION}"), Value::Null)
+        .await;
+    let leg = transaction["transfers"][0]["id"].as_str().unwrap();
+    for (subject, refunded) in [
+        (format!("transfers/{RENT}"), RENT.to_string()),
+        (format!("transactions/{TRANSACTION}"), leg.to_owned()),
+    ] {
+        let path = format!("/console/{subject}/reversal");
+        let first_preview = preview(&console, key, &path, &[]).await;
+        book_twice(
+            &console,
+            &format!("/console/transfers/{refunded}/refund"),
+            &[("amount", "0.5")],
+        )
+        .await;
+        let funds = console.funds(AIDA).await;
+        let second_preview = console.submit(key, &path, &first_preview, &CONFIRM).await;
+        assert_eq!(
+            (second_preview.status, console.funds(AIDA).await),
+            (200, funds),
+            "{subject}"
+        );
+        assert_eq!(
+            console.submit(key, &path, &second_preview, &CONFIRM).await.status,
+            303,
+            "{subject}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_to_a_form_for_a_finished_transfer_leads_to_the_transfer() {
+    let console = Console::with_bank().await;
     book_twice(
         &console,
-        &format!("/console/transfers/{RENT}/refund"),
+        &format!("/console/transfers/{HOLD}/capture"),
         &[("amount", "5")],
     )
     .await;
-    let funds = console.funds(AIDA).await;
-    let second_preview = console.submit(key, &path, &first_preview, &CONFIRM).await;
-    assert_eq!((second_preview.status, console.funds(AIDA).await), (200, funds));
-    assert_eq!(
-        console.submit(key, &path, &second_preview, &CONFIRM).await.status,
-        303
-    );
+    book_twice(&console, &format!("/console/transfers/{RENT}/reversal"), &[]).await;
+    for (id, form) in [
+        (HOLD, "capture"),
+        (HOLD, "void"),
+        (RENT, "refund"),
+        (RENT, "reversal"),
+    ] {
+        let page = console
+            .get(&console.root_key, &format!("/console/transfers/{id}/{form}"))
+            .await;
+        assert_eq!(page.status, 303, "{form}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_probes_ledger_is_not_presented_as_the_banks() {
+    let console = Console::with_bank().await;
+    let accounts = ["901", "902"].map(|id| json!({ "id": id, "ledger": u32::MAX, "code": 1 }));
+    console
+        .rest("POST", "/v1/accounts", json!({ "accounts": accounts }))
+        .await;
+    let transfer = json!({ "debit_account_id": "901", "credit_account_id": "902", "amount": "1", "ledger": u32::MAX, "code": 1 });
+    console.rest("PUT", "/v1/transfers/903", transfer).await;
+    for path in ["", "live", "accounts/new", "transfers"] {
+        let page = console.get(&console.root_key, &format!("/console/{path}")).await;
+        assert!(!page.text().contains("429496729"), "{path}");
+        assert_eq!(
+            page.text().contains("Monitoring probe"),
+            path == "transfers",
+            "{path}"
+        );
+        assert_eq!(
+            page.text().contains("Aida Customer"),
+            path != "accounts/new",
+            "{path}"
+        );
+    }
 }

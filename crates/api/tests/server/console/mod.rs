@@ -3,6 +3,7 @@
 mod administration;
 mod browser;
 mod crawl;
+mod diagnostics;
 mod failures;
 mod flows;
 mod forms;

@@ -77,6 +77,15 @@ impl Draft {
         self.get("step") == "confirm"
     }
 
+    /// Asks for a new confirmation if the amounts differ from the previewed ones, as they do when another refund
+    /// was booked in between.
+    pub(super) fn preview_again_if_changed(&mut self, amounts: String) {
+        if self.get("previewed") != amounts {
+            self.params.set("previewed", amounts);
+            self.params.set("step", "preview");
+        }
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         self.errors.is_empty()
     }

@@ -61,6 +61,12 @@ impl MoneyForm for Capture {
         t!(v, "capture-hold")
     }
 
+    fn is_finished(hold: &Value) -> bool {
+        hold["hold"]["state"]
+            .as_str()
+            .is_some_and(|state| state != "open")
+    }
+
     fn prefill(draft: &mut Draft) {
         let held = match draft.directory.scale(&draft.subject) {
             // A lone group separator would be refused as ambiguous.
@@ -101,6 +107,12 @@ impl MoneyForm for Void {
 
     fn title(v: &Visitor) -> String {
         t!(v, "void-hold")
+    }
+
+    fn is_finished(hold: &Value) -> bool {
+        hold["hold"]["state"]
+            .as_str()
+            .is_some_and(|state| state != "open")
     }
 
     async fn plan(draft: &mut Draft) -> Option<Plan> {
@@ -168,6 +180,10 @@ impl MoneyForm for Refund {
         t!(v, "refund")
     }
 
+    fn is_finished(transfer: &Value) -> bool {
+        transfer["refunds"]["refundable"] == "0"
+    }
+
     fn prefill(draft: &mut Draft) {
         suggest_prefixed(draft, &t!(draft.v, "refund"));
     }
@@ -197,6 +213,10 @@ impl MoneyForm for Reversal {
         t!(v, "reversal")
     }
 
+    fn is_finished(transfer: &Value) -> bool {
+        transfer["refunds"]["refundable"] == "0"
+    }
+
     fn prefill(draft: &mut Draft) {
         suggest_prefixed(draft, &t!(draft.v, "reversal"));
     }
@@ -210,14 +230,11 @@ impl MoneyForm for Reversal {
     }
 
     async fn plan(draft: &mut Draft) -> Option<Plan> {
-        // If another refund was booked since the preview, the amount has changed and needs a new confirmation.
-        let remaining = refundable(draft).to_string();
         let is_repeat = draft.subject["refunds"]
             .list("ids")
             .contains(&draft.get("id").into());
-        if !is_repeat && draft.get("previewed") != remaining {
-            draft.params.set("previewed", remaining);
-            draft.params.set("step", "preview");
+        if !is_repeat {
+            draft.preview_again_if_changed(refundable(draft).to_string());
         }
         Some(refund(draft, None))
     }

@@ -57,6 +57,11 @@ trait MoneyForm: 'static {
 
     fn title(v: &Visitor) -> String;
 
+    /// Whether nothing is left to do with the subject. A link to the form then leads to the subject's page.
+    fn is_finished(_subject: &Value) -> bool {
+        false
+    }
+
     /// Sets the initial values.
     fn prefill(_: &mut Draft) {}
 
@@ -106,6 +111,9 @@ async fn handle<F: MoneyForm>(
         Some(collection) => v.get(&format!("/v1/{collection}/{subject_id}")).await?,
         None => json!({ "id": subject_id.to_string() }),
     };
+    if method.is_safe() && F::is_finished(&subject) {
+        return Ok(redirect(&format!("/console/transfers/{subject_id}")));
+    }
     let rows = subject["postings"]
         .as_array()
         .map_or(std::slice::from_ref(&subject), Vec::as_slice);

@@ -120,11 +120,13 @@ impl MoneyForm for OpenAccount {
         let new = v
             .can("describeLedger")
             .then(|| (NEW_LEDGER.to_owned(), t!(v, "ledger-new")));
+        // A wrong currency cannot be corrected later, so none of several is preselected.
+        let prompt = (draft.directory.ledgers.len() > 1).then(|| (String::new(), t!(v, "ledger-choose")));
         let kinds =
             ["customer", "asset", "unlimited"].map(|kind| (kind, t!(v, &format!("account-kind-{kind}"))));
         html! {
             @if v.can("describeAccount") { (label::fields(v, &draft.params)) }
-            (draft.field("ledger", t!(v, "ledger-currency")).options(known.chain(new)))
+            (draft.field("ledger", t!(v, "ledger-currency")).options(prompt.into_iter().chain(known).chain(new)).required())
             @if v.can("describeLedger") { (new_ledger_fields(draft)) }
             (draft.field("kind", t!(v, "account-kind")).options(kinds).hint(t!(v, "account-kind-hint")))
             (draft.code_field())

@@ -185,6 +185,11 @@ impl MoneyForm for Reversal {
 
     async fn plan(draft: &mut Draft) -> Option<Plan> {
         let (postings, metadata) = (opposite_postings(draft).await?, draft.metadata());
+        // Without postings, this is a repeat or will be refused. Otherwise the amounts must be the previewed ones.
+        if !postings.is_empty() {
+            let amounts: Vec<_> = postings.iter().map(|posting| posting.text("amount")).collect();
+            draft.preview_again_if_changed(amounts.join(" "));
+        }
         let opposite = json!({ "code": draft.subject["code"], "postings": postings, "metadata": metadata });
         let path = format!("/v1/transactions/{}/reversal", draft.subject.text("id"));
         Some(Plan {

@@ -20,7 +20,7 @@ mod supply_chain;
 mod tier;
 
 use clap::{Parser, Subcommand, ValueEnum as _};
-use e2e::{clients, hosts, kubernetes, log_shipping, schemathesis, suite};
+use e2e::{clients, hosts, kubernetes, log_shipping, schemathesis, screenshots, suite};
 use perf::{bench, earlier_release, measure};
 use std::process::ExitCode;
 use tooling::binary::BuildScope;
@@ -83,6 +83,8 @@ enum Task {
     Advisories(supply_chain::AdvisoryOptions),
     /// Generate clients from the OpenAPI specification, compile them, and run them against a node.
     Clients,
+    /// Take the screenshots of the console for the manual and the README.
+    Screenshots(screenshots::Options),
     /// Build the installable packages into `target/packages`.
     Package(package::Options),
 }
@@ -111,6 +113,7 @@ fn main() -> ExitCode {
         Task::Sbom(options) => supply_chain::sbom(&options),
         Task::Advisories(options) => supply_chain::advisories(&options),
         Task::Clients => clients::run(BuildScope::Package),
+        Task::Screenshots(options) => screenshots::run(&options),
         Task::Package(options) => package::run(&options),
     };
     match result {

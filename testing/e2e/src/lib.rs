@@ -8,6 +8,7 @@ pub mod log_shipping;
 mod one_machine;
 mod operator;
 pub mod schemathesis;
+pub mod screenshots;
 mod secured_node;
 mod steady;
 pub mod suite;

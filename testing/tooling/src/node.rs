@@ -26,10 +26,19 @@ impl Node {
 
     /// Like [`Node::start`], with an optional configuration file.
     pub fn start_with(binary: &Path, configuration: Option<&Path>) -> Result<Self> {
+        Self::spawn(binary, "serve", configuration)
+    }
+
+    /// Starts a node with the demo bank of `shanraq up`.
+    pub fn start_demo(binary: &Path) -> Result<Self> {
+        Self::spawn(binary, "up", None)
+    }
+
+    fn spawn(binary: &Path, subcommand: &str, configuration: Option<&Path>) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("shanraq-check-").tempdir()?;
         let mut command = Command::new(binary);
         command
-            .args(["serve", "--json", "--listen", "127.0.0.1:0", "--dir"])
+            .args([subcommand, "--json", "--listen", "127.0.0.1:0", "--dir"])
             .arg(folder.path().join("data"));
         if let Some(file) = configuration {
             command.arg("--config").arg(file);

@@ -9,7 +9,7 @@ use harness::certificates;
 use certificates::{CertificateSpec, TestCa};
 use data_encoding::BASE64;
 use encrypted::{Cluster, TIMEOUT};
-use harness::deadlines::OutputWithTimeout as _;
+use harness::deadlines::{OutputWithTimeout as _, back_off};
 use harness::totp::totp_code;
 use rebuilding::Archive;
 use serde_json::{Value, json};
@@ -120,10 +120,12 @@ fn log_in_new_operator(cluster: &Cluster) -> String {
     };
     let started = Instant::now();
     loop {
+        let attempt_started = Instant::now();
         if let Some(session) = attempt() {
             return session;
         }
         assert!(started.elapsed() < TIMEOUT, "no login{}", cluster.log_tails());
+        back_off(attempt_started);
     }
 }
 

@@ -36,6 +36,13 @@ pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str) {
     }
 }
 
+/// Whether a hold was captured, released or has expired.
+fn is_resolved(hold: &Value) -> bool {
+    hold["hold"]["state"]
+        .as_str()
+        .is_some_and(|state| state != "open")
+}
+
 /// The plan that captures or voids the subject.
 fn resolve_hold(draft: &Draft, flag: &str, amount: u128, metadata: Value, done: &'static str) -> Plan {
     let transfer = json!({
@@ -62,9 +69,7 @@ impl MoneyForm for Capture {
     }
 
     fn is_finished(hold: &Value) -> bool {
-        hold["hold"]["state"]
-            .as_str()
-            .is_some_and(|state| state != "open")
+        is_resolved(hold)
     }
 
     fn prefill(draft: &mut Draft) {
@@ -110,9 +115,7 @@ impl MoneyForm for Void {
     }
 
     fn is_finished(hold: &Value) -> bool {
-        hold["hold"]["state"]
-            .as_str()
-            .is_some_and(|state| state != "open")
+        is_resolved(hold)
     }
 
     async fn plan(draft: &mut Draft) -> Option<Plan> {
@@ -124,6 +127,10 @@ impl MoneyForm for Void {
             "released",
         ))
     }
+}
+
+fn is_fully_refunded(transfer: &Value) -> bool {
+    transfer["refunds"]["refundable"] == "0"
 }
 
 fn refundable(draft: &Draft) -> u128 {
@@ -181,7 +188,7 @@ impl MoneyForm for Refund {
     }
 
     fn is_finished(transfer: &Value) -> bool {
-        transfer["refunds"]["refundable"] == "0"
+        is_fully_refunded(transfer)
     }
 
     fn prefill(draft: &mut Draft) {
@@ -214,7 +221,7 @@ impl MoneyForm for Reversal {
     }
 
     fn is_finished(transfer: &Value) -> bool {
-        transfer["refunds"]["refundable"] == "0"
+        is_fully_refunded(transfer)
     }
 
     fn prefill(draft: &mut Draft) {

@@ -11,12 +11,14 @@ use std::path::{Path, PathBuf};
 /// The content of every file, by path.
 pub type Snapshot = BTreeMap<PathBuf, Vec<u8>>;
 
-/// All files below a directory, in order.
+/// All files below a directory, in order. An upload that is in progress, or whose process was killed, is staged
+/// under a name with `#`. It is not an object yet, so it is left out.
 pub fn list_files(root: &Path) -> Vec<PathBuf> {
     let (mut pending, mut files) = (vec![root.to_owned()], Vec::new());
     while let Some(path) = pending.pop() {
         match fs::read_dir(&path) {
             Ok(entries) => pending.extend(entries.map(|entry| entry.unwrap().path())),
+            Err(_) if path.to_string_lossy().contains('#') => {}
             Err(_) => files.push(path),
         }
     }

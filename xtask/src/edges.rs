@@ -168,6 +168,24 @@ const RULES: &[Rule] = &[
         forbidden: ASYNC_CRATES,
     },
     Rule {
+        package: "key-providers",
+        allowed: &["storage", "connect"],
+        forbidden: ASYNC_CRATES,
+    },
+    Rule {
+        package: "key-rotation",
+        allowed: &[
+            "key-providers",
+            "rollout",
+            "topology",
+            "storage",
+            "toml-file",
+            "connect",
+            "pki",
+        ],
+        forbidden: ASYNC_CRATES,
+    },
+    Rule {
         package: "local-cluster",
         allowed: &["rollout", "topology", "storage", "toml-file", "connect", "pki"],
         forbidden: ASYNC_CRATES,

@@ -22,6 +22,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("openssl", "openssl"),
     ("pebble", "pebble"),
     ("pgbackrest", "pgbackrest"),
+    ("softhsm2", "softhsm2-util"),
 ];
 
 /// The directory that holds the tests' npm projects.
@@ -45,6 +46,7 @@ pub fn install(tiers: &[Tier]) -> Result<()> {
     install_npm_project("identity-provider", &["provider.mjs"])?;
     // The accessibility checker that the console's pages are tested with.
     install_npm_project("axe-core", &[])?;
+    conda::VAULT.bin_directory()?;
     install_object_store().map(drop)
 }
 

@@ -52,17 +52,6 @@ struct BundleIndex {
     keys: Vec<String>,
 }
 
-fn fingerprint(key: &DataKey) -> String {
-    let mac = key
-        .derive(b"recovery bundle fingerprint")
-        .mac(&key.id().0.to_le_bytes());
-    HEXLOWER.encode(&mac[..16])
-}
-
-fn all_keys(keys: &KeyRing) -> impl Iterator<Item = &DataKey> {
-    keys.other_keys().chain([keys.current()]).map(|key| &**key)
-}
-
 fn sha256(bytes: &[u8]) -> String {
     HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
 }
@@ -123,7 +112,7 @@ impl Store {
         }
         let index = BundleIndex {
             sha256: sha256(&object),
-            keys: all_keys(keys).map(fingerprint).collect(),
+            keys: keys.all_keys().iter().map(|key| key.fingerprint()).collect(),
         };
         let index = serde_json::to_vec(&index).expect("strings serialize to JSON");
         self.put_new(&format!("{}-index/{time_ms:020}", bundles_folder(ledger)), index)
@@ -186,9 +175,10 @@ impl Store {
     /// # Errors
     /// [`ArchiveError::Store`].
     pub fn bundle_state(&self, ledger: &str, keys: &KeyRing) -> Result<BundleState, ArchiveError> {
+        let keys = keys.all_keys();
         let mut state = BundleState {
             created_at: None,
-            missing_keys: all_keys(keys).map(DataKey::id).collect(),
+            missing_keys: keys.iter().map(|key| key.id()).collect(),
             damaged_object: None,
         };
         let Some(time_ms) = self.newest_bundle_time_ms(ledger)? else {
@@ -210,8 +200,8 @@ impl Store {
         let Some(index) = index.filter(|_| state.damaged_object.is_none()) else {
             return Ok(state);
         };
-        let missing = all_keys(keys).filter(|key| !index.keys.contains(&fingerprint(key)));
-        state.missing_keys = missing.map(DataKey::id).collect();
+        let missing = keys.iter().filter(|key| !index.keys.contains(&key.fingerprint()));
+        state.missing_keys = missing.map(|key| key.id()).collect();
         Ok(state)
     }
 }

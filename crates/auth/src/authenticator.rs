@@ -38,7 +38,7 @@ pub enum ListenerKind {
     Members,
 }
 
-/// Secrets derived from each data key, the current one first.
+/// Secrets derived from the data keys. A decrypt-only key has an HMAC key, but no proof and no monitoring key.
 pub(crate) struct Authenticator {
     hmac_keys: Vec<DataKey>,
     member_proofs: Vec<String>,
@@ -47,9 +47,12 @@ pub(crate) struct Authenticator {
 
 impl Authenticator {
     pub(crate) fn new(keys: &KeyRing) -> Self {
-        let data_keys = std::iter::once(keys.current()).chain(keys.other_keys());
         Self {
-            hmac_keys: data_keys.map(|key| derive_access_mac_key(key)).collect(),
+            hmac_keys: keys
+                .all_keys()
+                .iter()
+                .map(|key| derive_access_mac_key(key))
+                .collect(),
             member_proofs: storage::member_proofs(keys),
             monitor_keys: storage::monitor_keys(keys),
         }
@@ -89,8 +92,8 @@ impl Gateway {
         let [actor, key, token, client_network] =
             [ACTOR_HEADER, KEY_HEADER, TOKEN_HEADER, NETWORK_HEADER].map(|name| headers.remove(name));
         let member_proof = headers.remove(MEMBER_PROOF_HEADER);
-        let is_member =
-            member_proof.is_some_and(|proof| is_one_of(&self.authenticator.member_proofs, proof.as_bytes()));
+        let is_member = member_proof
+            .is_some_and(|proof| is_one_of(&self.authenticator.get().member_proofs, proof.as_bytes()));
         // While authentication is disabled, anything that reaches the members' listener is trusted.
         let is_trusted = is_member || listener == ListenerKind::Members && !access.requires_authentication();
         let caller = match actor {
@@ -128,7 +131,7 @@ impl Gateway {
             return Err(AuthError::Unauthenticated("the scheme must be Bearer"));
         }
         let token = token.trim();
-        if is_one_of(&self.authenticator.monitor_keys, token.as_bytes()) {
+        if is_one_of(&self.authenticator.get().monitor_keys, token.as_bytes()) {
             return Ok(monitor_identity(access));
         }
         // A JWT has three parts.
@@ -143,7 +146,7 @@ impl Gateway {
         };
         match access
             .key(id)
-            .filter(|key| self.authenticator.is_valid_secret(&key.verifier, secret))
+            .filter(|key| self.authenticator.get().is_valid_secret(&key.verifier, secret))
         {
             Some(key) => identity_from_key(access, key),
             None => Ok(Identity::Unknown),
@@ -158,7 +161,7 @@ impl Gateway {
                 HeaderValue::from_str(text).expect("the value is printable ASCII"),
             );
         };
-        set_header(MEMBER_PROOF_HEADER, &self.authenticator.member_proofs[0]);
+        set_header(MEMBER_PROOF_HEADER, &self.authenticator.get().member_proofs[0]);
         match &caller.identity {
             Identity::Member => return,
             Identity::Monitor(_) => set_header(ACTOR_HEADER, MONITOR_ACTOR),

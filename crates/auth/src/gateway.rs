@@ -32,7 +32,7 @@ pub struct Observer {
 /// The only path from a client's request to the node.
 pub struct Gateway {
     pub(crate) node: Node,
-    pub(crate) authenticator: Authenticator,
+    pub(crate) authenticator: storage::Derived<Authenticator>,
     pub(crate) authorizer: Authorizer,
     pub(crate) logins: Arc<LoginService>,
     pub(crate) abuse: AbuseGuard,
@@ -56,7 +56,7 @@ impl Gateway {
         observer: Observer,
     ) -> Self {
         let gateway = Self {
-            authenticator: Authenticator::new(node.keys()),
+            authenticator: storage::Derived::new(node.keys(), Authenticator::new),
             authorizer: Authorizer::new(actions),
             logins: Arc::new(LoginService::new(&node, relying_party, tls12_issuers)),
             abuse: AbuseGuard::default(),

@@ -219,7 +219,7 @@ impl LoginService {
 
     /// A token for this device to store, so that other clients' failed logins do not throttle it.
     pub(crate) fn device_token(&self, person: &Actor, now: TimestampNs) -> String {
-        KnownDevice::issue_token(&person.name, self.secrets.mac_key(), &Seed::random(), now)
+        KnownDevice::issue_token(&person.name, &self.secrets.mac_key(), &Seed::random(), now)
     }
 
     /// Encrypts and authenticates a value that a browser or command-line client holds for the server.

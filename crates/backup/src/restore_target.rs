@@ -24,7 +24,7 @@ use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::hex;
-use storage::{DirectoryLock, FileSystem, KeyRing, Storage};
+use storage::{DirectoryLock, FileSystem, KeyFile, KeyRing, Storage};
 
 /// Durability options for a PostgreSQL journal.
 #[derive(Debug, Args)]
@@ -297,7 +297,17 @@ fn copy_keys(from: &Path, to: &Path) -> Result<()> {
         let written = FileSystem.replace(to, &keys);
         return written.with_context(|| format!("cannot write {}", to.display()));
     }
-    if FileSystem.read(to)? != keys {
+    // The same keys may be wrapped differently in the two files.
+    let fingerprints = |bytes: &[u8]| {
+        let file = KeyFile::parse(&String::from_utf8_lossy(bytes)).ok()?;
+        Some(
+            file.keys
+                .into_iter()
+                .map(|key| key.fingerprint)
+                .collect::<Vec<_>>(),
+        )
+    };
+    if fingerprints(&FileSystem.read(to)?) != fingerprints(&keys) {
         bail!("{} contains different keys", to.display());
     }
     Ok(())

@@ -6,7 +6,7 @@ use crate::{
     ElectionError, ElectionOptions, Leadership, LiveMember, MemberName, ResignationRecord, TermRevision,
     campaign,
 };
-use connect::Token;
+use connect::TokenSource;
 use etcd::Tls;
 use std::future::Future;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ impl Elector {
 
     /// The token with which this member authenticates to the others.
     #[must_use]
-    pub fn token(&self) -> &Token {
+    pub fn token(&self) -> &TokenSource {
         &self.shared.options.token
     }
 

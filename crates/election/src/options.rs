@@ -2,7 +2,7 @@
 
 use crate::member::check_name;
 use crate::{ElectionError, Member};
-use connect::Token;
+use connect::TokenSource;
 use etcd::Tls;
 use std::time::Duration;
 use tonic::transport::Uri;
@@ -18,7 +18,7 @@ pub struct ElectionOptions {
     /// TLS settings for etcd and the other members. Default: plaintext.
     pub tls: Tls,
     /// The credential that this member presents to the others. Default: none.
-    pub token: Token,
+    pub token: TokenSource,
     /// The prefix of all keys; starts and ends with `/`. [`ElectionOptions::new`] sets it to
     /// `/shanraq/<ledger>/`.
     pub key_prefix: String,
@@ -54,7 +54,7 @@ impl ElectionOptions {
         let options = Self {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             tls: Tls::Off,
-            token: Token::None,
+            token: TokenSource::default(),
             key_prefix: format!("/shanraq/{ledger_name}/"),
             member,
             lease_ttl_s: 5,

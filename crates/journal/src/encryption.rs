@@ -15,13 +15,16 @@ use storage::{DataKey, KeyError, KeyId, KeyRing, NONCE_BYTES};
 #[derive(Debug)]
 pub struct BlockEncryptor {
     shard: ShardId,
+    keys: KeyRing,
+    /// The ring's generation when this session began.
+    key_generation: u64,
     key: DataKey,
     salt: [u8; SALT_BYTES],
     nonce_counter: u64,
 }
 
 impl BlockEncryptor {
-    /// Starts an encryption session with the key ring's current key.
+    /// Starts an encryption session with the key ring's current key. A reload of the ring starts another.
     ///
     /// # Panics
     /// If the system's random number generator fails.
@@ -31,7 +34,9 @@ impl BlockEncryptor {
         aws_lc_rs::rand::fill(&mut salt).expect("the system's random generator works");
         Self {
             shard,
-            key: derive_block_key(keys.current(), &salt),
+            keys: keys.clone(),
+            key_generation: keys.generation(),
+            key: derive_block_key(&keys.current(), &salt),
             salt,
             nonce_counter: 0,
         }
@@ -47,6 +52,9 @@ impl BlockEncryptor {
             draft.body_bytes() <= crate::BODY_BYTES_MAX,
             "the draft is too large"
         );
+        if self.keys.generation() != self.key_generation {
+            *self = Self::new(&self.keys, self.shard);
+        }
         let mut nonce = [0; NONCE_BYTES];
         nonce[4..].copy_from_slice(&self.nonce_counter.to_be_bytes());
         self.nonce_counter += 1;
@@ -156,7 +164,7 @@ impl BlockDecryptor {
         let matches_header =
             |(id, salt, _): &(KeyId, [u8; SALT_BYTES], DataKey)| *id == header.key_id && *salt == header.salt;
         if !self.cached_key.as_ref().is_some_and(matches_header) {
-            let key = derive_block_key(self.keys.get(header.key_id)?, &header.salt);
+            let key = derive_block_key(&*self.keys.get(header.key_id)?, &header.salt);
             self.cached_key = Some((header.key_id, header.salt, key));
         }
         let (_, _, key) = self.cached_key.as_ref().expect("the key was just derived");

@@ -152,7 +152,6 @@ async fn connect(
 ) -> Result<Channel, Box<dyn std::error::Error + Send + Sync>> {
     let options = grpc::Options {
         tls: elector.tls().clone(),
-        token: elector.token().clone(),
         connect_timeout: Some(CONNECT_TIMEOUT),
         keep_alive: Some(grpc::KeepAlive {
             interval: KEEP_ALIVE,
@@ -160,8 +159,10 @@ async fn connect(
             while_idle: true,
         }),
         carries_batches: true,
+        ..grpc::Options::default()
     };
-    Ok(grpc::endpoint(address, &options)?.connect().await?)
+    let channel = grpc::endpoint(address, &options)?.connect().await?;
+    Ok(channel.with_token_source(elector.token().clone()))
 }
 
 fn decrypt_block(decryptor: &mut BlockDecryptor, mut encrypted: Vec<u8>) -> Option<Block> {

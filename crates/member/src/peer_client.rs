@@ -20,10 +20,9 @@ pub(crate) fn new_event_loop() -> Result<Runtime, MemberError> {
 pub(crate) fn connect_lazily(address: &str, timeout: Duration, elector: &Elector) -> Option<Channel> {
     let options = grpc::Options {
         tls: elector.tls().clone(),
-        token: elector.token().clone(),
         connect_timeout: Some(timeout),
         ..grpc::Options::default()
     };
     let endpoint = grpc::endpoint(address, &options).ok()?;
-    Some(endpoint.connect_lazy())
+    Some(endpoint.connect_lazy().with_token_source(elector.token().clone()))
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use storage::{FileSystem, KeyRing};
+use storage::{FileSystem, KeyFile};
 
 /// A probe file that is written, read back and deleted in the data directory.
 const PROBE_FILE_NAME: &str = "health-probe";
@@ -86,11 +86,11 @@ impl Node {
     }
 
     fn check_keys(&self, key_file: &Path) -> Result<(), String> {
-        let stored_keys = KeyRing::read_file(&FileSystem, key_file).map_err(|error| error.to_string())?;
-        let (current_key, purpose) = (self.keys().current(), b"health");
-        match stored_keys.get(current_key.id()) {
-            Ok(key) if key.mac(purpose) == current_key.mac(purpose) => Ok(()),
-            _ => Err("the key file does not contain this node's current data key".to_owned()),
+        // Fingerprints are compared, so that the check does not depend on the key provider.
+        let stored_keys = KeyFile::read(&FileSystem, key_file).map_err(|error| error.to_string())?;
+        match stored_keys.holds(&self.keys().current().fingerprint()) {
+            true => Ok(()),
+            false => Err("the key file does not contain this node's current data key".to_owned()),
         }
     }
 

@@ -5,7 +5,7 @@
 //! nonce with probability 2^-96 per pair. Destroying the key leaves the ciphertext and its hashes unchanged.
 
 use ledger::EncryptedMetadata;
-use storage::{DataKey, KeyError, KeyId, KeyRing, NONCE_BYTES, Nonce, TAG_BYTES};
+use storage::{DataKey, Derived, KeyError, KeyId, KeyRing, NONCE_BYTES, Nonce, TAG_BYTES};
 
 const KEY_ID_BYTES: usize = 4;
 const HEADER_BYTES: usize = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES;
@@ -16,42 +16,58 @@ const NONCE_KEY_CONTEXT: &[u8] = b"metadata nonce";
 #[derive(Debug)]
 pub struct MetadataCipher {
     keys: KeyRing,
+    current: Derived<MetadataKeys>,
+}
+
+/// The subkeys of one data key.
+struct MetadataKeys {
     encryption_key: DataKey,
     nonce_key: DataKey,
 }
 
-impl MetadataCipher {
-    /// Encrypts with the ring's current key.
-    pub fn new(keys: KeyRing) -> Self {
-        let encryption_key = keys.current().derive(ENCRYPTION_KEY_CONTEXT);
-        let nonce_key = keys.current().derive(NONCE_KEY_CONTEXT);
+impl MetadataKeys {
+    fn new(key: &DataKey) -> Self {
         Self {
+            encryption_key: key.derive(ENCRYPTION_KEY_CONTEXT),
+            nonce_key: key.derive(NONCE_KEY_CONTEXT),
+        }
+    }
+
+    fn encrypt(&self, plaintext: &[u8]) -> EncryptedMetadata {
+        encrypt(&self.encryption_key, &self.nonce_key, plaintext)
+    }
+
+    fn encrypt_all(&self, plaintexts: &[Vec<u8>]) -> Vec<EncryptedMetadata> {
+        plaintexts
+            .iter()
+            .map(|plaintext| self.encrypt(plaintext))
+            .collect()
+    }
+}
+
+impl MetadataCipher {
+    /// Encrypts with whichever key of the ring is current at the time.
+    pub fn new(keys: KeyRing) -> Self {
+        Self {
+            current: Derived::new(&keys, |keys| MetadataKeys::new(&keys.current())),
             keys,
-            encryption_key,
-            nonce_key,
         }
     }
 
     pub fn encrypt(&self, plaintext: &[u8]) -> EncryptedMetadata {
-        encrypt(&self.encryption_key, &self.nonce_key, plaintext)
+        self.current.get().encrypt(plaintext)
     }
 
-    /// Whether the ring has other keys, under which the same metadata encrypts differently.
-    pub fn has_other_keys(&self) -> bool {
-        self.keys.other_keys().next().is_some()
+    /// Encrypts all plaintexts under the same key, even if the current key changes meanwhile.
+    pub fn encrypt_all(&self, plaintexts: &[Vec<u8>]) -> Vec<EncryptedMetadata> {
+        self.current.get().encrypt_all(plaintexts)
     }
 
-    /// Encrypts the metadata under each of the other keys, in key order.
-    pub fn encrypt_with_other_keys(&self, plaintext: &[u8]) -> Vec<EncryptedMetadata> {
-        let other_keys = self.keys.other_keys();
-        let encrypted = other_keys.map(|key| {
-            encrypt(
-                &key.derive(ENCRYPTION_KEY_CONTEXT),
-                &key.derive(NONCE_KEY_CONTEXT),
-                plaintext,
-            )
-        });
-        encrypted.collect()
+    /// Encrypts all plaintexts once for each key of the ring.
+    pub fn encrypt_all_with_each_key(&self, plaintexts: &[Vec<u8>]) -> Vec<Vec<EncryptedMetadata>> {
+        let keys = self.keys.all_keys().into_iter();
+        keys.map(|key| MetadataKeys::new(&key).encrypt_all(plaintexts))
+            .collect()
     }
 
     /// Decrypts metadata with the key that its header names.

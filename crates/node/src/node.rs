@@ -334,16 +334,16 @@ impl Node {
         self.inner.metadata_cipher.encrypt(json)
     }
 
-    /// Whether stored metadata may be encrypted under a key other than the current one.
+    /// Encrypts a request's metadata under one data key, even during a key rotation.
     #[must_use]
-    pub fn has_other_keys(&self) -> bool {
-        self.inner.metadata_cipher.has_other_keys()
+    pub fn encrypt_all_metadata(&self, plaintexts: &[Vec<u8>]) -> Vec<EncryptedMetadata> {
+        self.inner.metadata_cipher.encrypt_all(plaintexts)
     }
 
-    /// Encrypts metadata under each non-current key, to match requests that were sent before a key rotation.
+    /// Encrypts a request's metadata under each data key, to match a request from before a key rotation.
     #[must_use]
-    pub fn encrypt_metadata_with_other_keys(&self, json: &[u8]) -> Vec<EncryptedMetadata> {
-        self.inner.metadata_cipher.encrypt_with_other_keys(json)
+    pub fn encrypt_all_metadata_with_each_key(&self, plaintexts: &[Vec<u8>]) -> Vec<Vec<EncryptedMetadata>> {
+        self.inner.metadata_cipher.encrypt_all_with_each_key(plaintexts)
     }
 
     /// Streams this writer's final blocks in encrypted form from a height on, as long as they are cached.

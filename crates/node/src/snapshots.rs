@@ -58,9 +58,10 @@ pub fn write(
         .expect("writing to a Vec cannot fail");
     let mut salt = [0; 16];
     aws_lc_rs::rand::fill(&mut salt).expect("the system's random generator works");
-    let mut file = encode_header(keys.current().id(), position, snapshot.rules_version(), salt);
+    let data_key = keys.current();
+    let mut file = encode_header(data_key.id(), position, snapshot.rules_version(), salt);
     let header: [u8; HEADER_BYTES] = file[..].try_into().expect("the header has a fixed length");
-    let key = file_key(keys.current(), &salt);
+    let key = file_key(&data_key, &salt);
     let chunks = plaintext.chunks_mut(CHUNK_BYTES);
     let last_chunk = chunks.len().saturating_sub(1);
     for (number, chunk) in chunks.enumerate() {
@@ -219,7 +220,7 @@ fn decrypt(storage: &dyn Storage, path: &Path, keys: &KeyRing) -> Result<Vec<u8>
         .split_first_chunk::<HEADER_BYTES>()
         .ok_or("the file is shorter than a snapshot header")?;
     let (_, key_id, salt) = parse_header(header)?;
-    let key = file_key(keys.get(key_id).map_err(|error| error.to_string())?, &salt);
+    let key = file_key(&*keys.get(key_id).map_err(|error| error.to_string())?, &salt);
     let mut plaintext = Vec::with_capacity(rest.len());
     let mut chunk_number = 0;
     while !rest.is_empty() {

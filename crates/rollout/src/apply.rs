@@ -5,6 +5,7 @@
 //! while another of its kind is unhealthy.
 
 use crate::credentials::operator_token;
+use crate::data_keys::{ReportError, wait_until_loaded};
 use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
 use crate::firewall;
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
@@ -15,9 +16,10 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
+use storage::KeyFile;
 use topology::{
-    Host, HostSelection, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, Role, Secrets, TlsMode,
-    Topology, host_port, reload_action, render, rollout_order, sole_reader,
+    Host, HostSelection, KEYS_FILE, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, Role, Secrets,
+    TlsMode, Topology, host_port, reload_action, render, rollout_order, sole_reader,
 };
 
 /// A restarted service catches up before it becomes healthy.
@@ -130,6 +132,7 @@ pub fn roll_out_with(
     let is_changed = rollout.install_shared_files(progress)? || has_pending_changes;
     if has_pending_changes {
         rollout.run(rollout_order(tls_mode), progress)?;
+        rollout.wait_for_data_keys(&loaded_secrets)?;
     }
     for (host, _) in &rollout.staged_files {
         host_manager.finish(host)?;
@@ -198,7 +201,11 @@ impl Rollout<'_> {
                 // A running Patroni may not have loaded its password, and would be locked out.
                 let forced_restart =
                     (self.enables_etcd_auth && kind == ProcessKind::Patroni).then_some(ReloadAction::Restart);
-                let action = action.chain(forced_restart).max();
+                let key_restart = self.needs_restart_for_keys(host, kind, files);
+                let action = action
+                    .chain(forced_restart)
+                    .chain(key_restart.then_some(ReloadAction::Restart))
+                    .max();
                 let Some(action) = action else { continue };
                 if action != ReloadAction::Automatic {
                     let verb = if action == ReloadAction::Reload {
@@ -212,6 +219,25 @@ impl Rollout<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the key file has changed under a service from a release that reads it only at startup.
+    fn needs_restart_for_keys(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool {
+        let holder = self.checker.key_holder(host, kind, &self.tls_before);
+        let holder = holder.filter(|_| has_key_file(files));
+        holder.is_some_and(|holder| matches!(holder.report(), Err(ReportError::Unsupported)))
+    }
+
+    /// Waits until every service has loaded a changed key file, because the next change may rely on its keys.
+    fn wait_for_data_keys(&self, secrets: &Secrets) -> Result<(), ClusterError> {
+        if !self.staged_files.iter().any(|(_, files)| has_key_file(files)) {
+            return Ok(());
+        }
+        let file = KeyFile::parse(&secrets.ledger_keys);
+        let file = file.map_err(|problem| ClusterError::damaged(Path::new(KEYS_FILE), problem))?;
+        let mut holders = self.checker.key_holders(&self.tls_after);
+        holders.retain(|holder| !matches!(holder.report(), Err(ReportError::Unsupported)));
+        wait_until_loaded(&holders, &file, HEALTH_TIMEOUT)
     }
 
     /// Sets the passwords before any service gets a new one, so a failure leaves all with the old ones.
@@ -336,6 +362,10 @@ impl Rollout<'_> {
         }
         Ok(())
     }
+}
+
+fn has_key_file(files: &[PathBuf]) -> bool {
+    files.iter().any(|file| file == Path::new(KEYS_FILE))
 }
 
 /// Sends a request to an etcd member that does not require authentication.

@@ -61,6 +61,14 @@ pub enum ClusterError {
     /// Some processes survived SIGKILL.
     #[error("CLU-0012: still running after SIGKILL: {0}")]
     StillRunning(String),
+    /// A node or a projection has not loaded a changed key file.
+    #[error("KEY-0010: the key file was not loaded within {seconds} s: {problems}")]
+    KeysNotLoaded {
+        /// Seconds waited.
+        seconds: u64,
+        /// What each of those processes reports.
+        problems: String,
+    },
 }
 
 impl ClusterError {

@@ -6,6 +6,7 @@
 
 mod apply;
 pub mod credentials;
+pub mod data_keys;
 mod error;
 pub mod etcd_access;
 pub mod etcd_leader;

@@ -6,7 +6,7 @@ use crate::journal;
 use anyhow::{Context, Result};
 use backup::archiving::require_own_archive;
 use backup::settings::BackupSettings;
-use connect::{Secret, Token};
+use connect::{Secret, Token, TokenSource};
 use member::{Member, MemberExit, MemberOptions};
 use node::{DataLayout, STEPPED_DOWN_EXIT_CODE};
 use sentinel::{AppendStatus, Sentinel, UnfitReason};
@@ -33,7 +33,8 @@ pub(crate) fn join(
         require_own_archive(backup, || Ok(member::open_reader(&postgres, &keys).is_empty()?))?;
     }
     let mut election = cluster.election_options()?;
-    election.token = Token::Member(Secret::new(storage::member_proofs(&keys).swap_remove(0)));
+    let proofs = storage::Derived::new(&keys, storage::member_proofs);
+    election.token = TokenSource::new(move || Token::Member(Secret::new(&proofs.get()[0])));
     let options = MemberOptions {
         keys,
         node: node_options,

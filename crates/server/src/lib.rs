@@ -10,6 +10,7 @@ mod cluster;
 mod cluster_metrics;
 mod component_cpu;
 pub mod config;
+mod data_keys;
 mod first_administrator;
 pub mod journal;
 pub mod maintenance;

@@ -2,6 +2,7 @@
 
 use crate::config::PostgresConfig;
 use crate::config::parse_host_and_port;
+use crate::data_keys;
 use anyhow::{Context, Result, bail};
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -11,6 +12,7 @@ use connect::tls::TlsTable;
 use journal::Journal;
 use journal_postgres::PostgresOptions;
 use ledger::Height;
+use metrics::{Collector, Exposition};
 use node::{DataLayout, NodeOptions};
 use projection::{
     BlockSource, ConnectOptions, Metrics, PostgresSource, ProjectionError, ProjectorOptions, ReaderSource,
@@ -19,13 +21,14 @@ use projection::{
 use serde::Deserialize;
 use serde_json::json;
 use service::log_config::LogConfig;
+use service::tasks::TaskRunner;
 use service::tls_config::{ApiCallers, TlsConfig};
 use std::cell::Cell;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use storage::{DirectoryLock, FileSystem, KeyRing};
 
@@ -56,6 +59,9 @@ pub struct ProjectionConfig {
     /// The loaded certificates.
     #[serde(skip)]
     loaded_tls: TlsConfig,
+    /// The keys of a PostgreSQL journal, once they are read. Every source shares them, and sees their reloads.
+    #[serde(skip)]
+    loaded_keys: OnceLock<KeyRing>,
 }
 
 /// The location of the journal. Exactly one field must be set.
@@ -180,8 +186,28 @@ impl ProjectionConfig {
     pub fn postgres_options_and_keys(&self) -> Result<(PostgresOptions, KeyRing)> {
         let postgres = self.journal.postgres.as_ref().context("is missing")?;
         let options = postgres.options()?;
-        let key_file = self.key_file.as_deref().context("key_file: is missing")?;
-        Ok((options, read_keys(key_file)?))
+        Ok((options, self.keys()?))
+    }
+
+    fn keys(&self) -> Result<KeyRing> {
+        if let Some(keys) = self.loaded_keys.get() {
+            return Ok(keys.clone());
+        }
+        let keys = read_keys(self.key_file.as_deref().context("key_file: is missing")?)?;
+        Ok(self.loaded_keys.get_or_init(|| keys).clone())
+    }
+
+    /// Loads the keys of a PostgreSQL journal and starts reloading them. A standby does so too, because it may
+    /// take over at any time. A data directory is read only once, so its keys need no reloading.
+    fn follow_key_file(&self, tasks: &mut TaskRunner) -> Result<Option<Arc<dyn Collector>>> {
+        let (Some(_), Some(key_file)) = (&self.journal.postgres, &self.key_file) else {
+            return Ok(None);
+        };
+        data_keys::wait_for_provider(key_file);
+        let keys = self
+            .keys()
+            .map_err(|error| invalid_option("journal.postgres", &error))?;
+        Ok(Some(data_keys::follow_key_file(&keys, key_file.clone(), tasks)?))
     }
 }
 
@@ -255,6 +281,8 @@ impl BlockSource for DirectorySource {
 
 pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
     service::log::start(&config.log, "projection")?;
+    let mut tasks = TaskRunner::default();
+    let key_metrics = config.follow_key_file(&mut tasks)?;
     let metrics = Arc::new(Metrics::default());
     // This runtime only serves metrics and signals. The projection runs on the current thread.
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -262,7 +290,7 @@ pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
         .enable_all()
         .build()?;
     let (stop_sender, stop_receiver) = channel();
-    let metrics_address = runtime.block_on(serve_metrics(config, metrics.clone()))?;
+    let metrics_address = runtime.block_on(serve_metrics(config, metrics.clone(), key_metrics))?;
     service::signals::on_stop_signal(&runtime, move || {
         let _ = stop_sender.send(());
     })?;
@@ -317,7 +345,11 @@ fn update_tables(
     )?)
 }
 
-async fn serve_metrics(config: &ProjectionConfig, metrics: Arc<Metrics>) -> Result<Option<String>> {
+async fn serve_metrics(
+    config: &ProjectionConfig,
+    metrics: Arc<Metrics>,
+    key_metrics: Option<Arc<dyn Collector>>,
+) -> Result<Option<String>> {
     config.loaded_tls.start_reloading()?;
     let Some(listen) = config.metrics else {
         return Ok(None);
@@ -326,7 +358,14 @@ async fn serve_metrics(config: &ProjectionConfig, metrics: Arc<Metrics>) -> Resu
         .await
         .with_context(|| format!("metrics: cannot listen on {listen}"))?;
     let address = listener.local_addr()?;
-    let handler = move || async move { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics.render()) };
+    let handler = move || async move {
+        let mut keys = Exposition::default();
+        key_metrics.inspect(|collector| collector.write(&mut keys));
+        (
+            [(CONTENT_TYPE, metrics::CONTENT_TYPE)],
+            metrics.render() + &keys.into_text(),
+        )
+    };
     let app = Router::new().route("/metrics", get(handler));
     let tls = config.loaded_tls.server_tls(ApiCallers::Clients).api;
     tokio::spawn(async move {

@@ -2,14 +2,14 @@
 //! order.
 
 use crate::config::Config;
-use crate::{cluster, first_administrator, journal, monitoring, runtime_settings};
+use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
 use api::{ApiConfig, Listeners};
 use backup::archiving::{Archiving, require_own_archive};
 use backup::data_directory;
 use backup::drill::DrillScheduler;
 use member::Member;
-use node::{ClusterView, Node};
+use node::{ClusterView, DataLayout, Node};
 use serde::{Deserialize, Serialize};
 use service::log::LogLevelHandle;
 use service::signals::stop_signal;
@@ -77,6 +77,8 @@ impl Server {
     pub fn start(config: &Config, log_level: LogLevelHandle) -> Result<Self> {
         let backup = config.backup_settings()?;
         let (mut tasks, mut api_config) = (TaskRunner::default(), config.api_config());
+        let key_file = DataLayout::new(&config.node_options()).key_file;
+        data_keys::wait_for_provider(&key_file);
         let (node, member) = match &config.cluster {
             Some(cluster) => {
                 let member = cluster::join(config, cluster, backup.as_ref())?;
@@ -89,6 +91,8 @@ impl Server {
                 (journal::open(config, &mut tasks)?, None)
             }
         };
+        let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
+        api_config.collectors.push(key_metrics);
         first_administrator::create(config, &node)?;
         let (mut settings_follower, mut monitored) = (None, monitoring::Components::default());
         if let (Some(cluster), Some(member)) = (&config.cluster, &member) {

@@ -2,7 +2,7 @@
 //! particular service.
 
 use crate::tls::{Credentials, FileFault, PeerFault};
-use crate::{Proxy, Tls, Token};
+use crate::{Proxy, Tls, Token, TokenSource};
 use hyper_rustls::{HttpsConnector, MaybeHttpsStream};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
@@ -109,16 +109,20 @@ pub fn endpoint(address: &str, options: &Options) -> Result<Server, AddressFault
             .initial_connection_window_size(16 << 20);
     }
     let connector = Connector::new(tls, options.connect_timeout);
-    let auth_header = options.token.header().map(|(name, value)| {
-        let mut value = HeaderValue::from_str(&value).map_err(|_| AddressFault::Token)?;
-        value.set_sensitive(true);
-        Ok::<_, AddressFault>((HeaderName::from_static(name), value))
-    });
     Ok(Server {
         endpoint,
         connector,
-        auth_header: auth_header.transpose()?,
+        auth_header: auth_header(&options.token)?,
     })
+}
+
+fn auth_header(token: &Token) -> Result<Option<(HeaderName, HeaderValue)>, AddressFault> {
+    let Some((name, value)) = token.header() else {
+        return Ok(None);
+    };
+    let mut value = HeaderValue::from_str(&value).map_err(|_| AddressFault::Token)?;
+    value.set_sensitive(true);
+    Ok(Some((HeaderName::from_static(name), value)))
 }
 
 impl Server {
@@ -145,6 +149,7 @@ impl Server {
         Channel {
             inner,
             auth_header: self.auth_header.clone(),
+            token_source: None,
         }
     }
 }
@@ -154,6 +159,19 @@ impl Server {
 pub struct Channel {
     inner: TonicChannel,
     auth_header: Option<(HeaderName, HeaderValue)>,
+    token_source: Option<TokenSource>,
+}
+
+impl Channel {
+    /// Takes each request's credential from `source` instead of [`Options::token`]. A credential that is not a
+    /// valid header value is left out.
+    #[must_use]
+    pub fn with_token_source(self, source: TokenSource) -> Self {
+        Self {
+            token_source: Some(source),
+            ..self
+        }
+    }
 }
 
 impl Service<Request<Body>> for Channel {
@@ -166,8 +184,12 @@ impl Service<Request<Body>> for Channel {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        if let Some((name, value)) = &self.auth_header {
-            request.headers_mut().insert(name, value.clone());
+        let header = match &self.token_source {
+            Some(source) => auth_header(&source.current()).unwrap_or(None),
+            None => self.auth_header.clone(),
+        };
+        if let Some((name, value)) = header {
+            request.headers_mut().insert(name, value);
         }
         self.inner.call(request)
     }

@@ -26,4 +26,4 @@ pub use address::{Address, AddressError, Host};
 pub use proxy::{Proxy, ProxyError};
 pub use secret::{Secret, SecretError};
 pub use tls::Tls;
-pub use token::{MEMBER_HEADER, Token};
+pub use token::{MEMBER_HEADER, Token, TokenSource};

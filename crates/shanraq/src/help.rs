@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 #[rustfmt::skip]
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Run a ledger", &["up", "serve", "config"]),
+    ("Run a ledger", &["up", "serve", "config", "keys"]),
     ("Accounts and payments", &["account", "transfer", "ledger", "import", "payment-file", "statement", "trial-balance"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),

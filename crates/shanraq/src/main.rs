@@ -65,6 +65,7 @@ enum Command {
     User(commands::user::UserArgs),
     Role(commands::user::RoleArgs),
     Key(commands::key::KeyArgs),
+    Keys(commands::keys::KeysArgs),
     Login(commands::login::LoginArgs),
     Logout(commands::logout::LogoutArgs),
     Session(commands::session::SessionArgs),
@@ -110,6 +111,7 @@ fn parse_command() -> Command {
 
 fn main() -> ExitCode {
     exit_quietly_on_broken_pipe();
+    key_providers::install();
     let result = match parse_command() {
         Command::Up(args) => commands::up::run(&args),
         Command::Serve(args) => commands::serve::run(&args).map(|()| true),
@@ -146,6 +148,7 @@ fn main() -> ExitCode {
         Command::User(args) => commands::user::run(&args),
         Command::Role(args) => commands::user::run_roles(&args),
         Command::Key(args) => commands::key::run(&args),
+        Command::Keys(args) => commands::keys::run(&args),
         Command::Login(args) => commands::login::run(&args),
         Command::Logout(args) => commands::logout::run(&args),
         Command::Session(args) => commands::session::run(&args),

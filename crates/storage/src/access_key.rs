@@ -56,11 +56,17 @@ impl StoredAccessKey {
     /// Hashes an API key under the current data key. Returns `None` if the key is malformed.
     #[must_use]
     pub fn from_key(text: &str, keys: &KeyRing) -> Option<Self> {
+        Self::under_data_key(text, &keys.current())
+    }
+
+    /// Like [`Self::from_key`], under the given data key.
+    #[must_use]
+    pub fn under_data_key(text: &str, key: &DataKey) -> Option<Self> {
         let (id, secret) = split_access_key(text)?;
         Some(Self {
             id: id.to_owned(),
-            data_key: keys.current().id().0,
-            mac: access_mac(&derive_access_mac_key(keys.current()), secret),
+            data_key: key.id().0,
+            mac: access_mac(&derive_access_mac_key(key), secret),
         })
     }
 }

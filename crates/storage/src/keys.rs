@@ -1,28 +1,17 @@
-//! AES-256-GCM data keys, the in-memory key ring and the default key file format.
+//! AES-256-GCM data keys, and the errors in loading and using them.
 //!
 //! Every ciphertext records the id of its key, which allows keys to be rotated. Key material must never be
 //! printed.
 
-use crate::Storage;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce as AeadNonce, UnboundKey};
-use aws_lc_rs::digest::{SHA256, digest};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
 /// The length of a nonce.
 pub const NONCE_BYTES: usize = 12;
 /// The length of an authentication tag.
 pub const TAG_BYTES: usize = 16;
-/// The start of a key file's first line, which the format version follows.
-const FILE_MAGIC: &str = "shanraq-keys";
-/// The first line of a key file.
-const FILE_HEADER: &str = "shanraq-keys 2";
-/// The start of a key file's last line, which holds the checksum.
-const CHECKSUM_PREFIX: &str = "check ";
-const CHECKSUM_BYTES: usize = 8;
 /// A nonce. It must never be used twice with the same key.
 pub type Nonce = [u8; NONCE_BYTES];
 
@@ -76,6 +65,33 @@ pub enum KeyError {
     /// The ciphertext, tag, nonce or associated data was modified, or a different key was used to encrypt.
     #[error("KEY-0004: authentication failed under data key {0}")]
     Authentication(u32),
+    /// The key provider is unreachable, or refuses the request. A later attempt may succeed.
+    #[error("KEY-0006: the key provider {provider} cannot be used: {reason}")]
+    Provider {
+        /// The provider's name and location.
+        provider: String,
+        /// What went wrong. It contains no secret.
+        reason: Box<str>,
+    },
+    /// A key is not the one that its fingerprint in the key file describes.
+    #[error("KEY-0007: data key {0} does not match its fingerprint in the key file; restore the file")]
+    Fingerprint(u32),
+    /// A changed key file would take a key away from a running process, or would trust a retired key again.
+    #[error("KEY-0008: the changed key file {change} data key {id}; restore the previous file")]
+    Refused {
+        /// The affected key.
+        id: u32,
+        /// What the file does to the key.
+        change: &'static str,
+    },
+    /// A provider's setting is missing, unknown or invalid.
+    #[error("KEY-0009: key provider setting {name}: {reason}")]
+    Setting {
+        /// The setting's name.
+        name: String,
+        /// A description of the problem.
+        reason: Box<str>,
+    },
 }
 
 impl DataKey {
@@ -89,6 +105,27 @@ impl DataKey {
             key: LessSafeKey::new(unbound),
             bytes,
         }
+    }
+
+    /// Creates a key from the system's random number generator.
+    #[must_use]
+    pub fn generate(id: KeyId) -> Self {
+        let mut bytes = [0; 32];
+        aws_lc_rs::rand::fill(&mut bytes).expect("the system's random generator works");
+        Self::new(id, bytes)
+    }
+
+    /// The key material, for a key provider to wrap.
+    #[must_use]
+    pub fn reveal(&self) -> &[u8; 32] {
+        &self.bytes
+    }
+
+    /// Identifies the key and its id without revealing the key. Key files and recovery bundles store it.
+    #[must_use]
+    pub fn fingerprint(&self) -> String {
+        let key = self.derive(b"recovery bundle fingerprint");
+        hex(&key.mac(&self.id.0.to_le_bytes())[..16])
     }
 
     /// The key's id.
@@ -157,168 +194,6 @@ impl DataKey {
     }
 }
 
-/// The available data keys: the current key for encryption, and older keys that existing data may refer to.
-#[derive(Clone, Debug)]
-pub struct KeyRing {
-    current: Arc<DataKey>,
-    keys: BTreeMap<KeyId, Arc<DataKey>>,
-}
-
-impl KeyRing {
-    /// A ring of one key.
-    #[must_use]
-    pub fn new(key: DataKey) -> Self {
-        let current = Arc::new(key);
-        Self {
-            keys: BTreeMap::from([(current.id(), current.clone())]),
-            current,
-        }
-    }
-
-    /// The key used to encrypt new data.
-    #[must_use]
-    pub fn current(&self) -> &Arc<DataKey> {
-        &self.current
-    }
-
-    /// The remaining keys, which are only used to decrypt existing data.
-    pub fn other_keys(&self) -> impl Iterator<Item = &Arc<DataKey>> {
-        self.keys.values().filter(|key| key.id() != self.current.id())
-    }
-
-    /// Looks up a key by id.
-    ///
-    /// # Errors
-    /// [`KeyError::UnknownKey`].
-    pub fn get(&self, id: KeyId) -> Result<&Arc<DataKey>, KeyError> {
-        self.keys.get(&id).ok_or(KeyError::UnknownKey(id.0))
-    }
-
-    /// Reads the key file, first creating it with a random key if it does not exist. Use this only when
-    /// nothing has been encrypted yet; otherwise use [`KeyRing::read_file`].
-    ///
-    /// # Errors
-    /// Same as [`KeyRing::read_file`], and [`KeyError::File`] if the file cannot be created.
-    pub fn read_or_create(storage: &dyn Storage, path: &Path) -> Result<Self, KeyError> {
-        let file_error = |source| KeyError::File {
-            path: path.to_owned(),
-            source,
-        };
-        if !storage.exists(path).map_err(file_error)? {
-            let mut bytes = [0; 32];
-            aws_lc_rs::rand::fill(&mut bytes).expect("the system's random generator works");
-            let text = with_checksum(&format!("{FILE_HEADER}\n1 {}\n", hex(&bytes)));
-            storage.replace(path, text.as_bytes()).map_err(file_error)?;
-        }
-        Self::read_file(storage, path)
-    }
-
-    /// Reads an existing key file without modifying anything. Use this to decrypt existing data.
-    ///
-    /// The first line is `shanraq-keys 2`. One `id hex` line per key follows; the last key is the current
-    /// one. The final line is `check hex`, the first 8 bytes of SHA-256 over all preceding lines. Without it,
-    /// a corrupted digit would yield a well-formed but wrong key. Version 1 files, which contain only the
-    /// keys, are also accepted.
-    ///
-    /// # Errors
-    /// [`KeyError::Missing`], [`KeyError::File`] or [`KeyError::Format`]. The last also covers a file that is
-    /// accessible to anyone but its owner.
-    pub fn read_file(storage: &dyn Storage, path: &Path) -> Result<Self, KeyError> {
-        let file_error = |source| KeyError::File {
-            path: path.to_owned(),
-            source,
-        };
-        if !storage.exists(path).map_err(file_error)? {
-            return Err(KeyError::Missing {
-                path: path.to_owned(),
-            });
-        }
-        let format_error = |reason: &str| KeyError::Format {
-            path: path.to_owned(),
-            reason: reason.to_owned(),
-        };
-        if !storage.is_private(path).map_err(file_error)? {
-            return Err(format_error(
-                "the file is accessible to other users; run chmod 600 on it",
-            ));
-        }
-        let bytes = storage.read(path).map_err(file_error)?;
-        let text = std::str::from_utf8(&bytes)
-            .map_err(|_| format_error("the file is not UTF-8 text; save it as UTF-8"))?;
-        Self::parse(text).map_err(format_error)
-    }
-
-    /// Parses the contents of a key file.
-    ///
-    /// # Errors
-    /// A description of the problem.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
-        let mut keys = BTreeMap::new();
-        let mut current = None;
-        for line in verified_key_lines(&normalized(text))?.lines() {
-            let (id, key) = line
-                .split_once(' ')
-                .ok_or("a line does not have the form `id hex`")?;
-            let id: u32 = id.parse().map_err(|_| "a key id is not a number")?;
-            let key = decode_hex_key(key).ok_or("a key is not 64 hexadecimal digits")?;
-            if id == 0 {
-                return Err("key id 0 is not allowed");
-            }
-            let key = Arc::new(DataKey::new(KeyId(id), key));
-            if keys.insert(KeyId(id), key.clone()).is_some() {
-                return Err("a key id appears twice");
-            }
-            current = Some(key);
-        }
-        Ok(Self {
-            current: current.ok_or("the file contains no key")?,
-            keys,
-        })
-    }
-}
-
-/// Undoes changes made by editors and password managers: byte order mark, line endings, blank lines and
-/// surrounding spaces.
-fn normalized(text: &str) -> String {
-    let lines = text
-        .trim_start_matches('\u{feff}')
-        .split(['\r', '\n'])
-        .map(|line| line.trim_matches([' ', '\t']));
-    lines
-        .filter(|line| !line.is_empty())
-        .flat_map(|line| [line, "\n"])
-        .collect()
-}
-
-/// Appends the checksum line.
-fn with_checksum(text: &str) -> String {
-    let checksum = digest(&SHA256, text.as_bytes());
-    format!(
-        "{text}{CHECKSUM_PREFIX}{}\n",
-        hex(&checksum.as_ref()[..CHECKSUM_BYTES])
-    )
-}
-
-/// Verifies the header and checksum, and returns only the key lines.
-fn verified_key_lines(text: &str) -> Result<&str, &'static str> {
-    let Some(keys) = text
-        .strip_prefix(FILE_HEADER)
-        .and_then(|rest| rest.strip_prefix('\n'))
-    else {
-        return match text.starts_with(FILE_MAGIC) {
-            true => Err("the file's format version is not supported"),
-            false => Ok(text),
-        };
-    };
-    let end = text
-        .rfind(CHECKSUM_PREFIX)
-        .ok_or("the file is truncated: the checksum line is missing")?;
-    if with_checksum(&text[..end]) != text {
-        return Err("the checksum does not match: the file was modified");
-    }
-    Ok(&keys[..end - (text.len() - keys.len())])
-}
-
 /// Encodes bytes as lower-case hexadecimal. It allocates once, because it runs for every request with an API key.
 pub fn hex(bytes: &[u8]) -> String {
     let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
@@ -327,7 +202,7 @@ pub fn hex(bytes: &[u8]) -> String {
     text
 }
 
-fn decode_hex_key(text: &str) -> Option<[u8; 32]> {
+pub(crate) fn decode_hex_key(text: &str) -> Option<[u8; 32]> {
     let mut bytes = [0; 32];
     if text.len() != 64 || !text.is_ascii() {
         return None;
@@ -341,136 +216,6 @@ fn decode_hex_key(text: &str) -> Option<[u8; 32]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::FileSystem;
-    use std::os::unix::fs::PermissionsExt;
-
-    #[test]
-    fn a_key_file_is_created_once_and_read_back() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        let created = KeyRing::read_or_create(&FileSystem, &path).unwrap();
-        let reread = KeyRing::read_or_create(&FileSystem, &path).unwrap();
-        let mut bytes = *b"text";
-        let tag = created.current().encrypt([1; 12], b"where", &mut bytes);
-        assert_ne!(&bytes, b"text");
-        reread
-            .current()
-            .decrypt([1; 12], b"where", &mut bytes, &tag)
-            .unwrap();
-        assert_eq!(&bytes, b"text");
-    }
-
-    #[test]
-    fn a_key_file_is_parsed_after_editors_reformat_it() {
-        let text = with_checksum(&format!("{FILE_HEADER}\n1 {}\n", hex(&[7; 32])));
-        let reformatted = [
-            text.trim_end().to_owned(),
-            text.replace('\n', "\r\n"),
-            text.replace('\n', " \n\n  "),
-            format!("\u{feff}{text}"),
-        ];
-        for text in reformatted {
-            let keys = KeyRing::parse(&text).unwrap();
-            assert_eq!(keys.current().bytes, [7; 32], "{text:?}");
-        }
-    }
-
-    #[test]
-    fn read_file_does_not_create_a_missing_key_file() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        let error = KeyRing::read_file(&FileSystem, &path).unwrap_err();
-        assert!(matches!(error, KeyError::Missing { .. }), "{error}");
-        assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
-        assert!(!path.exists());
-        KeyRing::read_or_create(&FileSystem, &path).unwrap();
-        KeyRing::read_file(&FileSystem, &path).unwrap();
-    }
-
-    #[test]
-    fn a_key_file_accessible_to_others_is_rejected() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        KeyRing::read_or_create(&FileSystem, &path).unwrap();
-        for mode in [0o640, 0o604, 0o620, 0o601] {
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-            let error = KeyRing::read_or_create(&FileSystem, &path).unwrap_err();
-            assert!(matches!(error, KeyError::Format { .. }), "mode {mode:o}: {error}");
-        }
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o400)).unwrap();
-        KeyRing::read_or_create(&FileSystem, &path).unwrap();
-    }
-
-    #[test]
-    fn a_malformed_key_file_is_rejected() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        let key = "00".repeat(32);
-        for text in [
-            String::new(),
-            "1".to_owned(),
-            format!("0 {key}"),
-            format!("one {key}"),
-            format!("1 {key}0"),
-            format!("1 {key}\n1 {key}"),
-            "1 zz".to_owned(),
-        ] {
-            FileSystem.replace(&path, text.as_bytes()).unwrap();
-            let error = KeyRing::read_or_create(&FileSystem, &path).unwrap_err();
-            assert!(matches!(error, KeyError::Format { .. }), "{text}: {error}");
-            assert!(!error.to_string().contains(&key), "an error must not show a key");
-        }
-    }
-
-    #[test]
-    fn any_changed_byte_of_a_key_file_is_rejected() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        KeyRing::read_or_create(&FileSystem, &path).unwrap();
-        let intact = FileSystem.read(&path).unwrap();
-        for offset in 0..intact.len() {
-            for bit in 0..7 {
-                let mut bytes = intact.clone();
-                bytes[offset] ^= 1 << bit;
-                FileSystem.replace(&path, &bytes).unwrap();
-                let result = KeyRing::read_or_create(&FileSystem, &path);
-                assert!(
-                    matches!(result, Err(KeyError::Format { .. })),
-                    "bit {bit} of byte {offset}"
-                );
-            }
-        }
-        // The last byte is a line ending, which may be missing.
-        for length in 0..intact.len() - 1 {
-            FileSystem.replace(&path, &intact[..length]).unwrap();
-            assert!(
-                KeyRing::read_or_create(&FileSystem, &path).is_err(),
-                "truncated to {length} bytes"
-            );
-        }
-        FileSystem.replace(&path, &intact).unwrap();
-        KeyRing::read_or_create(&FileSystem, &path).unwrap();
-    }
-
-    #[test]
-    fn version_1_key_files_are_read_and_unknown_versions_are_rejected() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keys");
-        let keys = format!("1 {}\n7 {}\n", "11".repeat(32), "22".repeat(32));
-        let version_2 = with_checksum(&format!("{FILE_HEADER}\n{keys}"));
-        for text in [&keys, &version_2] {
-            FileSystem.replace(&path, text.as_bytes()).unwrap();
-            let ring = KeyRing::read_or_create(&FileSystem, &path).unwrap();
-            assert_eq!(ring.current().id(), KeyId(7));
-            ring.get(KeyId(1)).unwrap();
-        }
-        let version_3 = version_2.replace("shanraq-keys 2", "shanraq-keys 3");
-        FileSystem.replace(&path, version_3.as_bytes()).unwrap();
-        let error = KeyRing::read_or_create(&FileSystem, &path)
-            .unwrap_err()
-            .to_string();
-        assert!(error.contains("version"), "{error}");
-    }
 
     #[test]
     fn a_derived_key_is_independent_of_its_parent_and_siblings() {

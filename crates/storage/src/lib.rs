@@ -6,6 +6,10 @@
 mod access_key;
 pub mod faulty;
 mod fs;
+mod key_file;
+mod key_ring;
+#[cfg(test)]
+mod key_ring_tests;
 mod keys;
 mod proof;
 
@@ -13,5 +17,7 @@ pub use access_key::{
     StoredAccessKey, access_mac, derive_access_mac_key, generate_access_key, split_access_key,
 };
 pub use fs::{DirectoryLock, FileSystem, Storage, StorageFile};
-pub use keys::{DataKey, KeyError, KeyId, KeyRing, NONCE_BYTES, Nonce, TAG_BYTES, hex};
+pub use key_file::{KeyFile, KeyState, ProviderSettings, StoredKey};
+pub use key_ring::{Derived, KeyRing, KeyRingStatus, KeyStatus, KeyUnwrapper, set_key_unwrapper};
+pub use keys::{DataKey, KeyError, KeyId, NONCE_BYTES, Nonce, TAG_BYTES, hex};
 pub use proof::{first_administrator_proofs, member_proofs, monitor_keys, recovery_proofs};

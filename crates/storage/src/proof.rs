@@ -1,16 +1,16 @@
-//! HMAC tokens that prove possession of the ledger's data keys.
+//! HMAC tokens that prove possession of the ledger's data keys. A decrypt-only key proves nothing.
 
 use crate::KeyRing;
 use crate::keys::hex;
 
 fn proofs(keys: &KeyRing, purpose: &[u8], message: &[u8]) -> Vec<String> {
-    let all_keys = std::iter::once(keys.current()).chain(keys.other_keys());
-    all_keys
+    keys.trusted_keys()
+        .iter()
         .map(|key| hex(&key.derive(purpose).mac(message)))
         .collect()
 }
 
-/// The tokens with which cluster nodes authenticate each other: one per data key, current key first. Any of
+/// The tokens with which cluster nodes authenticate each other: one per trusted key, current key first. Any of
 /// them is accepted, because keys are rotated one host at a time.
 #[must_use]
 pub fn member_proofs(keys: &KeyRing) -> Vec<String> {
@@ -20,7 +20,7 @@ pub fn member_proofs(keys: &KeyRing) -> Vec<String> {
 /// The prefix of monitoring keys.
 const MONITOR_KEY_PREFIX: &str = "shqm_";
 
-/// The keys that monitoring uses to read metrics and to write to its own ledger: one per data key, current
+/// The keys that monitoring uses to read metrics and to write to its own ledger: one per trusted key, current
 /// key first. They are derived from the data keys, so they never have to be created, distributed or revoked.
 #[must_use]
 pub fn monitor_keys(keys: &KeyRing) -> Vec<String> {
@@ -32,7 +32,7 @@ pub fn monitor_keys(keys: &KeyRing) -> Vec<String> {
 }
 
 /// Tokens proving that a key file holder authorized creating the first administrator with this message: one
-/// per data key, current key first.
+/// per trusted key, current key first.
 #[must_use]
 pub fn first_administrator_proofs(keys: &KeyRing, message: &str) -> Vec<String> {
     proofs(keys, b"first administrator", message.as_bytes())

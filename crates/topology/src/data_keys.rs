@@ -6,7 +6,7 @@ use crate::render::KEYS_FILE;
 use crate::{Host, RenderedFile};
 use std::fs;
 use std::path::Path;
-use storage::{DataKey, KeyRing};
+use storage::{KeyFile, StoredKey};
 
 /// Fails if the key file among `files` lacks a key of `deployed`, the contents of the key file at `location`. A
 /// missing or damaged file has no keys, so it may be replaced.
@@ -18,19 +18,19 @@ pub fn require_data_keys_kept(
     location: &str,
     files: &[RenderedFile],
 ) -> Result<(), TopologyError> {
-    let (Ok(deployed), Some(replacement)) = (KeyRing::parse(deployed), key_file_text(files)) else {
+    let (Ok(deployed), Some(replacement)) = (KeyFile::parse(deployed), key_file_text(files)) else {
         return Ok(());
     };
-    let replacement = KeyRing::parse(replacement).ok();
-    let is_kept = |key: &DataKey| {
-        let same_id = replacement.as_ref().and_then(|ring| ring.get(key.id()).ok());
-        same_id.is_some_and(|other| other.mac(&[]) == key.mac(&[]))
+    let replacement = KeyFile::parse(replacement).ok();
+    let is_kept = |key: &StoredKey| {
+        replacement
+            .as_ref()
+            .is_some_and(|file| file.holds(&key.fingerprint))
     };
-    let mut keys = deployed.other_keys().chain([deployed.current()]);
-    match keys.find(|key| !is_kept(key)) {
+    match deployed.keys.iter().find(|key| !is_kept(key)) {
         None => Ok(()),
         Some(key) => Err(TopologyError::DataKeyLost {
-            id: key.id().0,
+            id: key.id.0,
             location: location.to_owned(),
         }),
     }

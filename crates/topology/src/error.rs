@@ -55,6 +55,9 @@ pub enum TopologyError {
         /// Where the key is deployed.
         location: String,
     },
+    /// The data keys cannot be unwrapped.
+    #[error(transparent)]
+    KeyProvider(storage::KeyError),
     /// An existing cluster's secrets have no data keys.
     #[error(
         "CLU-0014: {path} is missing, and a new key could not decrypt the ledger; restore it from your copy or from a node's host"

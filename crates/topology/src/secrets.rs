@@ -12,7 +12,7 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use storage::{FileSystem, KeyRing, generate_access_key, split_access_key};
+use storage::{FileSystem, KeyError, KeyRing, generate_access_key, split_access_key};
 
 /// The directory of the cluster's CA.
 pub(crate) const CA_DIRECTORY: &str = "pki";
@@ -179,8 +179,10 @@ fn load_or_generate_admin_key(path: &Path) -> Result<String, TopologyError> {
 /// Creates and validates the key file with the code that nodes use, so that a problem shows here and not at a
 /// node's start.
 fn load_or_generate_ledger_keys(path: &Path) -> Result<String, TopologyError> {
-    KeyRing::read_or_create(&FileSystem, path)
-        .map_err(|error| TopologyError::damaged(path, error.to_string()))?;
+    KeyRing::read_or_create(&FileSystem, path).map_err(|error| match error {
+        KeyError::Provider { .. } | KeyError::Setting { .. } => TopologyError::KeyProvider(error),
+        _ => TopologyError::damaged(path, error.to_string()),
+    })?;
     fs::read_to_string(path).map_err(|e| TopologyError::io("read", path, e))
 }
 

@@ -10,5 +10,7 @@ pub mod external_server;
 pub mod ports;
 pub mod postgres;
 pub mod provider;
+pub mod softhsm;
 pub mod totp;
 pub mod user_agent;
+pub mod vault;

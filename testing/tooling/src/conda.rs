@@ -19,6 +19,11 @@ pub const OBJECT_STORE: Package = Package {
     folder: "seaweedfs",
     spec: "seaweedfs=4.18",
 };
+/// A key provider. Its license is source-available, so it is used only by tests and never shipped.
+pub const VAULT: Package = Package {
+    folder: "vault",
+    spec: "vault=1.21.4",
+};
 /// The test runner.
 pub const NEXTEST: Package = Package {
     folder: "nextest",

@@ -246,11 +246,8 @@ impl Gateway {
     /// The request with its metadata in the canonical form, from which its idempotency markers are computed.
     pub(super) fn canonical_request(&self, write: &Write) -> Result<Write, AuthError> {
         let plaintexts = self.decrypted_metadata(write)?;
-        Ok(write.with_metadata(
-            plaintexts
-                .iter()
-                .map(|json| self.node.encrypt_metadata(&canonical(json))),
-        ))
+        let plaintexts: Vec<Vec<u8>> = plaintexts.iter().map(|json| canonical(json)).collect();
+        Ok(write.with_metadata(self.node.encrypt_all_metadata(&plaintexts)))
     }
 
     /// Whether the request has left its idempotency markers in another form: under an earlier data key, or
@@ -291,17 +288,7 @@ impl Gateway {
         let as_stored: Vec<Vec<u8>> = as_stored.collect();
         let mut candidates = Vec::new();
         for form in [as_submitted, as_canonical, as_stored] {
-            let under_each_key = form.iter().map(|json| {
-                let mut encrypted = self.node.encrypt_metadata_with_other_keys(json);
-                encrypted.push(self.node.encrypt_metadata(json));
-                encrypted
-            });
-            let encrypted: Vec<Vec<EncryptedMetadata>> = under_each_key.collect();
-            // A data key may be added meanwhile.
-            for key_index in 0..encrypted.iter().map(Vec::len).min().unwrap_or(0) {
-                let encrypted = encrypted
-                    .iter()
-                    .map(|under_each_key| under_each_key[key_index].clone());
+            for encrypted in self.node.encrypt_all_metadata_with_each_key(&form) {
                 candidates.push(markers_of(&write.with_metadata(encrypted)).request);
             }
         }

@@ -88,7 +88,7 @@ impl LoginService {
         let totp_factor = totp_factor.filter(|_| stored_credential(TOTP_KIND).is_some());
         totp_factor.or_else(|| {
             let codes = RecoveryCodes::from_text(stored_credential(RECOVERY_KIND)?).ok()?;
-            let remaining_codes = codes.redeem(name, code, self.secrets.mac_key_of(codes.data_key())?)?;
+            let remaining_codes = codes.redeem(name, code, &*self.secrets.mac_key_of(codes.data_key())?)?;
             Some(UsedFactor {
                 kind: RECOVERY_KIND.to_owned(),
                 updated_credential: second_factor_credential(remaining_codes.to_text()),
@@ -134,7 +134,7 @@ impl LoginService {
     }
 
     fn new_recovery_codes(&self, person: &Actor) -> NewFactor {
-        let codes = RecoveryCodes::generate(&person.name, self.secrets.mac_key(), &Seed::random());
+        let codes = RecoveryCodes::generate(&person.name, &self.secrets.mac_key(), &Seed::random());
         NewFactor {
             changes: vec![set_credential(
                 person,

@@ -248,7 +248,7 @@ impl LoginService {
                 relying_party.begin_second_factor(
                     name,
                     &passkeys,
-                    self.secrets.mac_key(),
+                    &self.secrets.decoy_key(),
                     &Seed::random(),
                     now,
                 )

@@ -3,43 +3,69 @@
 use aws_lc_rs::rand;
 use data_encoding::BASE64URL_NOPAD;
 use identity::MacKey;
-use storage::{DataKey, KeyRing, Nonce, TAG_BYTES};
+use std::sync::Arc;
+use storage::{DataKey, Derived, KeyRing, Nonce, TAG_BYTES};
 
 const NONCE_BYTES: usize = size_of::<Nonce>();
 
-/// Login-specific keys derived from each data key, the current one first.
-pub(crate) struct Secrets(Vec<DerivedKeys>);
+/// Login-specific keys derived from each data key.
+pub(crate) struct Secrets(Derived<LoginKeys>);
+
+struct LoginKeys {
+    current: DerivedKeys,
+    /// In the order of the data keys' ids.
+    all: Vec<DerivedKeys>,
+}
 
 struct DerivedKeys {
     encryption_key: DataKey,
-    mac_key: MacKey,
+    mac_key: Arc<MacKey>,
+}
+
+impl DerivedKeys {
+    fn new(key: &DataKey) -> Self {
+        let mac_secret = key.derive(b"login hashes").mac(b"identity");
+        Self {
+            encryption_key: key.derive(b"login secrets"),
+            mac_key: Arc::new(MacKey::new(key.id().0, &mac_secret)),
+        }
+    }
+}
+
+impl LoginKeys {
+    fn find(&self, data_key: u32) -> Option<&DerivedKeys> {
+        self.all.iter().find(|keys| keys.mac_key.number == data_key)
+    }
 }
 
 impl Secrets {
     pub(crate) fn new(keys: &KeyRing) -> Self {
-        let derive_keys = |key: &DataKey| DerivedKeys {
-            encryption_key: key.derive(b"login secrets"),
-            mac_key: MacKey::new(key.id().0, &key.derive(b"login hashes").mac(b"identity")),
-        };
-        let keys = std::iter::once(keys.current()).chain(keys.other_keys());
-        Self(keys.map(|key| derive_keys(key)).collect())
+        Self(Derived::new(keys, |keys| LoginKeys {
+            current: DerivedKeys::new(&keys.current()),
+            all: keys.all_keys().iter().map(|key| DerivedKeys::new(key)).collect(),
+        }))
     }
 
     /// The key for new keyed hashes.
-    pub(crate) fn mac_key(&self) -> &MacKey {
-        &self.0[0].mac_key
+    pub(crate) fn mac_key(&self) -> Arc<MacKey> {
+        self.0.get().current.mac_key.clone()
     }
 
     /// The key for hashes that were made under this data key.
-    pub(crate) fn mac_key_of(&self, data_key: u32) -> Option<&MacKey> {
-        let keys = self.0.iter().map(|key| &key.mac_key);
-        keys.into_iter().find(|key| key.number == data_key)
+    pub(crate) fn mac_key_of(&self, data_key: u32) -> Option<Arc<MacKey>> {
+        Some(self.0.get().find(data_key)?.mac_key.clone())
+    }
+
+    /// The key for decoy passkeys. Decoys that changed with a rotation would reveal which passkeys are real.
+    pub(crate) fn decoy_key(&self) -> Arc<MacKey> {
+        self.0.get().all[0].mac_key.clone()
     }
 
     /// Encrypts to `KEY_ID.CIPHERTEXT`, which decrypts only for the same purpose. The purpose includes the
     /// owner.
     pub(crate) fn encrypt(&self, purpose: &str, text: &str) -> String {
-        let key = &self.0[0].encryption_key;
+        let keys = self.0.get();
+        let key = &keys.current.encryption_key;
         let mut nonce: Nonce = [0; NONCE_BYTES];
         rand::fill(&mut nonce).expect("the system has a source of randomness");
         let mut encrypted = [&nonce, &[0; TAG_BYTES][..], text.as_bytes()].concat();
@@ -55,8 +81,8 @@ impl Secrets {
     /// Decrypts a value that was encrypted for this purpose. Returns `None` for anything else.
     pub(crate) fn decrypt(&self, purpose: &str, encrypted: &str) -> Option<String> {
         let (key_id, encrypted) = encrypted.split_once('.')?;
-        let key_id: u32 = key_id.parse().ok()?;
-        let key = self.0.iter().find(|key| key.encryption_key.id().0 == key_id)?;
+        let keys = self.0.get();
+        let key = keys.find(key_id.parse().ok()?)?;
         let encrypted = BASE64URL_NOPAD.decode(encrypted.as_bytes()).ok()?;
         let (nonce, rest) = encrypted.split_first_chunk::<NONCE_BYTES>()?;
         let (tag, text) = rest.split_first_chunk::<TAG_BYTES>()?;

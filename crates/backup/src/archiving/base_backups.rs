@@ -6,7 +6,7 @@ use archive::{ArchiveError, BackupChecker, BaseBackup, Store, ledger_name};
 use jiff::{SignedDuration, Timestamp};
 use journal::{BlockHash, BlockReader};
 use ledger::Height;
-use node::{Checkpoint, DataLayout, NodeOptions};
+use node::{Checkpoint, NodeOptions};
 use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -58,6 +58,8 @@ pub(super) struct BaseBackupTask {
     verified_backup_time: Option<Timestamp>,
     /// The bundle that was last checked, and when.
     last_bundle_check: Option<(Option<u64>, Instant)>,
+    /// The generation of the keys at the last run.
+    key_generation: u64,
 }
 
 impl BackgroundTask for BaseBackupTask {
@@ -86,6 +88,7 @@ impl BaseBackupTask {
     pub(super) fn new(shared: Arc<ArchivingState>, node_options: NodeOptions) -> Self {
         let now = Instant::now();
         Self {
+            key_generation: shared.node.keys().generation(),
             shared,
             node_options,
             store: None,
@@ -98,6 +101,11 @@ impl BaseBackupTask {
     }
 
     fn run_if_due(&mut self) {
+        let key_generation = self.shared.node.keys().generation();
+        if std::mem::replace(&mut self.key_generation, key_generation) != key_generation {
+            // The recovery bundle may lack a new key.
+            (self.next_poll_at, self.last_bundle_check) = (Instant::now(), None);
+        }
         if Instant::now() < self.next_poll_at {
             return;
         }
@@ -162,7 +170,6 @@ impl BaseBackupTask {
             self.next_backup_check_at = self.next_backup_check_at.min(Instant::now() + wait);
             return Ok(());
         }
-        let keys = KeyRing::read_file(&FileSystem, &DataLayout::new(&self.node_options).key_file)?;
         let is_archived = |height: Height| shared.metrics.uploaded_height.load(Relaxed) >= height.0;
         let wait_until_archived = |height| {
             while !is_archived(height) && shared.is_writing() {
@@ -174,7 +181,7 @@ impl BaseBackupTask {
             store,
             &*shared.node.journal_reader(),
             &self.node_options,
-            &keys,
+            shared.node.keys(),
             wait_until_archived,
         )?
         else {

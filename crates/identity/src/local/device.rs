@@ -28,11 +28,11 @@ impl KnownDevice {
     }
 
     /// Returns the device if the token is valid for this user. `find_key` looks up a MAC key by its number.
-    pub fn from_token<'a>(
+    pub fn from_token<K: std::ops::Deref<Target = MacKey>>(
         token: &str,
         user: &str,
         now: TimestampNs,
-        find_key: impl FnOnce(u32) -> Option<&'a MacKey>,
+        find_key: impl FnOnce(u32) -> Option<K>,
     ) -> Option<Self> {
         let mut parts = token.split('_');
         let mut next_part = || parts.next();

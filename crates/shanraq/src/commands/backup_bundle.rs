@@ -62,8 +62,10 @@ pub fn create(args: &CreateBundleArgs, store_args: &StoreArgs, json: bool) -> Re
         bail!("--threshold: {threshold} exceeds --shares {}", args.shares);
     }
     let keys = read_keys(&args.key_file)?;
+    // The keys are stored unwrapped, so that a recovery does not depend on the key provider.
+    let key_file = keys.to_plain_file().to_text().into_bytes();
     let mut collector = FileCollector {
-        bundle: RecoveryBundle::from([(KEY_FILE_NAME.to_owned(), std::fs::read(&args.key_file)?)]),
+        bundle: RecoveryBundle::from([(KEY_FILE_NAME.to_owned(), key_file)]),
         ..FileCollector::default()
     };
     if let Some(directory) = &args.include {

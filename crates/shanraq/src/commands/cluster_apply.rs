@@ -51,6 +51,16 @@ impl RolloutArgs {
     pub fn health_timeout(&self) -> Duration {
         Duration::from_secs(self.within_seconds)
     }
+
+    pub fn for_pods<'a>(&'a self, topology: &'a Topology, secrets_dir: &'a Path) -> PodRollout<'a> {
+        PodRollout {
+            topology,
+            secrets_dir,
+            namespace: self.namespace.as_deref(),
+            watch_duration: self.watch_duration(),
+            health_timeout: self.health_timeout(),
+        }
+    }
 }
 
 /// Runs the command.
@@ -76,13 +86,7 @@ pub fn apply(
     rollout_args: &RolloutArgs,
 ) -> Result<()> {
     let mut print_step = |step: &str| println!("{step}");
-    let pods = PodRollout {
-        topology,
-        secrets_dir: secrets,
-        namespace: rollout_args.namespace.as_deref(),
-        watch_duration: rollout_args.watch_duration(),
-        health_timeout: rollout_args.health_timeout(),
-    };
+    let pods = rollout_args.for_pods(topology, secrets);
     let is_changed = match topology.kubernetes {
         Some(_) => pods.run(&mut print_step)?,
         None => rollout::roll_out(topology, secrets, manager, &mut print_step)?,

@@ -31,6 +31,8 @@ pub mod inspect;
 pub mod issuer;
 pub mod journal;
 pub mod key;
+pub mod keys;
+mod keys_provider;
 pub mod ledger;
 pub mod login;
 pub mod logout;

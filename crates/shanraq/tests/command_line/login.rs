@@ -65,7 +65,7 @@ impl CliUser {
 }
 
 /// Extracts the authenticator secret that the CLI prints.
-fn read_totp_secret(stderr: &mut Lines) -> String {
+pub fn read_totp_secret(stderr: &mut Lines) -> String {
     let mut secrets = stderr.filter_map(|line| Some(line.split_once("or enter ")?.1.to_owned()));
     secrets.next().expect("the secret is printed")
 }

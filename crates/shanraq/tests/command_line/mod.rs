@@ -11,6 +11,7 @@ mod base_backups;
 #[path = "../../../archive/tests/support/damage.rs"]
 mod damage;
 mod damaged_archives;
+mod data_keys;
 mod directories;
 mod discarded;
 mod drills;

@@ -57,6 +57,9 @@ fn users_log_in_through_a_configured_identity_provider() {
     let listed = run_ok(&root_key, &["issuer", "list", "--json"]);
     assert!(listed.stdout.contains(&provider.url) && !listed.stdout.contains("one more secret"));
 
+    // The client secret was encrypted with the data key that this retires.
+    run_ok(&root_key, &["keys", "rotate", "--key-file", &keys]);
+
     let anna_key = folder.path().join("anna");
     let mut login = command_with_key(&node, &anna_key, &["login", "--issuer", "bank"]);
     let mut login = login.stderr(Stdio::piped()).spawn().expect("the program starts");

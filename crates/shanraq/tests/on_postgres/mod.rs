@@ -2,11 +2,13 @@
 
 mod clocks;
 mod configuration;
+mod data_keys;
 mod drills;
 mod journal;
 mod members;
 mod migrate;
 mod pgbackrest;
+mod plaintext;
 mod projection;
 mod readers;
 mod released;

@@ -1,6 +1,6 @@
 //! Migrates a plaintext cluster to TLS, then rotates a client's key, a node's certificate and the CA, using
 //! the manual's commands under constant load. No client may see a failure, and every acknowledged transfer
-//! must exist exactly once.
+//! must exist exactly once. The same holds while the data keys move to Vault and are rotated.
 
 use crate::support::encrypted;
 
@@ -28,7 +28,7 @@ const DEBIT_ACCOUNT: AccountId = AccountId(1);
 const CREDIT_ACCOUNT: AccountId = AccountId(2);
 const AMOUNT: u128 = 5;
 
-/// The command blocks under one heading of the manual's page on rotating secrets, and the cluster that they
+/// The command blocks under one heading of a how-to guide, and the cluster that they
 /// run against.
 struct ManualSection<'a> {
     cluster: &'a Cluster,
@@ -38,7 +38,13 @@ struct ManualSection<'a> {
 
 impl<'a> ManualSection<'a> {
     fn open(cluster: &'a Cluster, load: &'a Load, heading: &str) -> Self {
-        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/how-to/rotate-secrets.md");
+        Self::open_page(cluster, load, "rotate-secrets.md", heading)
+    }
+
+    fn open_page(cluster: &'a Cluster, load: &'a Load, page: &str, heading: &str) -> Self {
+        let page = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../docs/how-to")
+            .join(page);
         let text = std::fs::read_to_string(page).unwrap();
         let (_, section) = text.split_once(&format!("\n{heading}\n")).unwrap();
         let section = section.split("\n## ").next().unwrap();
@@ -408,5 +414,63 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
     assert!(lets_node_put("/shanraq/main/election/test"));
     // This check trusts only the new CA.
     cluster.assert_only_tls13();
+    load.stop_and_verify();
+}
+
+#[test]
+#[ignore = "needs root, the cluster's services and Vault"]
+fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
+    let Some(mut vault) = harness::vault::Vault::start() else {
+        return;
+    };
+    let cluster = Cluster::start("on");
+    let (address, directory) = (cluster.client_url(), cluster.topology_path());
+    let administrator = Administrator::bootstrap(&cluster, &address);
+    administrator
+        .run(
+            &address,
+            &["user", "add", "shop", "--program", "--role", "accountant"],
+        )
+        .expect_success_or("already has that name");
+    let key = administrator
+        .run(&address, &["key", "add", "shop"])
+        .expect_success();
+    let credentials = Credentials::read(TlsPaths {
+        authorities: Some(cluster.operator_cert_path("authorities.pem").into()),
+        ..TlsPaths::default()
+    });
+    let load = Load::start(&address, client_options(&key, Tls::On(credentials.unwrap())));
+    let read = |file: &str| std::fs::read_to_string(Path::new(directory).join(file)).unwrap();
+    let (old_keys, old_monitor_key) = (format!("{directory}/old-keys"), read("h1/etc/monitor/ledger.key"));
+    std::fs::copy(format!("{directory}/secrets/ledger-keys"), &old_keys).unwrap();
+
+    let manual = ManualSection::open_page(&cluster, &load, "manage-data-keys.md", "## Rotate the data key");
+    manual.run_line(&format!("shanraq keys rewrap --dir . {}", vault.rewrap_options()));
+    manual.run_block(0);
+    let output = cluster.shanraq(&["keys", "status", "--json", "--dir", directory]);
+    assert!(output.status.success(), "{output:?}");
+    let status: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let processes = status["processes"].as_array().unwrap().iter();
+    let current_keys: Vec<&Value> = processes.map(|process| &process["current_key"]).collect();
+    assert_eq!(current_keys, [2; 6], "{status:#}");
+    assert!(read("h3/etc/ledger-keys").contains("key 1 decrypt-only"));
+    assert_ne!(read("h1/etc/monitor/ledger.key"), old_monitor_key);
+    let recovery = administrator.run(
+        &address,
+        &["access", "recover", "--print", "--key-file", &old_keys],
+    );
+    assert!(recovery.failed_with("/proof"), "{recovery:?}");
+    cluster.wait_for_status("healthy with the new key", |status| status["healthy"] == true);
+    for host in ["h1", "h2", "h3"] {
+        let log = read(&format!("{host}/log/node.log"));
+        assert_eq!(
+            log.matches("loaded the key file").count(),
+            4,
+            "{host} restarted: {log}"
+        );
+    }
+
+    vault.stop();
+    cluster.wait_until_all_targets_are_scraped();
     load.stop_and_verify();
 }

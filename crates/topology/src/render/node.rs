@@ -124,7 +124,8 @@ fn optional_table(name: &str, settings: Option<&impl Serialize>) -> String {
 fn access_table(topology: &Topology, secrets: &Secrets) -> String {
     let verifier = secrets.administrator_key.as_ref().and_then(|key| {
         let keys = KeyRing::parse(&secrets.ledger_keys).ok()?;
-        StoredAccessKey::from_key(key, &keys)
+        // The oldest key keeps this file the same across rotations, which therefore restart no node.
+        StoredAccessKey::under_data_key(key, &keys.oldest())
     });
     let mut lines = verifier.map_or(String::new(), |StoredAccessKey { id, data_key, mac }| {
         format!("administrator = \"{id} {data_key} {mac}\"\n")

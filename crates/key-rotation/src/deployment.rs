@@ -1,0 +1,80 @@
+//! Where a ledger's key file is, how it reaches the processes that read it, and which processes those are.
+
+use connect::{Secret, Token};
+use rollout::data_keys::{KeyHolder, key_holders};
+use rollout::http::Endpoint;
+use rollout::{ClusterError, HostManager, PodRollout};
+use std::path::PathBuf;
+use storage::{FileSystem, KeyRing, member_proofs};
+use topology::KEYS_FILE;
+
+/// The processes of one ledger.
+pub trait Deployment {
+    /// The key file that commands change.
+    fn key_file(&self) -> PathBuf;
+
+    /// The processes that must load each change, with credentials from the key file as it is now.
+    fn holders(&self) -> Result<Vec<KeyHolder>, ClusterError>;
+
+    /// Delivers the key file, and everything that is derived from it, to the processes. Idempotent.
+    fn distribute(&self, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError>;
+}
+
+/// Processes on this machine that read the same key file.
+#[derive(Debug)]
+pub struct Standalone {
+    pub key_file: PathBuf,
+    /// The node's API, or `None` if it is stopped.
+    pub node: Option<Endpoint>,
+    /// The metrics listener of each projection.
+    pub projections: Vec<Endpoint>,
+}
+
+impl Deployment for Standalone {
+    fn key_file(&self) -> PathBuf {
+        self.key_file.clone()
+    }
+
+    fn holders(&self) -> Result<Vec<KeyHolder>, ClusterError> {
+        let mut node = self.node.clone();
+        if let (Some(node), Ok(keys)) = (&mut node, KeyRing::read_file(&FileSystem, &self.key_file)) {
+            node.token = Token::Member(Secret::new(member_proofs(&keys).swap_remove(0)));
+        }
+        let nodes = node.iter().map(|endpoint| ("node", endpoint));
+        let projections = self.projections.iter().map(|endpoint| ("projection", endpoint));
+        let holders = nodes.chain(projections).map(|(kind, endpoint)| KeyHolder {
+            name: format!("{kind} at {endpoint}"),
+            endpoint: endpoint.clone(),
+        });
+        Ok(holders.collect())
+    }
+
+    fn distribute(&self, _: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
+        Ok(())
+    }
+}
+
+/// A cluster, which receives the key file and the monitoring key through a rollout.
+pub struct Cluster<'a> {
+    /// The topology and the secrets, and how pods are replaced if the cluster is on Kubernetes.
+    pub rollout: PodRollout<'a>,
+    pub host_manager: &'a dyn HostManager,
+}
+
+impl Deployment for Cluster<'_> {
+    fn key_file(&self) -> PathBuf {
+        self.rollout.secrets_dir.join(KEYS_FILE)
+    }
+
+    fn holders(&self) -> Result<Vec<KeyHolder>, ClusterError> {
+        key_holders(self.rollout.topology, self.rollout.secrets_dir)
+    }
+
+    fn distribute(&self, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
+        let (topology, secrets_dir) = (self.rollout.topology, self.rollout.secrets_dir);
+        match topology.kubernetes {
+            Some(_) => self.rollout.run(progress).map(drop),
+            None => rollout::roll_out(topology, secrets_dir, self.host_manager, progress).map(drop),
+        }
+    }
+}

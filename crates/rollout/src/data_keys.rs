@@ -1,0 +1,162 @@
+//! Asks nodes and projections which key file they have loaded, and waits until all have loaded a given one.
+
+use crate::ClusterError;
+use crate::health_check::HealthChecker;
+use crate::http::{self, Endpoint};
+use connect::Tls;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use storage::{KeyFile, KeyId, KeyState, KeyStatus};
+use topology::{Host, ProcessKind, Topology};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A process that reads the key file.
+#[derive(Clone, Debug)]
+pub struct KeyHolder {
+    /// Its name in messages, such as `h1/node`.
+    pub name: String,
+    /// Where it serves `/metrics`.
+    pub endpoint: Endpoint,
+}
+
+/// What a process reports about its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyReport {
+    /// The [`KeyFile::revision`] that it has loaded.
+    pub revision: String,
+    pub keys: Vec<KeyStatus>,
+    /// Whether its last attempt to load the key file failed.
+    pub is_reload_failing: bool,
+    /// How many keys the newest recovery bundle lacks. Only a writer with an archive counts them.
+    pub keys_missing_from_bundle: u64,
+}
+
+/// Why a process gave no report.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ReportError {
+    #[error("does not respond ({0})")]
+    Unreachable(String),
+    #[error("does not accept this key file as proof of membership (HTTP {0})")]
+    Rejected(u16),
+    #[error("does not report its data keys; upgrade it first")]
+    Unsupported,
+}
+
+impl KeyHolder {
+    /// Reads the process's metrics.
+    pub fn report(&self) -> Result<KeyReport, ReportError> {
+        let response = http::get(&self.endpoint, "/metrics", REQUEST_TIMEOUT);
+        let response = response.map_err(|error| ReportError::Unreachable(error.to_string()))?;
+        match response.status {
+            200 => KeyReport::parse(&String::from_utf8_lossy(&response.body)).ok_or(ReportError::Unsupported),
+            status @ (401 | 403) => Err(ReportError::Rejected(status)),
+            status => Err(ReportError::Unreachable(format!("HTTP {status}"))),
+        }
+    }
+}
+
+impl KeyReport {
+    fn parse(metrics: &str) -> Option<Self> {
+        let mut report = Self::default();
+        for (series, value) in metrics.lines().filter_map(|line| line.rsplit_once(' ')) {
+            let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+            let label = |name: &str| {
+                let value_of = |pair| str::strip_prefix(pair, name)?.strip_prefix("=\"");
+                labels.split(',').find_map(value_of)?.split('"').next()
+            };
+            match name {
+                "shanraq_data_key_file_info" => report.revision = label("revision")?.to_owned(),
+                "shanraq_data_key_info" => report.keys.push(KeyStatus {
+                    id: KeyId(label("id")?.parse().ok()?),
+                    state: KeyState::from_name(label("state")?)?,
+                    fingerprint: label("fingerprint")?.to_owned(),
+                }),
+                "shanraq_data_key_reload_failed" => report.is_reload_failing = value != "0",
+                "shanraq_archive_bundle_missing_keys" => {
+                    report.keys_missing_from_bundle = value.parse().ok()?
+                }
+                _ => {}
+            }
+        }
+        (!report.revision.is_empty()).then_some(report)
+    }
+
+    /// How the process differs from one that has loaded `file`, if it does.
+    #[must_use]
+    pub fn problem(&self, file: &KeyFile) -> Option<&'static str> {
+        match (self.is_reload_failing, self.revision == file.revision()) {
+            (true, _) => Some("cannot load its key file; its log says why"),
+            (false, false) => Some("has not loaded this version of the key file"),
+            (false, true) => None,
+        }
+    }
+}
+
+/// The nodes and projections on a cluster's machines. Pods are left out, because they load the key file when
+/// a rollout replaces them.
+///
+/// # Errors
+/// The operator's certificate cannot be read.
+pub fn key_holders(topology: &Topology, secrets_dir: &Path) -> Result<Vec<KeyHolder>, ClusterError> {
+    let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
+    Ok(checker.key_holders(&tls))
+}
+
+impl HealthChecker<'_> {
+    pub(crate) fn key_holders(&self, tls: &Tls) -> Vec<KeyHolder> {
+        let on_host = |host| {
+            let kinds = self.topology.processes(host).into_iter();
+            kinds.filter_map(move |kind| self.key_holder(host, kind, tls))
+        };
+        self.topology.machines().flat_map(on_host).collect()
+    }
+
+    /// `None` if this kind of service does not read the key file.
+    pub(crate) fn key_holder(&self, host: &Host, kind: ProcessKind, tls: &Tls) -> Option<KeyHolder> {
+        let port = match kind {
+            ProcessKind::Node => self.topology.ports.node,
+            ProcessKind::Projection => self.topology.ports.projection,
+            _ => return None,
+        };
+        Some(KeyHolder {
+            name: format!("{}/{kind}", host.name),
+            endpoint: self.endpoint(host, port, tls),
+        })
+    }
+}
+
+/// Waits until every process has loaded `file`.
+///
+/// # Errors
+/// [`ClusterError::KeysNotLoaded`], which names the processes that have not.
+pub fn wait_until_loaded(
+    holders: &[KeyHolder],
+    file: &KeyFile,
+    timeout: Duration,
+) -> Result<(), ClusterError> {
+    let started = Instant::now();
+    let mut waiting: Vec<&KeyHolder> = holders.iter().collect();
+    loop {
+        let mut problems = Vec::new();
+        waiting.retain(|holder| {
+            let problem = match holder.report() {
+                Ok(report) => report.problem(file).map(str::to_owned),
+                Err(error) => Some(error.to_string()),
+            };
+            problems.extend(problem.iter().map(|problem| format!("{} {problem}", holder.name)));
+            problem.is_some()
+        });
+        if problems.is_empty() {
+            return Ok(());
+        }
+        if started.elapsed() >= timeout {
+            return Err(ClusterError::KeysNotLoaded {
+                seconds: timeout.as_secs(),
+                problems: problems.join("; "),
+            });
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

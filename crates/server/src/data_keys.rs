@@ -1,0 +1,102 @@
+//! Keeps a long-running process's data keys in step with its key file, and exports them as metrics.
+
+use metrics::{Collector, Exposition};
+use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use storage::{FileSystem, KeyError, KeyRing};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause before a provider that failed is called again.
+const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often a starting process repeats why it is waiting.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Blocks while the key file's provider cannot be used. The process remembers the keys that it has unwrapped,
+/// so it can read the file afterwards whatever happens to the provider. Any other problem is left for that
+/// read to report.
+pub(crate) fn wait_for_provider(key_file: &Path) {
+    key_providers::install();
+    let mut logged: Option<(String, Instant)> = None;
+    while let Err(error @ KeyError::Provider { .. }) = KeyRing::read_file(&FileSystem, key_file) {
+        let error = error.to_string();
+        if (logged.as_ref()).is_none_or(|(last, at)| *last != error || at.elapsed() > REMINDER_INTERVAL) {
+            tracing::error!(code = "KEY-0006", %error, "waiting for the key provider before starting");
+            logged = Some((error, Instant::now()));
+        }
+        std::thread::sleep(PROVIDER_RETRY_DELAY);
+    }
+    if logged.is_some() {
+        tracing::info!("no longer waiting for the key provider");
+    }
+}
+
+/// Starts reloading `keys` whenever the key file changes, and returns their metrics.
+pub(crate) fn follow_key_file(
+    keys: &KeyRing,
+    key_file: PathBuf,
+    tasks: &mut TaskRunner,
+) -> std::io::Result<Arc<dyn Collector>> {
+    tasks.spawn(ReloadTask {
+        keys: keys.clone(),
+        key_file,
+    })?;
+    Ok(Arc::new(KeyMetrics(keys.clone())))
+}
+
+struct ReloadTask {
+    keys: KeyRing,
+    key_file: PathBuf,
+}
+
+impl BackgroundTask for ReloadTask {
+    const NAME: &'static str = "data-keys";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        let last_error = self.keys.status().reload_error;
+        let result = self.keys.reload(&FileSystem, &self.key_file);
+        match &result {
+            Ok(false) if last_error.is_none() => {}
+            Ok(_) => {
+                let (provider, current_key) = (self.keys.status().provider, self.keys.current().id().0);
+                tracing::info!(provider, current_key, "loaded the key file");
+            }
+            Err(error) if last_error == Some(error.to_string()) => {}
+            Err(error) => {
+                tracing::error!(code = "KEY-0014", %error, "cannot load the key file; keeping the loaded keys");
+            }
+        }
+        NextRun::After(match result {
+            Err(KeyError::Provider { .. }) => PROVIDER_RETRY_DELAY,
+            _ => POLL_INTERVAL,
+        })
+    }
+}
+
+#[derive(Debug)]
+struct KeyMetrics(KeyRing);
+
+impl Collector for KeyMetrics {
+    fn write(&self, exposition: &mut Exposition) {
+        // The revision is read first, so that it is never newer than the keys that are reported with it.
+        let (revision, status) = (self.0.revision(), self.0.status());
+        exposition
+            .gauge("shanraq_data_key_file_info", "The key file that is loaded.")
+            .labelled(&[("provider", &status.provider), ("revision", &revision)], 1);
+        let mut keys = exposition.gauge("shanraq_data_key_info", "The data keys that are loaded.");
+        for key in &status.keys {
+            let (id, state) = (key.id.0.to_string(), key.state.as_str());
+            keys.labelled(
+                &[("id", &id), ("state", state), ("fingerprint", &key.fingerprint)],
+                1,
+            );
+        }
+        exposition
+            .gauge(
+                "shanraq_data_key_reload_failed",
+                "1 while the key file cannot be loaded. The loaded keys stay in use.",
+            )
+            .value(u8::from(status.reload_error.is_some()));
+    }
+}

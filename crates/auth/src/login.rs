@@ -128,7 +128,9 @@ impl LoginService {
         let network = network_of(attempt.client_ip);
         let device = attempt.login.device_token.as_deref().and_then(|token| {
             KnownDevice::from_token(token, &attempt.login.name, now, |key| {
-                self.secrets.mac_key_of(key)
+                self.secrets
+                    .mac_key_of(key)
+                    .filter(|_| self.secrets.is_trusted(key))
             })
         });
         let trusts_code = attempt.login.code.is_some()
@@ -228,7 +230,13 @@ impl LoginService {
         self.secrets.encrypt(purpose, &text)
     }
 
+    /// Decrypts a value that a client presents. A retired data key is not accepted.
     pub(crate) fn decrypt<T: DeserializeOwned>(&self, purpose: &str, encrypted: &str) -> Option<T> {
+        serde_json::from_str(&self.secrets.decrypt_presented(purpose, encrypted)?).ok()
+    }
+
+    /// Decrypts a value from the replicated state, under any data key.
+    fn decrypt_stored<T: DeserializeOwned>(&self, purpose: &str, encrypted: &str) -> Option<T> {
         serde_json::from_str(&self.secrets.decrypt(purpose, encrypted)?).ok()
     }
 

@@ -440,6 +440,9 @@ fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<String> {
     if !status.supervised {
         problems.push("no supervisor is running".to_owned());
     }
+    if let Err(error) = rollout::credentials::require_key_provider(&cluster.secrets_dir()) {
+        problems.push(error.to_string());
+    }
     for partition in &status.cuts {
         let dropped_traffic = if partition.new_only {
             "new connections"

@@ -3,7 +3,7 @@
 use connect::tls::{Credentials, FileFault, KeyPairPaths, TlsPaths};
 use connect::{Secret, Token};
 use std::path::Path;
-use storage::{FileSystem, KeyRing, member_proofs};
+use storage::{FileSystem, KeyError, KeyRing, member_proofs};
 use topology::{OPERATOR_CERT_DIR, TlsMode, Topology, gateway_cert_dir};
 
 /// Loads the operator's TLS credentials from the secrets directory. Returns `None` if TLS is off or the
@@ -51,6 +51,17 @@ fn read_credentials(
         plain: mode == TlsMode::Both,
     })
     .map(Some)
+}
+
+/// Fails if [`operator_token`] has no token because the key provider cannot be used.
+///
+/// # Errors
+/// [`KeyError::Provider`].
+pub fn require_key_provider(secrets_dir: &Path) -> Result<(), KeyError> {
+    match KeyRing::read_file(&FileSystem, &secrets_dir.join("ledger-keys")) {
+        Err(error @ KeyError::Provider { .. }) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// The token with which an operator authenticates to nodes, derived from the ledger's data keys. Returns no

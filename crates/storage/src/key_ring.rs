@@ -207,7 +207,8 @@ impl KeyRing {
     }
 
     /// The keys whose proofs are accepted, the current one first.
-    pub(crate) fn trusted_keys(&self) -> Vec<Arc<DataKey>> {
+    #[must_use]
+    pub fn trusted_keys(&self) -> Vec<Arc<DataKey>> {
         let loaded = self.0.loaded.load();
         let states = [KeyState::Current, KeyState::Staged, KeyState::Previous];
         let stored = states.into_iter().flat_map(|state| loaded.file.keys_in(state));

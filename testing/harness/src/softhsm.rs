@@ -26,9 +26,10 @@ impl SoftHsm {
         let config = format!("directories.tokendir = {}\nlog.level = ERROR\n", tokens.display());
         fs::write(hsm.config_file(), config).unwrap();
         fs::write(hsm.pin_file(), format!("{PIN}\n")).unwrap();
-        let mut key = [0; 32];
-        aws_lc_rs::rand::fill(&mut key).unwrap();
-        fs::write(hsm.0.path().join("key"), key).unwrap();
+        // The import reads the key as a line of text, so it must contain no newline and no zero byte.
+        let mut random = [0; 16];
+        aws_lc_rs::rand::fill(&mut random).unwrap();
+        fs::write(hsm.0.path().join("key"), data_encoding::HEXLOWER.encode(&random)).unwrap();
         hsm.run(&format!("--init-token --free --label bank --so-pin {PIN}"));
         hsm.run("--import key --aes --token bank --label ledger --id 01");
         hsm

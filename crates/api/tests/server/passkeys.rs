@@ -45,6 +45,32 @@ async fn submit_assertion(server: &Server, assertion: &Value) -> HttpResponse {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_passkey_outlives_its_data_key_but_a_challenge_does_not() {
+    use storage::{DataKey, FileSystem, KeyId, KeyState, Storage, StoredKey};
+    let server = Server::start().await;
+    let root_key = enable_authentication(&server).await;
+    let invitation = create_invited_user(&server, &root_key, "aida", &["teller"]).await;
+    let mut phone = new_device(&server, 1);
+    register(&server, &invitation, &mut phone).await.ok();
+    let earlier_assertion = sign_challenge(&server, &mut phone).await;
+
+    let mut rotated = server.node.keys().to_plain_file();
+    rotated.keys[0].state = KeyState::DecryptOnly;
+    let new_key = DataKey::generate(KeyId(2));
+    rotated.keys.push(StoredKey::plain(&new_key, KeyState::Current));
+    let directory = tempfile::tempdir().unwrap();
+    let key_file = directory.path().join("keys");
+    FileSystem
+        .replace(&key_file, rotated.to_text().as_bytes())
+        .unwrap();
+    server.node.keys().reload(&FileSystem, &key_file).unwrap();
+
+    assert_eq!(submit_assertion(&server, &earlier_assertion).await.status, 401);
+    let assertion = sign_challenge(&server, &mut phone).await;
+    submit_assertion(&server, &assertion).await.ok();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invited_person_needs_no_password_with_a_passkey() {
     let server = Server::start().await;
     let root_key = enable_authentication(&server).await;

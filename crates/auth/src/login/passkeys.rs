@@ -125,7 +125,8 @@ impl LoginService {
     pub(crate) fn passkeys(&self, person: &Actor) -> Vec<OwnPasskey> {
         let stored = person.credentials.iter().filter(|(kind, _)| is_passkey(kind));
         let decrypted = stored.filter_map(|(kind, credential)| {
-            let stored: StoredPasskey = self.decrypt(&passkey_purpose(&person.name), &credential.value)?;
+            let stored: StoredPasskey =
+                self.decrypt_stored(&passkey_purpose(&person.name), &credential.value)?;
             let passkey = Passkey::from_text(&stored.passkey);
             let passkey =
                 passkey.inspect_err(|error| tracing::error!(%error, "skipping an unreadable passkey"));

@@ -15,6 +15,8 @@ struct LoginKeys {
     current: DerivedKeys,
     /// In the order of the data keys' ids.
     all: Vec<DerivedKeys>,
+    /// The ids of the data keys that are not decrypt-only.
+    trusted: Vec<u32>,
 }
 
 struct DerivedKeys {
@@ -43,6 +45,7 @@ impl Secrets {
         Self(Derived::new(keys, |keys| LoginKeys {
             current: DerivedKeys::new(&keys.current()),
             all: keys.all_keys().iter().map(|key| DerivedKeys::new(key)).collect(),
+            trusted: keys.trusted_keys().iter().map(|key| key.id().0).collect(),
         }))
     }
 
@@ -54,6 +57,19 @@ impl Secrets {
     /// The key for hashes that were made under this data key.
     pub(crate) fn mac_key_of(&self, data_key: u32) -> Option<Arc<MacKey>> {
         Some(self.0.get().find(data_key)?.mac_key.clone())
+    }
+
+    /// Whether a value that a client presents may be under this data key. Whoever holds a retired key could
+    /// have forged such a value, and a forged login ticket opens a session.
+    pub(crate) fn is_trusted(&self, data_key: u32) -> bool {
+        self.0.get().trusted.contains(&data_key)
+    }
+
+    /// Like [`Self::decrypt`], for a value that a client presents.
+    pub(crate) fn decrypt_presented(&self, purpose: &str, encrypted: &str) -> Option<String> {
+        let key_id = encrypted.split_once('.')?.0.parse().ok()?;
+        self.is_trusted(key_id)
+            .then(|| self.decrypt(purpose, encrypted))?
     }
 
     /// The key for decoy passkeys. Decoys that changed with a rotation would reveal which passkeys are real.
@@ -97,7 +113,30 @@ impl Secrets {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use storage::KeyId;
+    use storage::{KeyFile, KeyId, KeyState, StoredKey};
+
+    #[test]
+    fn a_retired_key_decrypts_stored_values_but_not_those_that_a_client_presents() {
+        let (old, new) = (DataKey::generate(KeyId(1)), DataKey::generate(KeyId(2)));
+        let secrets_with = |old_state| {
+            let mut file = KeyFile::new(&new);
+            file.keys.insert(0, StoredKey::plain(&old, old_state));
+            Secrets::new(&KeyRing::unlock(&file).unwrap())
+        };
+        let before = Secrets::new(&KeyRing::unlock(&KeyFile::new(&old)).unwrap());
+        let (during, after) = (
+            secrets_with(KeyState::Previous),
+            secrets_with(KeyState::DecryptOnly),
+        );
+        let ticket = before.encrypt("ticket", "anna");
+        assert_eq!(
+            during.decrypt_presented("ticket", &ticket).as_deref(),
+            Some("anna")
+        );
+        assert_eq!(after.decrypt_presented("ticket", &ticket), None);
+        assert_eq!(after.decrypt("ticket", &ticket).as_deref(), Some("anna"));
+        assert_eq!((after.mac_key().number, after.decoy_key().number), (2, 1));
+    }
 
     #[test]
     fn a_value_decrypts_only_for_its_purpose_and_only_if_unmodified() {

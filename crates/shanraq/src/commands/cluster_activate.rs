@@ -40,6 +40,7 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
             args.dir.as_path(),
         ),
     };
+    rollout::credentials::require_key_provider(&base_dir.join("secrets"))?;
     let options = Options {
         tls: operator_tls(&args.tls, &topology, base_dir)?,
         token: operator_token(&base_dir.join("secrets")),

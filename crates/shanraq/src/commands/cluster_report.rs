@@ -48,6 +48,7 @@ pub fn run(args: &ReportArgs) -> Result<bool> {
         let hosts = topology.hosts_with(Role::Node);
         addresses.extend(hosts.map(|host| host_port(host, port)));
         tls = operator_tls(&args.tls, topology, cluster.directory())?;
+        rollout::credentials::require_key_provider(&cluster.secrets_dir())?;
         token = operator_token(&cluster.directory().join("secrets"));
     }
     let options = grpc::Options {

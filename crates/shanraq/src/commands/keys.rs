@@ -32,8 +32,9 @@ pub struct KeysArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the data keys, their provider, and whether every process has loaded them. Exits with 2 if one has
-    /// not, or if the provider cannot be used.
+    /// Show the data keys, their provider, and whether every process has loaded them.
+    ///
+    /// Exits with 2 if one has not, or if the provider cannot be used.
     Status(LedgerArgs),
     /// Encrypt new data with a new key, and mark the earlier keys decrypt-only, without downtime.
     ///
@@ -57,6 +58,8 @@ enum Action {
 /// Selects the key file and the processes that read it.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("ledger").required(true)))]
+#[command(mut_arg("watch", |arg| arg.help("On Kubernetes, seconds to observe requests after each replaced pod")))]
+#[command(mut_arg("within_seconds", |arg| arg.help("Seconds to wait for a standalone node or a pod at each step")))]
 struct LedgerArgs {
     /// The key file of a standalone node, which is reached at --address.
     #[arg(long, value_name = "FILE", group = "ledger")]

@@ -471,6 +471,9 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     }
 
     vault.stop();
+    cluster.wait_for_status("the outage of Vault", |status| {
+        status["problems"].to_string().contains("KEY-0006")
+    });
     cluster.wait_until_all_targets_are_scraped();
     load.stop_and_verify();
 }

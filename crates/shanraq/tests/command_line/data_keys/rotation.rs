@@ -132,14 +132,13 @@ fn retries_and_repeated_imports_are_recognized_after_a_rotation() {
     assert_eq!(results("changed", &changed), ["exists_with_different_metadata"]);
     assert_eq!(post(&node, "/v1/transfers", "payment-1", &changed).0, 422);
     assert_eq!(node.get("/v1/accounts/2")["credits_posted"], "4");
-    for reference in ["first", "same-payment"] {
+    for (reference, outcome) in [
+        ("first", "already_settled"),
+        ("same-payment", "suspected_duplicates"),
+    ] {
         let summary = import(reference);
         assert_eq!(cents_paid(), "700", "{summary}");
-        assert_eq!(
-            summary["confirmation_code"].is_string(),
-            reference != "first",
-            "{summary}"
-        );
+        assert_eq!(summary[outcome], 1, "{summary}");
     }
 }
 

@@ -50,13 +50,39 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "state",
-        allowed: &["access", "ledger", "records"],
+        allowed: &["access", "controls", "ledger", "records"],
         forbidden: IMPURE_CRATES,
     },
     Rule {
         package: "records",
         allowed: &["ledger"],
         forbidden: IMPURE_CRATES,
+    },
+    Rule {
+        package: "controls",
+        allowed: &["access", "ledger"],
+        forbidden: IMPURE_CRATES,
+    },
+    Rule {
+        package: "transparency",
+        allowed: &[],
+        forbidden: ASYNC_CRATES,
+    },
+    // An auditor's verifier contains no node and cannot use the network.
+    Rule {
+        package: "evidence",
+        allowed: &[
+            "access",
+            "controls",
+            "ledger",
+            "records",
+            "state",
+            "storage",
+            "journal",
+            "toml-file",
+            "transparency",
+        ],
+        forbidden: &["tokio", "axum", "tonic", "hyper", "rustls", "socket2", "ureq"],
     },
     // The console reaches the ledger only through the REST API.
     Rule {
@@ -102,7 +128,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "journal",
-        allowed: &["access", "ledger", "records", "state", "storage"],
+        allowed: &["access", "ledger", "records", "controls", "state", "storage"],
         forbidden: ASYNC_CRATES,
     },
     Rule {
@@ -111,6 +137,7 @@ const RULES: &[Rule] = &[
             "access",
             "ledger",
             "records",
+            "controls",
             "state",
             "storage",
             "journal",
@@ -132,7 +159,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "journal-postgres",
         allowed: &[
-            "access", "ledger", "records", "state", "storage", "journal", "connect",
+            "access", "ledger", "records", "controls", "state", "storage", "journal", "connect",
         ],
         forbidden: &["axum", "tonic", "hyper"],
     },
@@ -193,7 +220,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "node",
         allowed: &[
-            "access", "ledger", "records", "state", "storage", "journal", "history", "metrics",
+            "access", "ledger", "records", "controls", "state", "storage", "journal", "history", "metrics",
         ],
         forbidden: &["axum", "tonic", "hyper"],
     },
@@ -211,8 +238,24 @@ const RULES: &[Rule] = &[
     Rule {
         package: "auth",
         allowed: &[
-            "access", "policy", "ledger", "records", "state", "wire", "storage", "journal", "history",
-            "metrics", "node", "connect", "identity",
+            "access",
+            "policy",
+            "ledger",
+            "records",
+            "controls",
+            "state",
+            "wire",
+            "storage",
+            "journal",
+            "history",
+            "metrics",
+            "node",
+            "connect",
+            "identity",
+            "audit",
+            "evidence",
+            "transparency",
+            "toml-file",
         ],
         forbidden: &["axum"],
     },
@@ -220,10 +263,14 @@ const RULES: &[Rule] = &[
         package: "api",
         allowed: &[
             "auth",
+            "audit",
+            "evidence",
+            "transparency",
             "access",
             "policy",
             "ledger",
             "records",
+            "controls",
             "state",
             "wire",
             "storage",
@@ -250,6 +297,7 @@ const RULES: &[Rule] = &[
             "access",
             "ledger",
             "records",
+            "controls",
             "state",
             "storage",
             "journal",

@@ -87,6 +87,14 @@ impl Access {
                     None => actor.credentials.remove(kind),
                 };
             }),
+            Change::ResetCredentials { name } => {
+                if let Some(actor) = self.actor_by_name(name).cloned() {
+                    self.remove_keys_of(&actor);
+                }
+                // No sign-on may claim the user by name afterwards.
+                self.apply_change(now, &Change::mark_linked_explicitly(name));
+                self.edit_actor(name, None, |actor| actor.credentials.clear())
+            }
             Change::AddKey { name, key } => self.add_key(now, name, key),
             Change::EndKey { id, at } => self.revoke_key(now, id, *at),
             Change::SetPolicies { instead_of, text } => {
@@ -137,8 +145,7 @@ impl Access {
         edit(&mut actor);
         actor.revision += 1;
         if actor.is_disabled {
-            let key_ids: Vec<String> = self.keys_of(&actor).map(|key| key.id.clone()).collect();
-            key_ids.iter().for_each(|id| self.remove_key(id));
+            self.remove_keys_of(&actor);
         }
         self.put_actor(actor);
         ChangeResult::Done
@@ -182,6 +189,11 @@ impl Access {
             self.key_expiries.insert_mut((end, key.id.clone()));
         }
         self.keys.insert_mut(key.id.clone(), Arc::new(key));
+    }
+
+    fn remove_keys_of(&mut self, actor: &Actor) {
+        let key_ids: Vec<String> = self.keys_of(actor).map(|key| key.id.clone()).collect();
+        key_ids.iter().for_each(|id| self.remove_key(id));
     }
 
     fn remove_key(&mut self, id: &str) {

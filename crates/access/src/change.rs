@@ -82,6 +82,26 @@ pub enum Change {
         /// The new value, or `None` to remove the setting.
         value: Option<String>,
     },
+    /// Removes all of an actor's credentials, keys and sessions. It needs [`ledger::CONTROLS_SINCE`].
+    ResetCredentials {
+        /// The actor's name.
+        name: String,
+    },
+}
+
+impl Change {
+    /// The name of the actor whom the change is about, if it has one.
+    #[must_use]
+    pub fn user_name(&self) -> Option<&str> {
+        match self {
+            Self::AddActor { name, .. }
+            | Self::ChangeActor { name, .. }
+            | Self::SetCredential { name, .. }
+            | Self::AddKey { name, .. }
+            | Self::ResetCredentials { name } => Some(name),
+            Self::EndKey { .. } | Self::SetPolicies { .. } | Self::Set { .. } => None,
+        }
+    }
 }
 
 /// The name of the health probe's service account. The probe's transfers are attributed to it.

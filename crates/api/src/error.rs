@@ -194,7 +194,41 @@ pub enum ApiError {
         "the statement is larger than {limit_bytes} bytes; choose a shorter period, or use `shanraq statement`"
     )]
     StatementTooLarge { limit_bytes: usize },
+    /// A second person must approve the request. `proposal` is the pending proposal that holds it.
+    #[error("{}", approval_detail(*.reason, *.proposal))]
+    ApprovalRequired {
+        reason: controls::Reason,
+        proposal: Option<u64>,
+    },
+    /// The rules for proposals and cases refuse the request.
+    #[error("{0}; nothing was done")]
+    ControlsRefused(controls::Refusal),
+    #[error("the audit trail is off; see `shanraq audit enable`")]
+    AuditDisabled,
+    /// Nothing outside the ledger waits for approval.
+    #[error("{0}; nothing was done")]
+    NothingToPropose(&'static str),
+    /// The log is being built, or too many audit records are not committed.
+    #[error("{0}; nothing was done")]
+    AuditUnavailable(&'static str),
 }
+
+fn approval_detail(reason: controls::Reason, proposal: Option<u64>) -> String {
+    match proposal {
+        Some(id) => format!(
+            "a second person must approve this request, because {reason}. It waits as proposal {id}, and nothing else \
+             was done; see `shanraq approval show {id}`"
+        ),
+        None => format!(
+            "a second person must approve this request, because {reason}; nothing was done. To propose it, send it \
+             with the header `Shanraq-Propose: true`, or send a payment file with `shanraq payment-file upload`"
+        ),
+    }
+}
+
+/// The error code of a response, for its audit record.
+#[derive(Clone, Copy)]
+pub(crate) struct ErrorCode(pub &'static str);
 
 fn refusal_detail(result: &str, new_id_required: bool) -> String {
     let cause = match result {
@@ -301,6 +335,11 @@ impl ApiError {
             Self::UploadInterrupted { .. } => problem_type("API-0042", "upload-interrupted", "The upload was interrupted", S::INTERNAL_SERVER_ERROR, Code::Aborted),
             Self::StatementRefused(_) => problem_type("API-0043", "statement-refused", "The statement cannot be produced", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StatementTooLarge { .. } => problem_type("API-0044", "statement-too-large", "The statement is too large", S::UNPROCESSABLE_ENTITY, Code::OutOfRange),
+            Self::ApprovalRequired { .. } => problem_type("API-0060", "approval-required", "A second person must approve the request", S::FORBIDDEN, Code::PermissionDenied),
+            Self::ControlsRefused(controls::Refusal::StaleSecondFactor) => problem_type("API-0062", "second-factor-too-old", "A recent second factor is required", S::FORBIDDEN, Code::PermissionDenied),
+            Self::ControlsRefused(_) | Self::NothingToPropose(_) => problem_type("API-0061", "controls-refused", "The approval rules refuse the request", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::AuditDisabled => problem_type("API-0063", "audit-disabled", "The audit trail is off", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::AuditUnavailable(_) => problem_type("API-0064", "audit-unavailable", "The audit trail is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::TransferScheduled { .. } => problem_type("API-0016", "not-found", "The transfer is scheduled", S::NOT_FOUND, Code::NotFound),
             Self::NotFound(_) => problem_type("API-0016", "not-found", "Not found", S::NOT_FOUND, Code::NotFound),
         }
@@ -339,7 +378,7 @@ impl ApiError {
             | Self::Unavailable { retry_after }
             | Self::StorageFull { retry_after }
             | Self::TooManyLogins { retry_after } => Some(*retry_after),
-            Self::Unhealthy(_) => Some(UNHEALTHY_RETRY_AFTER),
+            Self::Unhealthy(_) | Self::AuditUnavailable(_) => Some(UNHEALTHY_RETRY_AFTER),
             _ => None,
         }
     }
@@ -395,6 +434,8 @@ struct Problem<'a> {
     result: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     new_id_required: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proposal: Option<String>,
     outcome: &'static str,
 }
 
@@ -416,6 +457,7 @@ impl ApiError {
             not_before: None,
             result: None,
             new_id_required: None,
+            proposal: None,
             retry_after_ms: self.retry_after_ms(),
             outcome: if self.is_outcome_unknown() {
                 "unknown"
@@ -443,6 +485,7 @@ impl ApiError {
                 (problem.result, problem.new_id_required) = (Some(*result), Some(true));
             }
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
+            Self::ApprovalRequired { proposal, .. } => problem.proposal = proposal.map(|id| id.to_string()),
             Self::InvalidFile { line, .. } => problem.line = *line,
             Self::IdempotencyKeyReused => problem.header = Some(IDEMPOTENCY_KEY_HEADER),
             Self::Syntax { line, column, .. } => {
@@ -460,6 +503,7 @@ impl IntoResponse for ApiError {
         let body = serde_json::to_vec(&self.to_problem()).expect("strings and numbers serialize");
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = self.status();
+        response.extensions_mut().insert(ErrorCode(self.code()));
         let headers = response.headers_mut();
         headers.insert(
             header::CONTENT_TYPE,

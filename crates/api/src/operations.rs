@@ -15,7 +15,8 @@ use auth::action::{
 use axum::http::Method;
 
 use Permission::{
-    ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadBooks, Watch,
+    ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, ReadAccess, ReadAudit, ReadBooks,
+    Review, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
 use ResponseKind::{AnyObject, File, Metrics, Page, Redirect, Schema};
@@ -46,39 +47,39 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 89] = [
+pub(crate) static OPERATIONS: [Operation; 110] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
             .request_body("CreateAccounts").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateAccounts"),
     Operation::from_action(Writer, action::CREATE_TRANSFERS, "Create transfers, in order; one result per transfer.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers", Schema("TransferResults"))
             .request_body("CreateTransfers").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateTransfers"),
     Operation::new(Writer, Post, "cancelTransfers", "Cancel scheduled transfers, in order; one result per id.")
-        .with_targets(TRANSFERS).changes_state().audited()
+        .with_targets(TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/cancel", Schema("CancelResults"))
             .request_body("Lookup"))
         .grpc("CancelTransfers"),
     Operation::new(Writer, Post, "lockImports", "Acquire, renew or release the locks that prevent two imports from making the same payments.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .grpc("LockImports"),
     Operation::from_action(Writer, action::PUT_TRANSFER, "Book, hold or schedule one transfer. The status says whether it was accepted.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("PUT", "/v1/transfers/{id}", Schema("Booking"))
             .request_body("NewTransfer").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId"]).books(&[BOOKED, SCHEDULED])),
     Operation::new(Writer, Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds", Schema("Booking"))
             .request_body("CreateRefund").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
     Operation::new(Writer, Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal", Schema("Booking"))
             .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
     Operation::new(Writer, Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited()
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal", Schema("Booking"))
             .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId"]).books(&[BOOKED])),
     Operation::new(Reader, ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
@@ -90,11 +91,11 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("POST", "/v1/transactions/preview", Schema("Preview"))
             .request_body("CreateTransaction").error_statuses(&[422])),
     Operation::new(Writer, ManageAccounts, "describeAccount", "Replace an account's name and aliases.")
-        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
         .rest(RestBinding::new("PUT", "/v1/accounts/{id}/label", Schema("AccountsDescribed"))
             .request_body("DescribeAccount").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422])),
     Operation::new(Writer, ManageAccounts, "describeAccounts", "Replace the names and aliases of up to 1,000 accounts.")
-        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts/labels", Schema("AccountsDescribed"))
             .request_body("DescribeAccounts").error_statuses(&[404, 422])),
     Operation::new(Reader, ReadBooks, "searchAccounts", "Find accounts by id, IBAN, name or alias, best match first.")
@@ -117,7 +118,7 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .with_targets(ACCOUNTS).equivalent_to(&action::LOOKUP_ACCOUNTS)
         .rest(RestBinding::new("GET", "/v1/payment-mapping", Schema("PaymentMapping")).error_statuses(&[404])),
     Operation::new(Writer, ManageAccounts, "setPaymentMapping", "Validate a mapping and replace the stored one with it.")
-        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state().audited()
+        .with_targets(ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
         .rest(RestBinding::new("PUT", "/v1/payment-mapping", Schema("PaymentMapping"))
             .request_body("SetPaymentMapping").max_body_bytes(MAPPING_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(Reader, ReadBooks, "planPaymentFile", "Get the outcome that each payment of a file would have, without booking anything.")
@@ -125,7 +126,7 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("POST", "/v1/payment-files/plan", Schema("PaymentFileOutcome"))
             .file_body().parameters(&["Later", "Confirm"]).error_statuses(&[422])),
     Operation::new(Writer, Post, "uploadPaymentFile", "Pay a pain.001 or CSV file, and store a receipt. Uploading it again pays nothing twice.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().audited().long_running()
+        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().long_running()
         .rest(RestBinding::new("POST", "/v1/payment-files", Schema("PaymentFileOutcome"))
             .file_body().parameters(&["Later", "Confirm", "WithStatusReport"]).error_statuses(&[422])),
     Operation::new(Reader, ReadBooks, "listPaymentFiles", "List the receipts of uploaded payment files, newest first.")
@@ -137,14 +138,14 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("GET", "/v1/payment-files/{id}", Schema("ReceiptPage"))
             .parameters(&["ReceiptId", "OnlyRefused", "ReceiptLimit", "ReceiptPageToken"]).error_statuses(&[404])),
     Operation::from_action(Writer, action::CREATE_TRANSACTION, "Move money between any number of accounts atomically.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/transactions", Schema("TransactionResult"))
             .request_body("CreateTransaction").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateTransaction"),
     // A stream may also create accounts and describe ledgers. Each request in it needs the same permission as
     // the standalone operation.
     Operation::from_action(Writer, action::SUBMIT, "Create accounts and transfers, with any number of requests in flight.")
-        .changes_state().audited()
+        .changes_state()
         .grpc("Submit"),
     Operation::from_action(Reader, action::LOOKUP_ACCOUNTS, "Look up accounts by id, in request order; missing accounts are omitted.")
         .rest(RestBinding::new("POST", "/v1/accounts/lookup", Schema("AccountPage"))
@@ -196,7 +197,7 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("GET", "/v1/ledgers", Schema("LedgerList")))
         .grpc("ListLedgers"),
     Operation::from_action(Writer, action::DESCRIBE_LEDGER, "Set a ledger's name, currency and scale.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("PUT", "/v1/ledgers/{ledger}", Schema("DescribeLedgerResult"))
             .request_body("DescribeLedger").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["LedgerId"]))
         .grpc("DescribeLedger"),
@@ -206,7 +207,7 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
             .parameters(&["LedgerId"]))
         .grpc("TrialBalance"),
     Operation::new(AnyNode, ReadBooks, "feed", "Stream all final blocks from a given height, then follow new ones.")
-        .with_targets(ALL_TARGETS).audited()
+        .with_targets(ALL_TARGETS)
         .grpc("Feed"),
     Operation::new(AnyNode, Nothing, "health", "Check that the process is responding.")
         .rest(RestBinding::new("GET", "/healthz", Schema("Health"))),
@@ -219,11 +220,11 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("GET", "/status", Schema("NodeStatus")))
         .grpc("Status"),
     Operation::new(Writer, Operate, "handover", "The writer finishes its pending requests and steps down. Its process then restarts.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/cluster/handover", Schema("NodeStatus"))
             .parameters(&["To"]).error_statuses(&[400, 404, 503, 504])),
     Operation::new(Writer, Operate, "activateRules", "Activate a newer rules version. Every service that reads the journal must support it.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/cluster/activate", Schema("NodeStatus"))
             .parameters(&["RulesVersion"]).error_statuses(&[400, 503, 504])),
     Operation::new(Writer, Watch, "getActivity", "Get the writer's throughput, refusals and latency over the last hour.")
@@ -245,7 +246,7 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
     Operation::new(Writer, Watch, "getBackups", "Get the archive's lag, the base backups and the results of restore drills.")
         .rest(RestBinding::new("GET", "/v1/backups", Schema("Backups"))),
     Operation::new(Writer, Operate, "startDrill", "Start a restore drill on the writer's host, unless one is running.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/backups/drills", Schema("Backups")).error_statuses(&[422])),
     // The writer generates the reports, so it has the newest.
     Operation::new(Writer, Watch, "reports", "List the reports on writer changes, newest first.")
@@ -254,11 +255,11 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .rest(RestBinding::new("GET", "/cluster/reports/latest", Schema("Report"))
             .error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Nothing, "openAccess", "Create the first administrator and enable authentication.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/open", Schema("GivenKey"))
             .request_body("OpenAccess").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(Writer, Nothing, "recoverAccess", "Issue a new administrator key to the holder of the ledger's key file.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/recover", Schema("GivenKey"))
             .request_body("RecoverAccess").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(AnyNode, Nothing, "me", "Get your identity and the operations that you may call.")
@@ -267,52 +268,52 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
     Operation::new(Writer, ReadAccess, "listActors", "List users and service accounts with their roles.")
         .rest(RestBinding::new("GET", "/v1/access/actors", Schema("ActorList"))),
     Operation::new(Writer, ManageAccess, "createActor", "Create a user or service account.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/actors", Schema("AccessChanged"))
             .request_body("CreateActor").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(Writer, ManageAccess, "changeActor", "Change a user's roles, attributes or links to identity providers, or disable them.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("PUT", "/v1/access/actors/{name}", Schema("AccessChanged"))
             .request_body("ChangeActor").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["ActorName"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAccess, "listKeys", "List active keys and sessions, without their secrets.")
         .rest(RestBinding::new("GET", "/v1/access/keys", Schema("KeyList"))),
     Operation::new(Writer, ManageAccess, "createKey", "Create a key. Its secret is shown only once.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/keys", Schema("GivenKey"))
             .request_body("CreateKey").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(Writer, ManageAccess, "endKey", "Revoke a key or session, immediately or at a given time.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/keys/{id}/end", Schema("AccessChanged"))
             .request_body("EndKey").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["KeyId"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAccess, "getPolicies", "Get the active policies.")
         .open_to(SpecialCredential::RecoveredKey)
         .rest(RestBinding::new("GET", "/v1/access/policies", Schema("PoliciesInForce"))),
     Operation::new(Writer, ManageAccess, "setPolicies", "Validate policies and replace the active ones with them.")
-        .open_to(SpecialCredential::RecoveredKey).changes_state().audited()
+        .open_to(SpecialCredential::RecoveredKey).changes_state()
         .rest(RestBinding::new("PUT", "/v1/access/policies", Schema("AccessChanged"))
             .request_body("SetPolicies").error_statuses(&[422])),
     Operation::new(Reader, ReadAccess, "explainPolicy", "Show whether a user may make a request, and which policies decide it. A draft can replace the active policies.")
         .rest(RestBinding::new("POST", "/v1/access/policies/explain", Schema("PolicyExplanation"))
             .request_body("ExplainPolicy")),
     Operation::new(Writer, ManageAccess, "inviteActor", "Create an invitation code with which a user sets a first password or resets a lost one.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/actors/{name}/invitation", Schema("GivenInvitation"))
             .parameters(&["ActorName"]).error_statuses(&[422])),
     Operation::new(Writer, Nothing, "login", "Log in with a password and an authenticator app code.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/login", Schema("GivenSession"))
             .request_body("Login").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).error_statuses(&[401, 422])),
     Operation::new(Writer, OwnAccess, "beginOwnFactor", "Get a secret for your authenticator app. It takes effect once you confirm it with a code.")
         .open_to(SpecialCredential::Invitation)
         .rest(RestBinding::new("GET", "/v1/access/me/factor", Schema("BegunFactor")).error_statuses(&[422])),
     Operation::new(Writer, OwnAccess, "setOwnLogin", "Set a new password or second factor, and revoke your other sessions.")
-        .open_to(SpecialCredential::Invitation).changes_state().audited()
+        .open_to(SpecialCredential::Invitation).changes_state()
         .rest(RestBinding::new("POST", "/v1/access/me/login", Schema("GivenSession"))
             .request_body("SetOwnLogin").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).error_statuses(&[422])),
     Operation::new(Writer, OwnAccess, "listOwnKeys", "List your keys and sessions.")
         .rest(RestBinding::new("GET", "/v1/access/me/keys", Schema("KeyList"))),
     Operation::new(Writer, OwnAccess, "endOwnKey", "Revoke one of your keys or sessions, immediately or at a given time.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/me/keys/{id}/end", Schema("AccessChanged"))
             .request_body("EndKey").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["KeyId"]).error_statuses(&[404, 422])),
     Operation::new(Writer, OwnAccess, "listOwnPasskeys", "List your passkeys.")
@@ -321,22 +322,22 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
         .open_to(SpecialCredential::Invitation)
         .rest(RestBinding::new("GET", "/v1/access/me/passkeys/begin", Schema("PasskeyQuestion")).error_statuses(&[422])),
     Operation::new(Writer, OwnAccess, "createOwnPasskey", "Register a passkey. The response contains a new session.")
-        .open_to(SpecialCredential::Invitation).changes_state().audited()
+        .open_to(SpecialCredential::Invitation).changes_state()
         .rest(RestBinding::new("POST", "/v1/access/me/passkeys", Schema("GivenSession"))
             .request_body("CreateOwnPasskey").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).error_statuses(&[422])),
     Operation::new(Writer, OwnAccess, "endOwnPasskey", "Remove one of your passkeys, and revoke your other sessions.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/me/passkeys/{id}/end", Schema("AccessChanged"))
             .parameters(&["PasskeyId"]).error_statuses(&[404, 422])),
     Operation::new(Reader, Nothing, "beginPasskeyLogin", "Get the WebAuthn options for logging in with a passkey, alone or as a second factor.")
         .rest(RestBinding::new("POST", "/v1/access/login/passkey/begin", Schema("PasskeyQuestion"))
             .request_body("BeginPasskeyLogin").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(Writer, Nothing, "loginWithPasskey", "Log in with a passkey and no password.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/login/passkey", Schema("GivenSession"))
             .request_body("LoginWithPasskey").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["SessionPlace"]).error_statuses(&[401, 422])),
     Operation::new(Writer, OwnAccess, "logOut", "Revoke the current session.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/me/logout", Schema("AccessChanged"))
             .parameters(&["SessionPlace"]).error_statuses(&[422])),
     Operation::new(AnyNode, Nothing, "loginPage", "Get the web page where users log in and manage their passkeys.")
@@ -344,23 +345,82 @@ pub(crate) static OPERATIONS: [Operation; 89] = [
     Operation::new(AnyNode, Nothing, "beginSignOn", "Start single sign-on in a browser. A command-line client adds its port and a challenge.")
         .rest(RestBinding::new("GET", "/login/{name}", Redirect).parameters(&["IssuerName", "Port", "Challenge", "ToPage"]).error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Nothing, "finishSignOn", "Finish single sign-on. The identity provider redirects the browser here.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("GET", "/login/{name}/back", Schema("GivenSession")).parameters(&["IssuerName"])
             .error_statuses(&[401, 404, 422, 503])),
     Operation::new(Writer, Nothing, "redeemTicket", "Exchange a single sign-on ticket for a command-line session.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/login/ticket", Schema("GivenSession"))
             .request_body("RedeemTicket").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[401, 422])),
     Operation::new(Writer, ReadAccess, "listIssuers", "List the trusted identity providers.")
         .rest(RestBinding::new("GET", "/v1/access/issuers", Schema("IssuerList"))),
     Operation::new(Writer, ManageAccess, "setIssuer", "Trust an identity provider, or replace its settings.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("PUT", "/v1/access/issuers/{name}", Schema("AccessChanged"))
             .request_body("SetIssuer").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["IssuerName"]).error_statuses(&[422])),
     Operation::new(Writer, ManageAccess, "endIssuer", "Stop trusting an identity provider, and revoke the sessions created through it.")
-        .changes_state().audited()
+        .changes_state()
         .rest(RestBinding::new("POST", "/v1/access/issuers/{name}/end", Schema("AccessChanged"))
             .parameters(&["IssuerName"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, ReadAccess, "reviewAccess", "List every user's rights, credentials and last activity, with conflicts of duties.")
+        .rest(RestBinding::new("GET", "/v1/access/review", Schema("AccessReview"))),
+    Operation::new(Writer, ReadAccess, "getDataKeys", "List the data keys that the writer has loaded, and their provider.")
+        .rest(RestBinding::new("GET", "/v1/data-keys", Schema("DataKeys"))),
+    Operation::from_action(Writer, action::GET_APPROVAL_RULES, "Get the rules of two-person approval.")
+        .rest(RestBinding::new("GET", "/v1/approval-rules", Schema("ApprovalRulesInForce"))),
+    Operation::new(Writer, ManageAccess, "setApprovalRules", "Turn approval on or off, and replace its rules. While it is on, this needs approval.")
+        .changes_state()
+        .rest(RestBinding::new("PUT", "/v1/approval-rules", Schema("ApprovalRulesInForce"))
+            .request_body("SetApprovalRules").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Writer, OwnAccess, "listProposals", "List your proposals, or everybody's if you may review them, newest first.")
+        .rest(RestBinding::new("GET", "/v1/proposals", Schema("ProposalList")).parameters(&["OnlyPending"])),
+    Operation::new(Writer, Operate, "proposeChange", "Propose the live settings or the data key that wait for approval.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/proposals", Schema("StoredProposal"))
+            .request_body("ProposeChange").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Writer, OwnAccess, "getProposal", "Get a proposal with its changes or a page of its transfers.")
+        .rest(RestBinding::new("GET", "/v1/proposals/{id}", Schema("StoredProposal"))
+            .parameters(&["ProposalId", "TransferOffset"]).error_statuses(&[404])),
+    Operation::from_action(Writer, action::APPROVE_PROPOSAL, "Approve another person's proposal. You must have presented a second factor in the last 5 minutes.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/proposals/{id}/approval", Schema("StoredProposal"))
+            .request_body("ApproveProposal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["ProposalId"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, OwnAccess, "rejectProposal", "Reject a proposal as an approver, or withdraw your own.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/proposals/{id}/rejection", Schema("StoredProposal"))
+            .request_body("RejectProposal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["ProposalId"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, Review, "listCases", "List the exceptions to the controls and the suspected intrusions, newest first.")
+        .rest(RestBinding::new("GET", "/v1/cases", Schema("CaseList")).parameters(&["OnlyOpen"])),
+    Operation::new(Writer, Review, "closeCase", "Close a case with a note.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/cases/{id}/closure", Schema("StoredCase"))
+            .request_body("CloseCase").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["CaseId"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, ReadAudit, "getAudit", "Get the audit trail's settings, the log's public keys and the state of its witnesses.")
+        .rest(RestBinding::new("GET", "/v1/audit", Schema("AuditStatus"))),
+    Operation::new(Writer, ManageAccess, "setAudit", "Turn the audit trail on or off, or replace its witnesses.")
+        .changes_state()
+        .rest(RestBinding::new("PUT", "/v1/audit", Schema("AuditStatus"))
+            .request_body("SetAudit").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "searchAudit", "List the audit records that match all filters, newest first.")
+        .rest(RestBinding::new("GET", "/v1/audit/records", Schema("AuditPage"))
+            .parameters(&["AuditFrom", "AuditTo", "AuditUser", "AuditOperation", "AuditCredential", "AuditRefused", "AuditNetwork",
+                "AuditTrace", "AuditAccount", "AuditTransfer", "AuditLimit", "AuditPageToken"]).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "getCheckpoint", "Get a signed and cosigned checkpoint that covers every block so far.")
+        .rest(RestBinding::new("GET", "/v1/audit/log/checkpoint", File).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "getTile", "Get a tile or an entry bundle of the log, as C2SP tlog-tiles defines them.")
+        .rest(RestBinding::new("GET", "/v1/audit/log/tile/{*path}", File).parameters(&["TilePath"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, ReadAudit, "getInclusionProof", "Prove that a block's hash is in the log.")
+        .rest(RestBinding::new("GET", "/v1/audit/log/inclusion", Schema("LogProof")).parameters(&["LogIndex", "LogSize"]).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "getConsistencyProof", "Prove that the log at one size extends the log at a smaller size.")
+        .rest(RestBinding::new("GET", "/v1/audit/log/consistency", Schema("LogProof")).parameters(&["OldLogSize", "LogSize"]).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "exportBlocks", "Download the next blocks of an export. You must be allowed to read all books.")
+        .rest(RestBinding::new("GET", "/v1/audit/blocks", File).parameters(&["FirstBlock", "LastBlock"]).error_statuses(&[422])),
+    Operation::new(Writer, ReadAudit, "proveTransfer", "Download the proof of a transfer. You must be allowed to read all books.")
+        .rest(RestBinding::new("GET", "/v1/transfers/{id}/proof", File).parameters(&["TransferId", "ProofSize"]).error_statuses(&[404, 422])),
+    Operation::new(Writer, ReadBooks, "issueStatement", "Get an account's statement with a receipt, which proves that the ledger issued it.")
+        .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS).changes_state().long_running()
+        .rest(RestBinding::new("POST", "/v1/accounts/{id}/statement/receipt", Schema("IssuedStatement"))
+            .parameters(&["AccountId", "StatementFrom", "StatementTo", "StatementFormat", "StatementTimeZone", "StatementPending"]).error_statuses(&[404, 422])),
     Operation::new(AnyNode, Watch, "metrics", "Get metrics in the Prometheus text format.")
         .open_to(SpecialCredential::Monitor)
         .rest(RestBinding::new("GET", "/metrics", Metrics)),
@@ -469,13 +529,13 @@ mod tests {
     }
 
     #[test]
-    fn state_changing_operations_are_audited_and_need_a_write_permission() {
+    fn state_changing_operations_run_on_the_writer_and_need_a_write_permission() {
         for row in &OPERATIONS {
             let Action { name, permission, .. } = row.action;
             let is_write = matches!(permission, Post | ManageAccounts | ManageAccess | Operate);
             assert!(row.changes_state || !is_write, "{name} has a write permission");
             assert!(
-                row.is_audited && row.required_node == Writer || !row.changes_state,
+                row.required_node == Writer || !row.changes_state,
                 "{name} changes state"
             );
             // Users need no permission to log in or to change their own credentials.

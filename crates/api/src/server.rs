@@ -5,13 +5,12 @@
 //! response headers, and shuts down gracefully. Sharing a port costs gRPC almost nothing: the router matches
 //! the path once per call, and a stream is one call.
 
+mod request;
+
 use crate::error::ApiError;
 use crate::error::{error_response, is_grpc};
 use crate::grpc;
-use crate::middleware::body_deadline::with_deadline;
-use crate::middleware::browser;
 use crate::middleware::console::provide_local_api;
-use crate::middleware::cross_site;
 use crate::middleware::headers;
 use crate::middleware::read_only::reject_writes;
 use crate::middleware::routing::route_request;
@@ -20,26 +19,23 @@ use crate::net::proxy_protocol::{ClientAddress, ProxiedStream};
 use crate::net::tls_accept;
 use crate::net::write_timeout::WriteTimeout;
 use crate::operations;
-use crate::operations::Operation;
 use crate::rest;
-use crate::service::call::RequestContext;
-use crate::service::cluster::{Cluster, ForwardedTo, build_forwarder};
-use crate::service::completion::{CompletedRequest, RequestObserver};
+use crate::service::audit_tasks;
+use crate::service::cluster::{Cluster, build_forwarder};
+use crate::service::completion::RequestObserver;
 use crate::service::config::{ApiConfig, ServerTls};
 use crate::service::metrics::Metrics;
-use crate::service::metrics::Protocol;
 use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
-use crate::service::stages::{self, RemoteStages, Stage, Stages};
+use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
-use crate::service::trace::{TraceContext, TraceId};
 use crate::service::workers::Workers;
 use auth::{Gateway, ListenerKind, Observer};
 use axum::Router;
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderValue, Version, header};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
-use connect::tls::{Listener, PeerCertificate};
+use connect::tls::Listener;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -55,7 +51,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt as _;
@@ -80,8 +76,6 @@ const ROUTER_CONNECTIONS_MAX: usize = 64;
 const TRACE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to back off after `accept` fails for lack of resources.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-
-const MEMBERS_SERVICE_PREFIX: &str = "/shanraq.members.v1.Members/";
 
 /// The listeners of a cluster member.
 pub struct Listeners {
@@ -198,7 +192,7 @@ async fn run(
             operations::actions(),
             relying_party,
             config.tls12_issuers.clone(),
-            cluster.is_some(),
+            member_name,
             observer,
         )),
         config: Arc::new(config),
@@ -217,6 +211,8 @@ async fn run(
     tokio::spawn(state.record_activity());
     let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
     let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
+    let audit_state = state.clone();
+    let audit_tasks = AbortOnDrop(tokio::spawn(async move { audit_state.run_audit_tasks().await }));
     let result = tokio::select! {
         result = api_acceptor.run(listeners.api, &graceful) => result,
         result = member_acceptor.run_if_bound(listeners.members, &graceful) => result,
@@ -229,10 +225,20 @@ async fn run(
     {
         tracing::warn!("the drain timeout expired with requests still in flight");
     }
+    drop(audit_tasks);
+    state.finish_audit().await;
     if let Some(tracer) = tracer {
         tracer.flush(TRACE_FLUSH_TIMEOUT).await;
     }
     result
+}
+
+struct AbortOnDrop<T>(tokio::task::JoinHandle<T>);
+
+impl<T> Drop for AbortOnDrop<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 /// The default passkey origin of a standalone node, for browsers on the same machine.
@@ -253,6 +259,10 @@ fn router(state: &ApiState) -> Router {
         .merge(grpc::reflection_routes(state.clone()));
     match &state.cluster {
         Some(_) => router
+            .route(
+                audit_tasks::COMMIT_PATH,
+                axum::routing::post(audit_tasks::commit_batch).with_state(state.clone()),
+            )
             .route_service(
                 "/shanraq.members.v1.Members/{method}",
                 grpc::members_service(state.clone()),
@@ -274,7 +284,7 @@ fn with_console(state: &ApiState, router: &Router) -> Router {
 }
 
 fn with_request_middleware(state: &ApiState, router: &Router, listener_kind: ListenerKind) -> Router {
-    let middleware = from_fn_with_state((state.clone(), listener_kind), request_middleware);
+    let middleware = from_fn_with_state((state.clone(), listener_kind), request::request_middleware);
     router.clone().layer(middleware)
 }
 
@@ -476,118 +486,6 @@ fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
         .with_retries(TCP_PROBES_MAX);
     stream.set_nodelay(true)?;
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
-}
-
-/// Authenticates the caller and checks that it may call the operation.
-async fn admit_request(
-    state: &ApiState,
-    listener_kind: ListenerKind,
-    operation: Option<&'static Operation>,
-    trace: TraceId,
-    request: &mut Request,
-) -> Result<RequestContext, ApiError> {
-    let client_ip = request
-        .extensions()
-        .get::<ClientAddress>()
-        .ok_or(ApiError::Internal)?
-        .ip();
-    let is_for_members = request.uri().path().starts_with(MEMBERS_SERVICE_PREFIX);
-    let certificate = request.extensions().get::<PeerCertificate>().cloned();
-    let headers = request.headers_mut();
-    let caller = state
-        .gateway
-        .authenticate(listener_kind, client_ip, certificate.as_ref(), headers)
-        .await?;
-    // The node that forwarded a request has checked it, and has removed its `Host`.
-    if listener_kind == ListenerKind::Api && !caller.is_forwarded {
-        cross_site::require_same_origin(request, state.config.relying_party.as_ref())?;
-    }
-    match operation {
-        // This node may be lagging, so the writer decides. The writer never forwards a request again.
-        Some(operation) if state.defers_to_writer(&caller, operation, request.headers()) => {}
-        Some(operation) => state.gateway.admit(&caller, &operation.action)?,
-        None if is_for_members => state.gateway.admit_member(&caller)?,
-        None => {}
-    }
-    Ok(RequestContext::new(operation, caller, trace))
-}
-
-/// Middleware for every request: admits the caller, then records metrics, stage timings and trace headers.
-async fn request_middleware(
-    State((state, listener_kind)): State<(ApiState, ListenerKind)>,
-    matched: Option<MatchedPath>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let mut stages = Stages::new(Instant::now());
-    let path_template = matched.as_ref().map_or("", MatchedPath::as_str);
-    let operation = operations::find(request.method(), path_template, request.uri().path());
-    let trace_context = TraceContext::from_headers(request.headers());
-    let is_grpc = is_grpc(request.headers());
-    browser::authorize_from_cookie(operation, request.headers_mut());
-    let admitted = admit_request(
-        &state,
-        listener_kind,
-        operation,
-        trace_context.trace,
-        &mut request,
-    )
-    .await;
-    stages.end(Stage::Admit, Instant::now());
-    let mut is_forwarded = false;
-    let mut response = match admitted {
-        Ok(request_context) => {
-            let log_context = request_context.log_context();
-            is_forwarded = request_context.caller.is_forwarded;
-            if is_grpc && operation.is_some_and(|it| !it.is_stream()) {
-                let timeout = grpc::grpc_timeout(request.headers()).unwrap_or_default();
-                let deadline = state.deadline(timeout).into();
-                request = request.map(|body| with_deadline(body, deadline));
-            }
-            request.extensions_mut().insert(request_context);
-            let response;
-            (response, stages) = log_context.scope(stages.scope(next.run(request))).await;
-            response
-        }
-        Err(error) => error_response(error, is_grpc),
-    };
-    let now = Instant::now();
-    let (elapsed, status) = (now - stages.started_at, response.status().as_u16());
-    // The gRPC service counts client calls itself, by method. Member, health and reflection calls are not
-    // counted.
-    if !path_template.starts_with("/shanraq.") && !path_template.starts_with("/grpc.") {
-        state.metrics.record_rest(operation, status, elapsed);
-    }
-    stages.end(Stage::Reply, now);
-    let Some(operation) = operation.filter(|it| !it.is_stream()) else {
-        return response;
-    };
-    if is_forwarded {
-        stages.write_header(elapsed, response.headers_mut());
-    } else {
-        let forwarded_to = response.extensions_mut().remove::<ForwardedTo>();
-        let remote_stages = forwarded_to
-            .and_then(|ForwardedTo(name)| Some((RemoteStages::take(response.headers_mut())?, name)));
-        let (protocol, status) = match is_grpc {
-            true => (Protocol::Grpc, grpc::status_code(response.headers())),
-            false => (Protocol::Rest, status),
-        };
-        let trace_info = state.record_completed(&CompletedRequest {
-            operation,
-            protocol,
-            trace_context: &trace_context,
-            stages,
-            duration: elapsed,
-            status,
-            remote_stages,
-        });
-        trace_context.write_response_header(
-            trace_info.span_id,
-            trace_info.is_sampled,
-            response.headers_mut(),
-        );
-    }
-    response
 }
 
 #[cfg(test)]

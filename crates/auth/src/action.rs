@@ -25,6 +25,12 @@ pub enum Permission {
     Operate,
     /// Read the cluster's status and metrics.
     Watch,
+    /// Read all proposals, the approval rules and cases. Closing a case also needs a built-in role.
+    Review,
+    /// Approve proposals, which also needs the built-in role.
+    Approve,
+    /// Search audit records, and read the transparency log.
+    ReadAudit,
 }
 
 impl Permission {
@@ -41,6 +47,9 @@ impl Permission {
             Self::OwnAccess => "own_access",
             Self::Operate => "operate",
             Self::Watch => "watch",
+            Self::Review => "review",
+            Self::Approve => "approve",
+            Self::ReadAudit => "read_audit",
         }
     }
 }
@@ -115,8 +124,8 @@ impl Action {
             policy_control: match self.permission {
                 Permission::Nothing | Permission::OwnAccess => PolicyControl::Exempt,
                 // The replicated state accepts these changes only from an administrator or a security
-                // officer.
-                Permission::ManageAccess => PolicyControl::BuiltInRoles,
+                // officer, and approvals only from an approver.
+                Permission::ManageAccess | Permission::Approve => PolicyControl::BuiltInRoles,
                 _ => PolicyControl::Policies,
             },
             targets: self.targets,
@@ -173,3 +182,7 @@ pub const GET_ACCOUNT_BALANCE: Action =
 /// An import must be able to read the schedule, as well as the history.
 pub const SCHEDULED_TRANSFERS: Action =
     Action::new(Permission::ReadBooks, "scheduledTransfers").with_targets(ACCOUNTS_AND_TRANSFERS);
+/// Also decides who may reject another user's proposal.
+pub const APPROVE_PROPOSAL: Action = Action::new(Permission::Approve, "approveProposal");
+/// Also decides who sees the proposals of other users.
+pub const GET_APPROVAL_RULES: Action = Action::new(Permission::Review, "getApprovalRules");

@@ -96,16 +96,18 @@ impl Gateway {
             .is_some_and(|proof| is_one_of(&self.authenticator.get().member_proofs, proof.as_bytes()));
         // While authentication is disabled, anything that reaches the members' listener is trusted.
         let is_trusted = is_member || listener == ListenerKind::Members && !access.requires_authentication();
-        let caller = match actor {
+        let mut caller = match actor {
             Some(actor) if is_trusted => Caller {
-                identity: forwarded_identity(&access, &actor, key.as_ref(), token.as_ref())?,
-                client_ip: client_network
-                    .map_or(Ok(network), |client| parse_header(&client, "shanraq-network"))?,
                 is_forwarded: true,
+                ..Caller::new(
+                    forwarded_identity(&access, &actor, key.as_ref(), token.as_ref())?,
+                    client_network.map_or(Ok(network), |client| parse_header(&client, "shanraq-network"))?,
+                )
             },
             None if is_member => Caller::new(Identity::Member, network),
             _ => Caller::new(self.identify(&access, certificate, headers).await?, network),
         };
+        caller.wants_proposal = crate::approvals::wants_proposal(headers)?;
         if access.requires_authentication() && listener == ListenerKind::Api {
             self.abuse.check_credentials(&caller, headers)?;
         }
@@ -151,6 +153,14 @@ impl Gateway {
             Some(key) => identity_from_key(access, key),
             None => Ok(Identity::Unknown),
         }
+    }
+
+    /// Marks a request as this node's own.
+    pub fn add_member_proof(&self, headers: &mut HeaderMap) {
+        self.add_caller_headers(
+            &Caller::new(Identity::Member, std::net::Ipv4Addr::UNSPECIFIED.into()),
+            headers,
+        );
     }
 
     /// Adds the headers that tell the next node who sent a request.

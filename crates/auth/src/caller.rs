@@ -18,6 +18,10 @@ pub struct Caller {
     pub client_ip: IpAddr,
     /// Whether another node forwarded the request.
     pub is_forwarded: bool,
+    /// Whether the client asked that a request which needs approval becomes a proposal.
+    pub wants_proposal: bool,
+    /// What the request's audit record will say. `None` while the audit trail is off.
+    pub audit_notes: Option<Arc<crate::AuditNotes>>,
 }
 
 /// Who the sender is.
@@ -71,6 +75,8 @@ impl Caller {
             identity,
             client_ip,
             is_forwarded: false,
+            wants_proposal: false,
+            audit_notes: None,
         }
     }
 

@@ -59,6 +59,8 @@ pub enum AuthError {
     Submit(#[from] SubmitError),
     #[error(transparent)]
     Read(#[from] ReadError),
+    #[error(transparent)]
+    Audit(#[from] audit::AuditError),
 }
 
 impl AuthError {

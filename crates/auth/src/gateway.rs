@@ -39,20 +39,21 @@ pub struct Gateway {
     pub(crate) account_cache: AccountCache,
     pub(crate) search_index: Arc<Mutex<SearchIndex>>,
     pub(crate) past_sign_ons: PastSignOns,
+    pub(crate) trail: Arc<audit::Trail>,
     is_in_cluster: bool,
     observer: Observer,
 }
 
 impl Gateway {
     /// `actions` are all operations that exist. Passkeys are bound to `relying_party`. TLS 1.2 is accepted from the
-    /// identity providers whose URLs are in `tls12_issuers`.
+    /// identity providers whose URLs are in `tls12_issuers`. A standalone node has no `member_name`.
     #[must_use]
     pub fn new(
         node: Node,
         actions: Vec<&'static Action>,
         relying_party: Option<RelyingParty>,
         tls12_issuers: Vec<String>,
-        is_in_cluster: bool,
+        member_name: Option<&str>,
         observer: Observer,
     ) -> Self {
         let gateway = Self {
@@ -63,8 +64,9 @@ impl Gateway {
             account_cache: AccountCache::default(),
             search_index: Arc::default(),
             past_sign_ons: PastSignOns::default(),
+            trail: Arc::new(audit::Trail::new(node.clone(), member_name)),
             node,
-            is_in_cluster,
+            is_in_cluster: member_name.is_some(),
             observer,
         };
         // Stored policies are compiled, and their warnings logged, before the first request.
@@ -120,6 +122,7 @@ impl Gateway {
 
     pub fn write_node_metrics(&self, exposition: &mut Exposition) {
         self.node.write_metrics(exposition);
+        self.trail.write_metrics(exposition);
     }
 
     pub fn write_abuse_metrics(&self, exposition: &mut Exposition) {
@@ -193,8 +196,12 @@ impl Gateway {
         request: Request<'_>,
         actor: ActorId,
         body: RequestBody,
-        preconditions: Preconditions,
+        mut preconditions: Preconditions,
     ) -> Result<PendingReply, AuthError> {
+        // One batch of an import is not a useful proposal, because the rest of its file would not follow.
+        if preconditions.proposer.is_none() && preconditions.import_lock_holder.is_none() {
+            preconditions.proposer = self.proposer(request.caller);
+        }
         let share = self.abuse.record_write(request.caller, body.events());
         let node_request = node::Request {
             actor,

@@ -9,6 +9,8 @@
 
 mod abuse;
 pub mod action;
+mod approvals;
+mod auditing;
 mod authenticator;
 mod authorizer;
 mod books;
@@ -22,6 +24,8 @@ mod revocations;
 mod users;
 
 pub use action::{Action, Permission};
+pub use approvals::VisibleProposal;
+pub use auditing::AuditNotes;
 pub use authenticator::ListenerKind;
 pub use authorizer::evaluator;
 pub use books::*;

@@ -12,7 +12,7 @@ pub(crate) mod promotion;
 
 pub use issuers::issuer_name_of;
 pub(crate) use key_file::presents_recovered_key;
-pub use key_file::{Bootstrap, Recovery, bootstrap_message, recovery_message};
+pub use key_file::{Bootstrap, Recovery, bootstrap_message, recovery_message, without_approval};
 
 use crate::authorizer::{CurrentUser, SECOND_NS, current_user};
 use crate::gateway::unexpected_reply;
@@ -63,7 +63,26 @@ pub struct IssuedKey {
     pub id: String,
     pub secret: String,
     pub expires_at_ns: Option<u64>,
+    /// The proposal that must be approved before the key works.
+    pub proposal: Option<u64>,
+    /// Whether `secret` lacks its end, which the approver receives.
+    pub is_partial: bool,
 }
+
+impl IssuedKey {
+    fn new(key: Key, secret: String) -> Self {
+        Self {
+            id: key.id,
+            secret,
+            expires_at_ns: key.ends,
+            proposal: None,
+            is_partial: false,
+        }
+    }
+}
+
+/// The length of the part of a secret that only the approver receives. Each half has 128 bits.
+const APPROVER_PART_CHARACTERS: usize = 32;
 
 /// The user who makes a change. `None` while authentication is disabled, when everything is allowed.
 type Manager<'a> = Option<CurrentUser<'a>>;
@@ -131,6 +150,15 @@ impl Gateway {
             let roles = update.roles.as_ref().unwrap_or(&user.roles);
             let mut changes = promotion::revocations(access, user, roles, None);
             let is_reset = !changes.is_empty();
+            if is_reset && self.node.is_approval_enabled() {
+                // The user may gain credentials while the change waits for its approval.
+                changes.insert(
+                    0,
+                    Change::ResetCredentials {
+                        name: name.to_owned(),
+                    },
+                );
+            }
             are_credentials_revoked.store(is_reset, Ordering::Relaxed);
             match update.is_disabled {
                 Some(true) if access.has_had_credential(user) => changes.extend(remember_credential(user)),
@@ -204,7 +232,25 @@ impl Gateway {
             note: new_key.note,
             ..key
         };
-        self.manage_access(request, |access, manager| {
+        // While approval is on, nobody learns the whole credential of another person.
+        let is_other_person = |owner: &Arc<Actor>| {
+            owner.kind == ActorKind::Person && ActorId(owner.number.into()) != request.caller.actor_id()
+        };
+        let is_partial = self
+            .node
+            .access()
+            .actor_by_name(&new_key.name)
+            .is_none_or(is_other_person);
+        let (own_part, approver_part) =
+            secret.split_at(secret.len() - APPROVER_PART_CHARACTERS * usize::from(is_partial));
+        let preconditions = Preconditions {
+            proposer: self.proposer(request.caller).map(|proposer| node::Proposer {
+                approver_part: is_partial.then(|| self.encrypt_approver_part(approver_part)),
+                ..proposer
+            }),
+            ..Preconditions::default()
+        };
+        let issued = self.manage_access_with(request, preconditions, |access, manager| {
             let owner = require_user(access, &new_key.name)?;
             if let Some(manager) = manager {
                 privileges::check_new_key(&self.authorizer.actions, &manager, owner, &key)?;
@@ -231,13 +277,18 @@ impl Gateway {
                 .chain(manager.and_then(|manager| promotion::record_provisioner(manager.actor, owner)))
                 .chain([add_key])
                 .collect())
-        })
-        .await?;
-        Ok(IssuedKey {
-            id: key.id,
-            secret,
-            expires_at_ns: key.ends,
-        })
+        });
+        match issued.await {
+            Err(AuthError::Submit(SubmitError::ApprovalRequired {
+                proposal: proposal @ Some(_),
+                ..
+            })) => Ok(IssuedKey {
+                proposal,
+                is_partial,
+                ..IssuedKey::new(key, own_part.to_owned())
+            }),
+            result => result.map(|()| IssuedKey::new(key, secret.clone())),
+        }
     }
 
     /// Revokes a key or session at the given time, or immediately if `at_ns` is 0.
@@ -265,7 +316,17 @@ impl Gateway {
         request: Request<'_>,
         plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
     ) -> Result<(), AuthError> {
-        self.plan_and_apply(request, |access| {
+        self.manage_access_with(request, Preconditions::default(), plan)
+            .await
+    }
+
+    async fn manage_access_with(
+        &self,
+        request: Request<'_>,
+        preconditions: Preconditions,
+        plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
+    ) -> Result<(), AuthError> {
+        self.plan_and_apply(request, preconditions, |access| {
             self.authorizer.admit(access, request.caller, request.action)?;
             let manager = access
                 .requires_authentication()
@@ -281,55 +342,65 @@ impl Gateway {
     async fn plan_and_apply(
         &self,
         request: Request<'_>,
+        preconditions: Preconditions,
         plan: impl Fn(&Access) -> Result<(u64, Vec<Change>), AuthError>,
     ) -> Result<(), AuthError> {
         loop {
             let access = self.node.access();
             let (author, changes) = plan(&access)?;
-            match self
-                .apply_changes(request, author, changes, Some(access.revision()))
-                .await
-            {
+            let preconditions = Preconditions {
+                access_revision: Some(access.revision()),
+                ..preconditions.clone()
+            };
+            match self.apply_changes(request, author, changes, preconditions).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
                 result => return require_done(result?),
             }
         }
     }
 
-    /// Applies authorized changes in the name of the user `author`. With `access_revision`, they apply only
-    /// to that revision.
+    /// Applies authorized changes in the name of the user `author`.
     pub(crate) async fn apply_changes(
         &self,
         request: Request<'_>,
         author: u64,
         changes: Vec<Change>,
-        access_revision: Option<u64>,
+        preconditions: Preconditions,
     ) -> Result<ChangeResult, AuthError> {
         self.require_rules(ACCESS_SINCE)?;
-        let preconditions = Preconditions {
-            access_revision,
-            ..Preconditions::default()
-        };
+        let names: BTreeSet<String> = changes
+            .iter()
+            .filter_map(Change::user_name)
+            .map(str::to_owned)
+            .collect();
         let pending = self.enqueue(
             request,
             ActorId(author.into()),
             RequestBody::ChangeAccess(changes),
             preconditions,
         )?;
-        match self.await_reply(pending, request.deadline).await? {
+        let reply = self.await_reply(pending, request.deadline).await;
+        // A new user has a number only now.
+        names
+            .iter()
+            .for_each(|name| request.note_user(&self.node.access(), name));
+        match reply? {
             Reply::Access(result) => Ok(result),
             other => Err(unexpected_reply(&other)),
         }
     }
 
-    /// Like [`Self::apply_changes`] without a revision, but any rejection is an error.
+    /// Like [`Self::apply_changes`] without preconditions, but any rejection is an error.
     pub(crate) async fn apply_changes_or_fail(
         &self,
         request: Request<'_>,
         author: u64,
         changes: Vec<Change>,
     ) -> Result<(), AuthError> {
-        require_done(self.apply_changes(request, author, changes, None).await?)
+        require_done(
+            self.apply_changes(request, author, changes, Preconditions::default())
+                .await?,
+        )
     }
 }
 

@@ -3,15 +3,15 @@
 //! A draft must not depend on the hash chain, keys or files.
 
 use crate::codec::{
-    BODY_VERSION, BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, ByteSink,
-    EVENTS_PER_GROUP, EventBuffer, kind, put_account, put_result_codes, put_transfer,
+    BODY_VERSION, BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_RECORDS, BODY_VERSION_SCHEDULED,
+    ByteSink, EVENTS_PER_GROUP, EventBuffer, kind, put_account, put_result_codes, put_transfer,
 };
 use crate::merkle::LeafBoundaries;
 use crate::{Block, Entry, Results};
 use ledger::{
-    ACCESS_SINCE, Account, AccountReply, ActorId, CancelTransferResult, CommandBody, EVENTS_PER_REQUEST_MAX,
-    EncryptedMetadata, EventMetadata, Events, LedgerDescription, Outcome, RECORDS_SINCE, RULES_VERSION,
-    RULES_VERSION_FIRST, TimestampNs, Transfer, TransferId, TransferReply,
+    ACCESS_SINCE, Account, AccountReply, ActorId, CONTROLS_SINCE, CancelTransferResult, CommandBody,
+    EVENTS_PER_REQUEST_MAX, EncryptedMetadata, EventMetadata, Events, LedgerDescription, Outcome,
+    RECORDS_SINCE, RULES_VERSION, RULES_VERSION_FIRST, TimestampNs, Transfer, TransferId, TransferReply,
 };
 use state::Command;
 
@@ -88,6 +88,8 @@ impl Draft {
             BODY_VERSION_SCHEDULED
         } else if self.rules_version < RECORDS_SINCE {
             BODY_VERSION_ACCESS
+        } else if self.rules_version < CONTROLS_SINCE {
+            BODY_VERSION_RECORDS
         } else {
             BODY_VERSION
         }
@@ -108,6 +110,7 @@ impl Draft {
                 return self.put_access_command(start, command, code);
             }
             Command::Documents(command) => return self.put_documents(start, command),
+            Command::Controls(command) => return self.put_controls_command(start, command),
             Command::Ledger(command) | Command::Refund(command) => command,
         };
         match &command.body {
@@ -143,6 +146,7 @@ impl Draft {
                     self.put_access_command(start, command, result.code());
                 }
                 (Command::Documents(command), Results::Documents(_)) => self.put_documents(start, command),
+                (Command::Controls(command), Results::None) => self.put_controls_command(start, command),
                 _ => panic!("the results do not belong to the entry's command"),
             },
             (Some(CommandBody::CreateAccounts(events)), Results::Accounts(results)) => {
@@ -223,6 +227,12 @@ impl Draft {
         self.leaves.root(&self.body)
     }
 
+    /// The body and the offsets at which its Merkle leaves end.
+    pub(crate) fn into_leaves(self) -> (Vec<u8>, Vec<usize>) {
+        let ends = self.leaves.into_ends(self.body.len());
+        (self.body, ends)
+    }
+
     /// Starts an entry and returns its offset in the body.
     fn begin_entry(&mut self, timestamp: TimestampNs, command: &Command) -> usize {
         if self.entry_count == 0 {
@@ -239,6 +249,7 @@ impl Draft {
         let kind = match command.ledger_body() {
             None if *command == Command::BeginEpoch => kind::BEGIN_EPOCH,
             None if matches!(command, Command::Documents(_)) => kind::PUT_DOCUMENTS,
+            None if matches!(command, Command::Controls(_)) => kind::CONTROLS,
             None => kind::ACCESS,
             Some(_) if matches!(command, Command::Refund(_)) => kind::REFUND,
             Some(CommandBody::CreateAccounts(_)) => kind::CREATE_ACCOUNTS,
@@ -363,6 +374,13 @@ impl Draft {
         self.body.put_varint(code.into());
         self.event_count += 1;
         self.leaves.add_group(start, 1);
+    }
+
+    /// The entry fills a leaf, so that no proof of a transfer contains it.
+    fn put_controls_command(&mut self, start: usize, command: &controls::Command) {
+        self.body.put_bytes(&command.encode());
+        self.body.put_bytes(&command.attachment);
+        self.leaves.add_group(start, EVENTS_PER_GROUP);
     }
 
     fn put_documents(&mut self, mut start: usize, command: &records::Command) {

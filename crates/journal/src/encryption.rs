@@ -1,12 +1,9 @@
-//! Encrypts drafts into blocks and decrypts them again. Defines the block hash, key derivation and nonces.
+//! Encrypts drafts into blocks and decrypts them again. Defines key derivation and nonces.
 //!
 //! Every journal implementation stores the same encrypted form: a header followed by the ciphertext.
 
-use crate::codec::decode;
 use crate::header::{HEADER_BYTES, Header, SALT_BYTES};
-use crate::merkle::finish_digest;
 use crate::{Block, BlockHash, Damage, Draft, Head, ShardId, Term};
-use aws_lc_rs::digest::{Context, SHA256};
 use ledger::Height;
 use storage::{DataKey, KeyError, KeyId, KeyRing, NONCE_BYTES};
 
@@ -76,7 +73,7 @@ impl BlockEncryptor {
             hash: BlockHash::default(),
             tag: Default::default(),
         };
-        header.hash = block_hash(&header, &draft.merkle_root());
+        header.hash = header.block_hash(&draft.merkle_root());
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_BYTES]);
         out.extend_from_slice(draft.body());
@@ -116,29 +113,7 @@ impl BlockDecryptor {
         let key = self.key_for(header).map_err(Damage::DecryptionFailed)?;
         key.decrypt(header.nonce, &header.associated_data(), ciphertext, &header.tag)
             .map_err(Damage::DecryptionFailed)?;
-        let body: &[u8] = ciphertext;
-        let (entries, leaves) = decode(
-            body,
-            header.body_version,
-            header.entry_count,
-            header.event_count,
-            header.timestamp,
-        )
-        .map_err(Damage::InvalidBody)?;
-        if block_hash(header, &leaves.root(body)) != header.hash {
-            return Err(Damage::HashMismatch);
-        }
-        Ok(Block {
-            shard: header.shard,
-            height: header.height,
-            epoch: header.epoch,
-            writer: header.writer,
-            timestamp: header.timestamp,
-            rules_version: header.rules_version,
-            previous_hash: header.previous_hash,
-            entries,
-            hash: header.hash,
-        })
+        header.decode_body(ciphertext)
     }
 
     /// Verifies the ciphertext's authentication tag without decoding the body.
@@ -177,24 +152,4 @@ fn derive_block_key(key: &DataKey, salt: &[u8; SALT_BYTES]) -> DataKey {
     let length = purpose.len();
     purpose[length - SALT_BYTES..].copy_from_slice(salt);
     key.derive(&purpose)
-}
-
-/// Hashes the block's logical content instead of its stored form, so that the chain survives a change of key
-/// or layout.
-fn block_hash(header: &Header, merkle_root: &[u8; 32]) -> BlockHash {
-    let mut context = Context::new(&SHA256);
-    context.update(b"shanraq block hash 1\0");
-    context.update(&header.body_version.to_le_bytes());
-    context.update(&header.rules_version.to_le_bytes());
-    context.update(&header.shard.0.to_le_bytes());
-    context.update(&header.height.0.to_le_bytes());
-    context.update(&header.epoch.to_le_bytes());
-    context.update(&header.writer.0.to_le_bytes());
-    context.update(&header.timestamp.0.to_le_bytes());
-    context.update(&header.entry_count.to_le_bytes());
-    context.update(&header.event_count.to_le_bytes());
-    context.update(&header.body_bytes.to_le_bytes());
-    context.update(&header.previous_hash.0);
-    context.update(merkle_root);
-    BlockHash(finish_digest(context))
 }

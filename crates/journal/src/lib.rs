@@ -17,6 +17,7 @@ mod import;
 mod journal;
 mod local;
 mod merkle;
+mod plain;
 mod read_only;
 mod walk;
 
@@ -32,6 +33,7 @@ pub use journal::*;
 pub use local::{
     LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentPreparer, TornTail, has_segments,
 };
+pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
 pub use read_only::ReadOnlyJournal;
 pub use state::{Command, Results};
 pub use walk::{BlockReport, WalkSummary, walk};

@@ -30,6 +30,12 @@ impl LeafBoundaries {
         self.current_leaf_events += events;
     }
 
+    /// The end of every leaf in a body of this length.
+    pub(crate) fn into_ends(mut self, body_bytes: usize) -> Vec<usize> {
+        self.ends.push(body_bytes);
+        self.ends
+    }
+
     /// Computes the Merkle root of `body` with these leaf boundaries.
     pub(crate) fn root(&self, body: &[u8]) -> [u8; 32] {
         let mut tree = Tree::default();

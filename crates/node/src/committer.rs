@@ -177,6 +177,15 @@ pub fn publish_durable_block(
         "the journal must append at the height that the sequencer expects"
     );
     shared.metrics.height.store(head.height.0, Ordering::Relaxed);
+    if let Some(controls) = batch.controls.take() {
+        shared.controls.store(Arc::new(controls));
+    }
+    shared.queue_block_summary(|| crate::BlockSummary {
+        height: head.height,
+        hash: head.hash,
+        timestamp: batch.draft.first_timestamp(),
+        has_audit_records: batch.has_audit_records,
+    });
     shared.durable_height.send_replace(head.height);
     if let Some(records) = batch.records.take() {
         shared.records.store(Arc::new(records));

@@ -100,6 +100,10 @@ impl Follower {
         if shared.records.load().changed_at() != self.sequencer.records().changed_at() {
             shared.records.store(Arc::new(self.sequencer.records().clone()));
         }
+        if shared.controls.load().revision() != self.sequencer.controls().revision() {
+            shared.controls.store(Arc::new(self.sequencer.controls().clone()));
+        }
+        shared.queue_block_summary(|| (&block).into());
         let (head, bytes) = (Head::from_block(&block), memory_bytes(&block));
         // Cache the block before publishing its height: for a while, the change feed may find it nowhere
         // else.

@@ -58,6 +58,7 @@ pub fn consumes_key(reply: &Reply) -> bool {
         | Reply::Cancelled(_)
         | Reply::Access(_)
         | Reply::DocumentsWritten
+        | Reply::Controls(_)
         | Reply::RulesActivated(_)
         | Reply::ImportLocksHeld(_) => true,
     }

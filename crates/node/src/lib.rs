@@ -56,7 +56,7 @@ pub use messages::*;
 pub use metadata::MetadataCipher;
 pub use node::{ChangeFeed, Node, run_query};
 pub use options::NodeOptions;
-pub use preconditions::Preconditions;
+pub use preconditions::{Preconditions, Proposer};
 pub use priority::{Priority, run_at_low_priority};
 pub use recent::EncryptedFeed;
 pub use recovery::{DataLayout, RecoverySource};

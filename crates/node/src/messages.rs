@@ -44,6 +44,14 @@ pub enum RequestBody {
     LockImports(crate::LockRequest),
     /// Heartbeat from a holder of import locks.
     RenewImportLocks(u128),
+    /// Apply a command of the controls, in the name of the request's actor.
+    Controls(Box<controls::Command>),
+    /// Check that the planned transfers of a payment file need no approval, or have it. Nothing is booked.
+    CheckPaymentFile {
+        /// The file's SHA-256 hash, in hexadecimal.
+        sha256: String,
+        events: Events<Transfer>,
+    },
 }
 
 impl RequestBody {
@@ -57,6 +65,8 @@ impl RequestBody {
             Self::DescribeLedger(_)
             | Self::ActivateRules(_)
             | Self::LockImports(_)
+            | Self::Controls(_)
+            | Self::CheckPaymentFile { .. }
             | Self::RenewImportLocks(_) => 1,
             Self::CancelScheduled(ids) => ids.len(),
             Self::ChangeAccess(changes) => changes.len(),
@@ -93,6 +103,8 @@ pub enum Reply {
     RulesActivated(u32),
     /// Whether the holder has the import locks.
     ImportLocksHeld(bool),
+    /// The command of the controls is in the block at this height, or the payment file may be paid.
+    Controls(Height),
 }
 
 /// Why a request has no reply.
@@ -138,6 +150,16 @@ pub enum SubmitError {
     /// The transfers are not valid refunds. Nothing was done.
     #[error("the refund was refused with {}; nothing was done", .0.name())]
     RefundRefused(RefundRefusal),
+    /// The request needs a second person. Nothing was done, except that it may have become a proposal.
+    #[error("the request needs approval: {reason}")]
+    ApprovalRequired {
+        reason: controls::Reason,
+        /// The number of the pending proposal that holds the request.
+        proposal: Option<u64>,
+    },
+    /// The controls refuse the command. Nothing was done.
+    #[error("{0}; nothing was done")]
+    ControlsRefused(controls::Refusal),
     /// The request has no events or too many.
     #[error("{0}")]
     Invalid(&'static str),
@@ -356,4 +378,28 @@ pub struct AccountEntryFilter {
     pub debits: bool,
     /// Include transfers that credit the account.
     pub credits: bool,
+}
+
+/// What the transparency log needs to know of a final block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockSummary {
+    pub height: Height,
+    pub hash: journal::BlockHash,
+    /// The timestamp of the block's first entry.
+    pub timestamp: TimestampNs,
+    pub has_audit_records: bool,
+}
+
+impl From<&journal::Block> for BlockSummary {
+    fn from(block: &journal::Block) -> Self {
+        Self {
+            height: block.height,
+            hash: block.hash,
+            timestamp: block.timestamp,
+            has_audit_records: block
+                .entries
+                .iter()
+                .any(|entry| entry.command.audit_batch().is_some()),
+        }
+    }
 }

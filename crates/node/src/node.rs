@@ -424,6 +424,30 @@ impl Node {
         self.inner.shared.records.load_full()
     }
 
+    /// Approval, cases and the audit trail's settings as of this node's last final block.
+    #[must_use]
+    pub fn controls(&self) -> Arc<controls::Controls> {
+        self.inner.shared.controls.load_full()
+    }
+
+    /// Whether the audit trail is on. Cheaper than [`Node::controls`].
+    #[must_use]
+    pub fn is_audit_enabled(&self) -> bool {
+        self.inner.shared.controls.load().is_audit_enabled()
+    }
+
+    /// Whether two-person approval is on. Cheaper than [`Node::controls`].
+    #[must_use]
+    pub fn is_approval_enabled(&self) -> bool {
+        self.inner.shared.controls.load().approval().is_some()
+    }
+
+    /// The node's data directory.
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        &self.inner.paths.directory
+    }
+
     /// Requires authentication even before the first administrator exists, which rejects every caller until
     /// then.
     pub fn require_authentication(&self) {

@@ -21,6 +21,17 @@ pub struct Preconditions {
     pub missing_accounts: Vec<AccountId>,
     /// These transfer ids must be unused.
     pub unused_transfers: Vec<TransferId>,
+    /// If set, a request that needs approval becomes a proposal instead of only being refused.
+    pub proposer: Option<Proposer>,
+    /// The exception under which these access changes need no approval.
+    pub exception: Option<controls::Exception>,
+}
+
+/// What a proposal records besides its content; see [`controls::NewProposal`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Proposer {
+    pub api_key: Option<String>,
+    pub approver_part: Option<String>,
 }
 
 impl Preconditions {

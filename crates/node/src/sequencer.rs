@@ -6,6 +6,9 @@
 //! Invariants: at most one block is being committed, and no reply is sent before the block whose state it saw
 //! is durable.
 
+mod approvals;
+mod dedicated_blocks;
+
 use crate::holds::HoldAgeTracker;
 use crate::idempotency::{self, KeyUse};
 use crate::import_locks::{ImportLocks, LockRequest};
@@ -17,6 +20,8 @@ use crate::reply::{BlockTimes, ReplySender};
 use crate::shared::SharedState;
 use crate::{NodeError, NodeOptions, Reply, Request, RequestBody, SubmitError};
 use access::{Access, ChangeResult};
+use controls::Controls;
+use dedicated_blocks::DedicatedEntry;
 use journal::{Block, Draft};
 use ledger::{AccountNumber, ActorId, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
 use records::Records;
@@ -58,6 +63,10 @@ pub struct Batch {
     pub access: Option<Access>,
     /// The documents and refunds after this block, if they changed.
     pub records: Option<Records>,
+    /// The controls after this block, if they changed.
+    pub controls: Option<Controls>,
+    /// Whether an entry commits audit records.
+    pub has_audit_records: bool,
     /// Commit timings, set once the block is durable.
     pub times: Option<BlockTimes>,
 }
@@ -76,15 +85,16 @@ pub struct Sequencer<A: Archive> {
     state: State,
     history: A,
     open_block: Batch,
-    /// The rules version that the next block will activate, and the waiting caller.
-    pending_activation: Option<(u32, ReplySender)>,
-    /// The open block accepts nothing more: it activates new rules and must stay readable by binaries that
-    /// lack them.
+    /// The entry that the next block will hold alone, and the waiting caller.
+    dedicated_entry: Option<(DedicatedEntry, ReplySender)>,
+    /// The open block accepts nothing more, because it holds such an entry.
     open_block_is_closed: bool,
     /// The access revision as of the last sealed block.
     sealed_access_revision: u64,
     /// When the records last changed, as of the last sealed block.
     sealed_records_time: TimestampNs,
+    /// The revision of the controls as of the last sealed block.
+    sealed_controls_revision: u64,
     committing_height: Option<Height>,
     durable_height: Height,
     reads_in_flight: VecDeque<DeferredReply>,
@@ -124,10 +134,11 @@ impl<A: Archive> Sequencer<A> {
         let account_change_heights = vec![Height(0); state.ledger().accounts_len() as usize];
         Self {
             open_block: Batch::empty(Height(durable_height.0 + 1), Draft::new(), state.rules_version()),
-            pending_activation: None,
+            dedicated_entry: None,
             open_block_is_closed: false,
             sealed_access_revision: state.access().revision(),
             sealed_records_time: state.records().changed_at(),
+            sealed_controls_revision: state.controls().revision(),
             state,
             history,
             committing_height: None,
@@ -192,6 +203,9 @@ impl<A: Archive> Sequencer<A> {
             RequestAction::ActivateRules(version) => {
                 return self.request_rules_activation(now, version, reply);
             }
+            RequestAction::CheckPaymentFile(actor, content) => {
+                return self.check_payment_file(now, actor, content, preconditions.as_deref(), reply);
+            }
             RequestAction::AcquireLocks(request) => {
                 let is_held = self.import_locks.acquire(request, instant);
                 self.send_when_durable(DeferredReply::Reply(reply, Reply::ImportLocksHeld(is_held)));
@@ -226,7 +240,10 @@ impl<A: Archive> Sequencer<A> {
             ));
             return Ok(());
         }
-        let markers = match preconditions.and_then(|preconditions| preconditions.markers) {
+        let markers = match preconditions
+            .as_ref()
+            .and_then(|preconditions| preconditions.markers)
+        {
             None => None,
             Some(markers) => match idempotency::lookup_key_use(self.state.ledger(), &self.history, &markers)?
             {
@@ -241,6 +258,13 @@ impl<A: Archive> Sequencer<A> {
                 }
             },
         };
+        if let Some(rejection) = self.enforce_controls(now, &command, preconditions.as_deref())? {
+            self.send_when_durable(DeferredReply::Rejection(reply, rejection));
+            return Ok(());
+        }
+        if let Command::Controls(command) = command {
+            return self.apply_controls_command(now, command, reply);
+        }
         let actor = command.actor();
         let response = self.apply(now, command)?;
         let response = response.expect("a client's command has a reply");
@@ -269,46 +293,6 @@ impl<A: Archive> Sequencer<A> {
         ))
     }
 
-    /// Activates a newer rules version in a dedicated block after the open one.
-    fn request_rules_activation(
-        &mut self,
-        now: TimestampNs,
-        version: u32,
-        reply: ReplySender,
-    ) -> Result<(), NodeError> {
-        if version <= self.state.rules_version() {
-            let response = Reply::RulesActivated(self.state.rules_version());
-            self.send_when_durable(DeferredReply::Reply(reply, response));
-            return Ok(());
-        }
-        if !self.state.can_activate_rules(version) {
-            reply.send(Err(SubmitError::Invalid(
-                "rules version: this binary does not support the requested version",
-            )));
-            return Ok(());
-        }
-        self.pending_activation = Some((version, reply));
-        if self.open_block_has_entries() {
-            return Ok(());
-        }
-        self.begin_rules_activation(now)
-    }
-
-    /// Begins the block that activates new rules, if an activation is pending. The open block must be empty.
-    fn begin_rules_activation(&mut self, now: TimestampNs) -> Result<(), NodeError> {
-        let Some((version, reply)) = self.pending_activation.take() else {
-            return Ok(());
-        };
-        self.state.activate_rules(version);
-        self.open_block.draft.set_rules_version(version);
-        self.apply(now, Command::BeginEpoch)?;
-        self.open_block
-            .replies
-            .push((reply, Reply::RulesActivated(version)));
-        self.open_block_is_closed = true;
-        Ok(())
-    }
-
     /// Applies scheduled transfers that are due. Returns true if there may be more.
     ///
     /// # Errors
@@ -319,7 +303,7 @@ impl<A: Archive> Sequencer<A> {
             return Ok(false);
         }
         // Use the timestamp that the command will be assigned.
-        let command_timestamp = TimestampNs(now.0.max(self.state.last_timestamp().0 + 1));
+        let command_timestamp = self.state.next_timestamp(now);
         let body =
             CommandBody::ApplyScheduled(ledger.due_transfers(command_timestamp, SCHEDULED_PER_COMMAND));
         let actor = ActorId(0);
@@ -351,6 +335,11 @@ impl<A: Archive> Sequencer<A> {
     /// The current documents and refunds.
     pub fn records(&self) -> &Records {
         self.state.records()
+    }
+
+    /// The current controls.
+    pub fn controls(&self) -> &Controls {
+        self.state.controls()
     }
 
     /// Publishes frequently read values, so that other threads need not query the sequencer.
@@ -455,7 +444,7 @@ impl<A: Archive> Sequencer<A> {
         self.open_block.draft.event_count() as usize >= self.block_events_max
             || self.open_block.draft.body_bytes() >= self.block_bytes_max
             || self.open_block_is_closed
-            || self.pending_activation.is_some()
+            || self.dedicated_entry.is_some()
     }
 
     /// Whether a block is in flight to the journal.
@@ -496,6 +485,9 @@ impl<A: Archive> Sequencer<A> {
         let records = self.state.records();
         batch.records = (records.changed_at() != self.sealed_records_time).then(|| records.clone());
         self.sealed_records_time = records.changed_at();
+        let controls = self.state.controls();
+        batch.controls = (controls.revision() != self.sealed_controls_revision).then(|| controls.clone());
+        self.sealed_controls_revision = controls.revision();
         for read in self.block_boundary_reads.drain(..) {
             let (response, _) = read.execute(
                 self.state.ledger_mut(),
@@ -508,7 +500,7 @@ impl<A: Archive> Sequencer<A> {
         self.committing_height = Some(height);
         self.committing_block_reads = batch.reads.len();
         self.open_block_is_closed = false;
-        self.begin_rules_activation(now)?;
+        self.begin_dedicated_block(now)?;
         Ok(Some(batch))
     }
 
@@ -586,6 +578,7 @@ impl<A: Archive> Sequencer<A> {
         outcome.clear();
         self.state.apply(&self.history, now, &command, &mut outcome)?;
         self.open_block.draft.push(outcome.timestamp, &command, &outcome);
+        self.open_block.has_audit_records |= command.audit_batch().is_some();
         self.track_changes(&outcome);
         let reply = match command.ledger_body() {
             Some(CommandBody::CreateAccounts(_)) => {
@@ -630,10 +623,12 @@ enum RequestAction {
     ActivateRules(u32),
     AcquireLocks(LockRequest),
     RenewLocks(u128),
+    CheckPaymentFile(ActorId, controls::Content),
 }
 
 fn action_for(request: Request) -> RequestAction {
     let actor = request.actor;
+    let actor_number = approvals::actor_number(actor);
     let body = match request.body {
         RequestBody::CreateAccounts(events) => CommandBody::CreateAccounts(events),
         RequestBody::CreateTransfers(events) => CommandBody::CreateTransfers(events),
@@ -650,9 +645,15 @@ fn action_for(request: Request) -> RequestAction {
         RequestBody::LockImports(request) => return RequestAction::AcquireLocks(request),
         RequestBody::RenewImportLocks(holder) => return RequestAction::RenewLocks(holder),
         RequestBody::ChangeAccess(changes) => {
-            // An actor id beyond 64 bits was never assigned, so map it to one that matches no user.
-            let actor = u64::try_from(actor.0).unwrap_or(u64::MAX);
+            let actor = actor_number;
             return RequestAction::Command(Command::Access(access::Command { actor, changes }));
+        }
+        RequestBody::Controls(command) => {
+            let actor = actor_number;
+            return RequestAction::Command(Command::Controls(controls::Command { actor, ..*command }));
+        }
+        RequestBody::CheckPaymentFile { sha256, events } => {
+            return RequestAction::CheckPaymentFile(actor, controls::Content::PaymentFile { sha256, events });
         }
     };
     RequestAction::Command(ledger::Command { actor, body }.into())
@@ -672,6 +673,8 @@ impl Batch {
             next_row: RowNumber(0),
             access: None,
             records: None,
+            controls: None,
+            has_audit_records: false,
             times: None,
         }
     }

@@ -46,6 +46,10 @@ pub struct SharedState {
     pub access: ArcSwap<Access>,
     /// The documents and refunds as of the last final block.
     pub records: ArcSwap<Records>,
+    /// The controls as of the last final block.
+    pub controls: ArcSwap<controls::Controls>,
+    /// The final blocks that the transparency log has not taken yet. Filled only while the audit trail is on.
+    pub block_summaries: std::sync::Mutex<std::collections::VecDeque<crate::BlockSummary>>,
     /// Whether authentication is required even before the first administrator exists.
     pub requires_authentication: AtomicBool,
     /// This writer's most recent blocks in encrypted form, for its followers.
@@ -100,7 +104,24 @@ pub const INDEX_BACKLOG_MAX: usize = 2;
 /// The merge backlog at which merging is no longer throttled, because lookups must search every run.
 pub const MERGE_BACKLOG_MAX: usize = 8;
 
+/// If the transparency log falls further behind, it reads the journal instead.
+const BLOCK_SUMMARIES_MAX: usize = 1 << 18;
+
 impl SharedState {
+    /// Queues a final block for the transparency log. Call it before the block's height is published.
+    pub fn queue_block_summary(&self, summary: impl FnOnce() -> crate::BlockSummary) {
+        if self.controls.load().is_audit_enabled() {
+            let mut summaries = self
+                .block_summaries
+                .lock()
+                .expect("the queue's mutex is not poisoned");
+            if summaries.len() >= BLOCK_SUMMARIES_MAX {
+                summaries.pop_front();
+            }
+            summaries.push_back(summary());
+        }
+    }
+
     /// Initializes the shared state from the recovery result.
     pub fn new(options: &NodeOptions, recovered: &Recovered) -> Self {
         let height = recovered.head.height;
@@ -121,6 +142,8 @@ impl SharedState {
             rules_version: AtomicU32::new(recovered.state.rules_version()),
             access: ArcSwap::from_pointee(recovered.state.access().clone()),
             records: ArcSwap::from_pointee(recovered.state.records().clone()),
+            controls: ArcSwap::from_pointee(recovered.state.controls().clone()),
+            block_summaries: Default::default(),
             requires_authentication: AtomicBool::new(false),
             index_lag_rows: AtomicU64::new(0),
             limits,

@@ -127,6 +127,7 @@ impl LedgerPort for DryRun<'_> {
             !self.is_simulated(transfer.debit_account_id) && !self.is_simulated(transfer.credit_account_id)
         });
         self.ledger.authorize_transfers(between_real_accounts.collect())?;
+        self.ledger.record_planned(transfers);
         transfers.iter().for_each(|new| self.apply(new));
         let (result, zero) = (CreateTransferResult::Created, Balances::default());
         Ok(vec![

@@ -106,6 +106,9 @@ pub trait LedgerPort {
         Ok(())
     }
 
+    /// Receives the transfers that a dry run would create. By default they are ignored.
+    fn record_planned(&mut self, _transfers: &[NewTransfer]) {}
+
     /// Returns the existing accounts with these ids, in any order.
     ///
     /// # Errors

@@ -14,7 +14,11 @@ permit (
 );
 
 @id("role-approver")
-permit (principal in Role::"approver", action in Action::"read_books", resource);
+permit (
+    principal in Role::"approver",
+    action in [Action::"read_books", Action::"review", Action::"approve"],
+    resource
+);
 
 @id("role-operator")
 permit (principal in Role::"operator", action in [Action::"watch", Action::"operate"], resource);
@@ -22,14 +26,14 @@ permit (principal in Role::"operator", action in [Action::"watch", Action::"oper
 @id("role-security-officer")
 permit (
     principal in Role::"security_officer",
-    action in [Action::"watch", Action::"read_access", Action::"manage_access"],
+    action in [Action::"watch", Action::"read_access", Action::"manage_access", Action::"review", Action::"read_audit"],
     resource
 );
 
 @id("role-auditor")
 permit (
     principal in Role::"auditor",
-    action in [Action::"read_books", Action::"watch", Action::"read_access"],
+    action in [Action::"read_books", Action::"watch", Action::"read_access", Action::"review", Action::"read_audit"],
     resource
 );
 

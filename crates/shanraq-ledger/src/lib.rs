@@ -52,7 +52,7 @@ pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest rules version. Every block records the active version, so old blocks replay under the old
 /// rules.
-pub const RULES_VERSION: u32 = 5;
+pub const RULES_VERSION: u32 = 6;
 
 /// The rules version that adds scheduled transfers and records why an id failed.
 pub const SCHEDULED_SINCE: u32 = 2;
@@ -67,6 +67,10 @@ pub const ACCEPTANCE_ORDER_SINCE: u32 = 4;
 /// The rules version that adds capped refunds and documents, such as account labels. It does not change the
 /// ledger's own rules.
 pub const RECORDS_SINCE: u32 = 5;
+
+/// The rules version that adds two-person approval, cases and audit records. It does not change the ledger's own
+/// rules.
+pub const CONTROLS_SINCE: u32 = 6;
 
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;

@@ -1,6 +1,7 @@
 //! The commands and results that the journal records. This module must not depend on their encoding.
 
 use access::ChangeResult;
+use controls::GuardedCommand;
 use ledger::{
     ActorId, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, Outcome, TransferId,
@@ -20,6 +21,8 @@ pub enum Command {
     Refund(ledger::Command),
     /// Writes documents.
     Documents(records::Command),
+    /// A command about approval, cases or the audit trail.
+    Controls(controls::Command),
 }
 
 impl Command {
@@ -31,6 +34,7 @@ impl Command {
             Self::Ledger(command) | Self::Refund(command) => command.actor,
             Self::Documents(command) => command.actor,
             Self::Access(command) => ActorId(command.actor.into()),
+            Self::Controls(command) => ActorId(command.actor.into()),
         }
     }
 
@@ -38,7 +42,7 @@ impl Command {
     #[must_use]
     pub fn ledger_command(&self) -> Option<&ledger::Command> {
         match self {
-            Self::BeginEpoch | Self::Access(_) | Self::Documents(_) => None,
+            Self::BeginEpoch | Self::Access(_) | Self::Documents(_) | Self::Controls(_) => None,
             Self::Ledger(command) | Self::Refund(command) => Some(command),
         }
     }
@@ -56,6 +60,35 @@ impl Command {
             Self::BeginEpoch | Self::Ledger(_) => ledger::RULES_VERSION_FIRST,
             Self::Access(_) => ledger::ACCESS_SINCE,
             Self::Refund(_) | Self::Documents(_) => ledger::RECORDS_SINCE,
+            Self::Controls(_) => ledger::CONTROLS_SINCE,
+        }
+    }
+
+    /// The command as the approval rules see it.
+    #[must_use]
+    pub fn guarded(&self) -> GuardedCommand<'_> {
+        match (self, self.ledger_body()) {
+            (Self::Access(command), _) => GuardedCommand::Access(command),
+            (Self::Controls(command), _) => GuardedCommand::Controls(command),
+            (_, Some(CommandBody::CreateTransfers(events))) => GuardedCommand::Transfers {
+                actor: self.actor(),
+                events,
+                is_refund: matches!(self, Self::Refund(_)),
+            },
+            _ => GuardedCommand::Other,
+        }
+    }
+
+    /// The batch's description and its encoded records, if the command commits audit records.
+    #[must_use]
+    pub fn audit_batch(&self) -> Option<(&controls::AuditBatch, &[u8])> {
+        match self {
+            Self::Controls(controls::Command {
+                action: controls::Action::Audit(batch),
+                attachment,
+                ..
+            }) => Some((batch, attachment)),
+            _ => None,
         }
     }
 
@@ -71,7 +104,10 @@ impl Command {
                 | CommandBody::CancelScheduled(_),
             ) => true,
             Some(CommandBody::ExpirePending { .. } | CommandBody::ApplyScheduled(_)) => false,
-            None => !matches!(self, Self::BeginEpoch),
+            None => match self {
+                Self::Controls(command) => !command.is_from_system(),
+                other => *other != Self::BeginEpoch,
+            },
         }
     }
 }
@@ -82,10 +118,28 @@ impl From<ledger::Command> for Command {
     }
 }
 
+impl From<controls::Permit> for Command {
+    fn from(permit: controls::Permit) -> Self {
+        match permit {
+            controls::Permit::Access { command, .. } => Self::Access(command),
+            controls::Permit::Transfers {
+                actor,
+                events,
+                is_refund,
+                ..
+            } => {
+                let body = CommandBody::CreateTransfers(events);
+                let variant = if is_refund { Self::Refund } else { Self::Ledger };
+                variant(ledger::Command { actor, body })
+            }
+        }
+    }
+}
+
 /// The results of a command's events, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Results {
-    /// The result of `BeginEpoch`.
+    /// The result of `BeginEpoch`, and of a command of the controls.
     None,
     /// The results of `CreateAccounts`.
     Accounts(Vec<CreateAccountResult>),
@@ -121,7 +175,7 @@ impl Results {
     /// Whether a command's outcome has these results.
     pub(crate) fn matches_outcome(&self, command: &Command, outcome: &Outcome) -> bool {
         match self {
-            Self::None => *command == Command::BeginEpoch,
+            Self::None => matches!(command, Command::BeginEpoch | Command::Controls(_)),
             Self::Accounts(recorded) => recorded
                 .iter()
                 .copied()

@@ -1,4 +1,4 @@
-//! The replicated state: a set of state machines (the ledger, access control and records) that share one command
+//! The replicated state: a set of state machines (the ledger, access control, records and controls) that share one command
 //! order, one clock and one rules version.
 //!
 //! This crate routes each command to its state machine, assigns its timestamp, checks replays against the
@@ -15,6 +15,7 @@ pub use command::{Command, Results};
 pub use snapshot::Snapshot;
 
 use access::Access;
+use controls::{Controls, GuardedCommand, Reason, Refusal};
 use ledger::{Archive, ArchiveFault, CommandBody, Ledger, Outcome, TimestampNs};
 use records::{Records, RefundRefusal};
 
@@ -24,6 +25,7 @@ pub struct State {
     ledger: Ledger,
     access: Access,
     records: Records,
+    controls: Controls,
 }
 
 /// Why a block cannot be applied.
@@ -69,6 +71,50 @@ impl State {
     #[must_use]
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// Approval, cases and the audit trail's settings.
+    #[must_use]
+    pub fn controls(&self) -> &Controls {
+        &self.controls
+    }
+
+    /// The timestamp that a command gets if it is applied at `now`.
+    #[must_use]
+    pub fn next_timestamp(&self, now: TimestampNs) -> TimestampNs {
+        TimestampNs(now.0.max(self.last_timestamp().0 + 1))
+    }
+
+    /// Why a command needs a second person. Such a command is never journaled.
+    ///
+    /// # Errors
+    /// [`ArchiveFault`] if a transfer id cannot be looked up.
+    pub fn approval_requirement<A: Archive>(
+        &self,
+        archive: &A,
+        now: TimestampNs,
+        command: GuardedCommand<'_>,
+    ) -> Result<Option<Reason>, ArchiveFault> {
+        let is_new = |index: usize| match command {
+            GuardedCommand::Transfers { events, .. } => {
+                Ok(!self.ledger.is_used(archive, events.events[index].id)?)
+            }
+            _ => Ok(true),
+        };
+        self.controls
+            .requirement(&self.access, self.next_timestamp(now), command, is_new)
+    }
+
+    /// Why a command of the controls may not be applied. Such a command is never journaled.
+    #[must_use]
+    pub fn controls_refusal(&self, now: TimestampNs, command: &Command) -> Option<Refusal> {
+        match command {
+            Command::Controls(command) => {
+                self.controls
+                    .refusal(&self.access, self.next_timestamp(now), command)
+            }
+            _ => None,
+        }
     }
 
     /// Why a refund command may not be applied. Such a command is never journaled.
@@ -124,8 +170,9 @@ impl State {
     }
 
     /// Applies one command, clearing `outcome` first. `now` is the current time, or the journaled timestamp
-    /// during replay. The first event gets the greater of `now` and the last timestamp plus 1. A refund
-    /// must have passed [`State::refund_refusal`].
+    /// during replay. The first event gets the greater of `now` and the last timestamp plus 1. The command
+    /// must have passed [`State::refund_refusal`], [`State::controls_refusal`] and
+    /// [`State::approval_requirement`].
     ///
     /// # Errors
     /// [`ArchiveFault`], as for [`Ledger::apply`]. The state must then be discarded.
@@ -136,30 +183,40 @@ impl State {
         command: &Command,
         outcome: &mut Outcome,
     ) -> Result<(), ArchiveFault> {
-        let first_timestamp = TimestampNs(now.0.max(self.last_timestamp().0 + 1));
+        let first_timestamp = self.next_timestamp(now);
         match command {
-            Command::Ledger(command) => self.ledger.apply(archive, first_timestamp, command, outcome),
-            Command::BeginEpoch => {
-                self.advance_time(first_timestamp, outcome);
-                Ok(())
-            }
+            Command::Ledger(command) => self.ledger.apply(archive, first_timestamp, command, outcome)?,
+            Command::BeginEpoch => self.advance_time(first_timestamp, outcome),
             Command::Access(command) => {
                 self.advance_time(first_timestamp, outcome);
-                outcome.elsewhere = Some(self.access.apply(first_timestamp, command).code());
-                Ok(())
+                let before = self.access.clone();
+                let result = self.access.apply(first_timestamp, command);
+                outcome.elsewhere = Some(result.code());
+                // Older snapshots do not hold the controls, so they must stay empty.
+                if self.rules_version() >= ledger::CONTROLS_SINCE {
+                    self.controls
+                        .record_access(&before, first_timestamp, command, result);
+                }
             }
             Command::Refund(command) => {
                 self.ledger.apply(archive, first_timestamp, command, outcome)?;
                 self.records.record_refunds(outcome);
-                Ok(())
             }
             Command::Documents(command) => {
                 self.records.apply(first_timestamp, command);
                 self.advance_time(self.records.changed_at(), outcome);
                 outcome.timestamp = first_timestamp;
-                Ok(())
+            }
+            Command::Controls(command) => {
+                self.advance_time(first_timestamp, outcome);
+                self.controls.apply(&self.access, first_timestamp, command);
+                return Ok(());
             }
         }
+        let result_at = |index: usize| outcome.transfers[index].result;
+        self.controls
+            .record_command(&self.access, first_timestamp, command.guarded(), result_at);
+        Ok(())
     }
 
     /// Advances the ledger's time without otherwise changing the ledger.
@@ -203,6 +260,16 @@ impl State {
             return Err(ReplayError::Diverged(format!(
                 "the journal holds a refund that the rules refuse with {}",
                 refusal.name()
+            )));
+        }
+        if let Some(refusal) = self.controls_refusal(timestamp, command) {
+            return Err(ReplayError::Diverged(format!(
+                "the journal holds a command that the controls refuse: {refusal}"
+            )));
+        }
+        if let Some(reason) = self.approval_requirement(archive, timestamp, command.guarded())? {
+            return Err(ReplayError::Diverged(format!(
+                "the journal holds a command without the approval that it needs: {reason}"
             )));
         }
         self.apply(archive, timestamp, command, outcome)?;

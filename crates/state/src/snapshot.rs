@@ -6,7 +6,8 @@
 
 use crate::State;
 use access::Access;
-use ledger::{ACCESS_SINCE, Ledger, RECORDS_SINCE, RULES_VERSION_FIRST, RestoreError};
+use controls::Controls;
+use ledger::{ACCESS_SINCE, CONTROLS_SINCE, Ledger, RECORDS_SINCE, RULES_VERSION_FIRST, RestoreError};
 use records::Records;
 use std::io::{self, Write};
 
@@ -18,6 +19,8 @@ const LEDGER_SECTION: u32 = 1;
 const ACCESS_SECTION: u32 = 2;
 /// Id of the records section, present from rules version 5.
 const RECORDS_SECTION: u32 = 3;
+/// Id of the controls section, present from rules version 6.
+const CONTROLS_SECTION: u32 = 4;
 
 /// A point-in-time view of the state. Cheap to clone, and can be sent to another thread.
 #[derive(Clone, Debug)]
@@ -25,6 +28,7 @@ pub struct Snapshot {
     ledger: ledger::Snapshot,
     access: Access,
     records: Records,
+    controls: Controls,
 }
 
 impl State {
@@ -35,6 +39,7 @@ impl State {
             ledger: self.ledger.snapshot(),
             access: self.access.clone(),
             records: self.records.clone(),
+            controls: self.controls.clone(),
         }
     }
 
@@ -79,6 +84,11 @@ impl State {
                 .map_err(|_| RestoreError::Contradiction("the records section is invalid"))?,
             false => Records::default(),
         };
+        let controls = match rules_version >= CONTROLS_SINCE {
+            true => Controls::decode(input.section(CONTROLS_SECTION)?)
+                .map_err(|_| RestoreError::Contradiction("the controls section is invalid"))?,
+            false => Controls::default(),
+        };
         if !input.0.is_empty() {
             return Err(RestoreError::Length);
         }
@@ -93,6 +103,7 @@ impl State {
             ledger,
             access,
             records,
+            controls,
         })
     }
 }
@@ -132,12 +143,19 @@ impl Snapshot {
         if rules_version >= RECORDS_SINCE {
             write_section(out, RECORDS_SECTION, &self.records.encode())?;
         }
+        if rules_version >= CONTROLS_SINCE {
+            write_section(out, CONTROLS_SECTION, &self.controls.encode())?;
+        }
         Ok(())
     }
 }
 
 fn section_count(rules_version: u32) -> u32 {
-    1 + u32::from(rules_version >= ACCESS_SINCE) + u32::from(rules_version >= RECORDS_SINCE)
+    let later_sections = [ACCESS_SINCE, RECORDS_SINCE, CONTROLS_SINCE];
+    1 + later_sections
+        .iter()
+        .filter(|since| rules_version >= **since)
+        .count() as u32
 }
 
 fn write_section(out: &mut impl Write, section_id: u32, bytes: &[u8]) -> io::Result<()> {

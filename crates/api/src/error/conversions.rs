@@ -1,6 +1,7 @@
 //! Decides which error a client sees for each error of the layers below the API.
 
 use super::{ApiError, ErrorLocation};
+use audit::AuditError;
 use auth::AuthError;
 use history::FilterError;
 use node::{ReadError, SubmitError};
@@ -33,7 +34,12 @@ impl From<AuthError> for ApiError {
             AuthError::ResponseLost => Self::ResponseLost,
             AuthError::Internal => Self::Internal,
             AuthError::Submit(error) => error.into(),
-            AuthError::Read(error) => error.into(),
+            AuthError::Read(error) | AuthError::Audit(AuditError::Read(error)) => error.into(),
+            AuthError::Audit(AuditError::Disabled) => Self::AuditDisabled,
+            AuthError::Audit(AuditError::NotReady) => {
+                Self::AuditUnavailable("the transparency log is still being built")
+            }
+            AuthError::Audit(AuditError::Parameter { name, detail }) => Self::invalid_parameter(name, detail),
         }
     }
 }
@@ -54,6 +60,8 @@ impl From<SubmitError> for ApiError {
                 result: refusal.name(),
                 new_id_required: false,
             },
+            SubmitError::ApprovalRequired { reason, proposal } => Self::ApprovalRequired { reason, proposal },
+            SubmitError::ControlsRefused(refusal) => Self::ControlsRefused(refusal),
             SubmitError::LockLost => Self::LockLost,
             SubmitError::AccessRevoked => {
                 Self::Unauthenticated("a key is required, or yours is no longer valid")

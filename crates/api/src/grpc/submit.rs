@@ -10,6 +10,7 @@ use super::{
     transfers_reply,
 };
 use crate::error::ApiError;
+use crate::service::audit_record::PendingRecord;
 use crate::service::call::Call;
 use crate::service::completion::CompletedRequest;
 use crate::service::metrics::Protocol;
@@ -40,6 +41,7 @@ struct InFlight {
     started_at: Instant,
     trace_context: TraceContext,
     submission: Result<PendingWrite, ApiError>,
+    audit_record: Option<PendingRecord>,
     _event_permits: OwnedSemaphorePermit,
 }
 
@@ -127,12 +129,24 @@ async fn read_requests(
         if let Some(caller) = state.gateway.identify_again(&call.caller) {
             call.caller = Arc::new(caller);
         }
+        let mut audit_record = PendingRecord::begin(
+            &state.gateway,
+            call.operation,
+            call.caller.client_ip,
+            trace_context.trace,
+        );
+        if let Some(record) = &mut audit_record {
+            call.caller = record.identify(auth::Caller::clone(&call.caller));
+        } else if call.caller.audit_notes.is_some() {
+            Arc::make_mut(&mut call.caller).audit_notes = None;
+        }
         let submission = submit(&state, &call, request, earlier_requests_done).await;
         slot.send(Ok(InFlight {
             sequence,
             started_at,
             trace_context,
             submission,
+            audit_record,
             _event_permits: permit,
         }));
     }
@@ -179,6 +193,9 @@ async fn await_reply(state: &ApiState, in_flight: InFlight) -> (v1::SubmitReply,
         Ok(pending) => state.gateway.await_result(pending).await.map_err(ApiError::from),
         Err(error) => Err(error),
     };
+    if let Some(record) = in_flight.audit_record {
+        record.finish(result.as_ref().err().map(|error| error.code().into()));
+    }
     let code = result
         .as_ref()
         .map_or_else(ApiError::grpc_code, |_| tonic::Code::Ok);

@@ -59,8 +59,6 @@ pub(crate) struct Operation {
     pub required_node: RequiredNode,
     /// Whether the operation can change the ledger, its users or the cluster.
     pub changes_state: bool,
-    /// Whether the call should be recorded for audit, regardless of its result.
-    pub is_audited: bool,
     /// Whether the response depends on who the caller is.
     pub identifies_caller: bool,
     /// Whether the operation takes time in proportion to a file. Its default timeout is the maximum one.
@@ -90,7 +88,6 @@ impl Operation {
             summary,
             required_node,
             changes_state: false,
-            is_audited: false,
             is_long_running: false,
             identifies_caller: !matches!(action.permission, Permission::Nothing),
             rest: None,
@@ -101,6 +98,12 @@ impl Operation {
     /// Whether one call carries any number of requests.
     pub(crate) fn is_stream(&self) -> bool {
         !self.action.stream_actions.is_empty()
+    }
+
+    /// Whether every call gets an audit record. Otherwise only refusals do.
+    pub(crate) fn is_audited(&self) -> bool {
+        let is_routine = matches!(self.action.permission, Permission::Nothing | Permission::Watch);
+        self.changes_state || !is_routine
     }
 
     /// Whether the operation reads or writes accounts, transfers or ledgers.
@@ -146,13 +149,6 @@ impl Operation {
     pub(super) const fn long_running(self) -> Self {
         Self {
             is_long_running: true,
-            ..self
-        }
-    }
-
-    pub(super) const fn audited(self) -> Self {
-        Self {
-            is_audited: true,
             ..self
         }
     }

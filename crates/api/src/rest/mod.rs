@@ -4,7 +4,10 @@
 
 pub(crate) mod access;
 mod accounts;
+mod approvals;
+mod audit;
 mod body;
+mod cases;
 mod deserializer;
 mod diagnostics;
 pub(crate) mod handlers;

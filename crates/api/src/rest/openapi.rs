@@ -8,6 +8,7 @@
 //! Names of operations, schemas and fields must stay stable because they become identifiers in generated
 //! code.
 
+mod control_parameters;
 mod derived;
 mod examples;
 mod fields;
@@ -124,7 +125,7 @@ fn operation_object(operation: &Operation, rest: &RestBinding) -> Value {
         .collect();
     let mut value = json!({
         "operationId": operation.action.name, "summary": operation.summary, "responses": responses,
-        "x-permission": operation.action.permission.name(), "x-audited": operation.is_audited,
+        "x-permission": operation.action.permission.name(), "x-audited": operation.is_audited(),
     });
     if !parameters.is_empty() {
         value["parameters"] = parameters.into();
@@ -161,7 +162,9 @@ fn paths() -> Value {
     let mut paths = Map::new();
     for operation in &OPERATIONS {
         let Some(rest) = &operation.rest else { continue };
-        let methods = paths.entry(rest.path).or_insert_with(|| json!({}));
+        let methods = paths
+            .entry(rest.path.replace("{*", "{"))
+            .or_insert_with(|| json!({}));
         methods[rest.method.to_lowercase()] = operation_object(operation, rest);
     }
     Value::Object(paths)
@@ -276,6 +279,7 @@ fn parameters() -> Value {
         "SchedulePage": parameter("query", "page", schedule_page_token()),
         "RequestTimeout": parameter("header", "Request-Timeout", timeout),
     }));
+    parameters.extend(control_parameters::all());
     parameters.extend(into_members(file_parameters()));
     parameters.extend(into_members(diagnostics_parameters()));
     for (name, schema) in request_schemas::filter_fields(page_token(Kind::Transfers)) {

@@ -2,8 +2,8 @@
 
 use super::login::{issuers, page, passkeys, sign_on};
 use super::{
-    access, accounts, diagnostics, handlers, login, monitoring, payment_files, schedule, statements,
-    transfers,
+    access, accounts, approvals, audit, cases, diagnostics, handlers, login, monitoring, payment_files,
+    schedule, statements, transfers,
 };
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
@@ -102,6 +102,27 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "listIssuers" => on(method, issuers::list_issuers),
         "setIssuer" => on(method, issuers::set_issuer),
         "endIssuer" => on(method, issuers::remove_issuer),
+        "reviewAccess" => on(method, access::review::review_access),
+        "getDataKeys" => on(method, access::review::data_keys),
+        "getApprovalRules" => on(method, approvals::get_rules),
+        "setApprovalRules" => on(method, approvals::set_rules),
+        "listProposals" => on(method, approvals::list),
+        "proposeChange" => on(method, approvals::propose_change),
+        "getProposal" => on(method, approvals::get),
+        "approveProposal" => on(method, approvals::approve),
+        "rejectProposal" => on(method, approvals::reject),
+        "listCases" => on(method, cases::list),
+        "closeCase" => on(method, cases::close),
+        "getAudit" => on(method, audit::get_status),
+        "setAudit" => on(method, audit::set),
+        "searchAudit" => on(method, audit::search),
+        "getCheckpoint" => on(method, audit::log::checkpoint),
+        "getTile" => on(method, audit::log::tile),
+        "getInclusionProof" => on(method, audit::log::inclusion_proof),
+        "getConsistencyProof" => on(method, audit::log::consistency_proof),
+        "exportBlocks" => on(method, audit::log::export_blocks),
+        "proveTransfer" => on(method, audit::log::prove_transfer),
+        "issueStatement" => on(method, statements::issue_statement),
         "metrics" => on(method, handlers::metrics),
         "openapi" => on(method, handlers::openapi),
         name => panic!("the REST operation {name} has no handler"),

@@ -56,14 +56,68 @@ pub(super) async fn get_statement(
     RawQuery(query): RawQuery,
     call: Call,
 ) -> RestResult {
-    let id = AccountId(params::path_id(&id)?);
+    let statement = build_statement(&state, &call, &id, query).await?;
+    let mut response = with_content_type(Body::from(statement.file), statement.content_type);
+    let disposition = format!("attachment; filename=\"{}\"", statement.file_name);
+    let disposition = HeaderValue::from_str(&disposition).map_err(|_| ApiError::Internal)?;
+    response
+        .headers_mut()
+        .insert(header::CONTENT_DISPOSITION, disposition);
+    Ok(response)
+}
+
+/// A statement and its receipt.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+pub(super) struct IssuedStatement {
+    /// A name for the statement's file.
+    file_name: String,
+    /// The statement. The receipt covers exactly these characters, in UTF-8.
+    statement: String,
+    /// A C2SP tlog-proof file for `shanraq-verify`.
+    receipt: String,
+}
+
+pub(super) async fn issue_statement(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    // A policy that forbids statements forbids these too.
+    state
+        .gateway
+        .admit(&call.caller, crate::operations::action_named("getStatement"))?;
+    let statement = build_statement(&state, &call, &id, query).await?;
+    super::handlers::json_response(&IssuedStatement {
+        receipt: state
+            .gateway
+            .statement_receipt(call.auth_request(), &statement.file)
+            .await?,
+        statement: String::from_utf8(statement.file).map_err(|_| ApiError::Internal)?,
+        file_name: statement.file_name,
+    })
+}
+
+struct Statement {
+    file: Vec<u8>,
+    file_name: String,
+    content_type: &'static str,
+}
+
+async fn build_statement(
+    state: &ApiState,
+    call: &Call,
+    id: &str,
+    query: Option<String>,
+) -> Result<Statement, ApiError> {
+    let id = AccountId(params::path_id(id)?);
     let values = params::parse_query(
         query.as_deref(),
         &["from", "to", "format", "time_zone", "pending"],
     )?;
     let [from, to, format, zone, pending] = present(&values);
     let (format, with_pending) = (choice("format", format, &FORMATS)?, flag("pending", pending)?);
-    let mapping = stored_mapping(&state)?;
+    let mapping = stored_mapping(state)?;
     let zone = zone.or(mapping.as_ref().and_then(Mapping::time_zone_name));
     let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
     let period = StatementPeriod::parse([from, to], zone, now)
@@ -71,18 +125,15 @@ pub(super) async fn get_statement(
     let request = StatementRequest {
         servicer_bic: mapping.as_ref().and_then(Mapping::bank_bic).map(str::to_owned),
         with_pending,
-        ..statement_request(&state, &call, id, &period, now).await?
+        ..statement_request(state, call, id, &period, now).await?
     };
     let (extension, content_type) = match format {
         StatementFormat::Csv => ("csv", "text/csv; charset=utf-8"),
         StatementFormat::Json => ("json", "application/json"),
         _ => ("xml", "application/xml"),
     };
-    let disposition = format!(
-        "attachment; filename=\"{}.{extension}\"",
-        file_stem(&request, &period)
-    );
-    let mut port = GatewayPort::new(&state, &call);
+    let file_name = format!("{}.{extension}", file_stem(&request, &period));
+    let mut port = GatewayPort::new(state, call);
     port.with_pending = with_pending;
     let write = move || {
         let mut file = LimitedBuffer(Vec::new());
@@ -95,12 +146,11 @@ pub(super) async fn get_statement(
         }
     };
     let file = state.statement_workers.run(call.deadline, write).await?;
-    let mut response = with_content_type(Body::from(file), content_type);
-    let disposition = HeaderValue::from_str(&disposition).map_err(|_| ApiError::Internal)?;
-    response
-        .headers_mut()
-        .insert(header::CONTENT_DISPOSITION, disposition);
-    Ok(response)
+    Ok(Statement {
+        file,
+        file_name,
+        content_type,
+    })
 }
 
 /// Reads what a statement says about its account.

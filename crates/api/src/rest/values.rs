@@ -69,6 +69,12 @@ checked_string! {
     is_printable => EXPECTED_PRINTABLE
 }
 
+checked_string! {
+    /// A person's explanation of a decision.
+    Note, |text: &str| (1..=1_000).contains(&text.trim().chars().count()) => "must have 1 to 1000 characters",
+    is_printable => EXPECTED_PRINTABLE
+}
+
 const EXPECTED_PRINTABLE: &str = "must not contain control characters";
 
 /// Also rejects the characters that reorder the text around them, with which one name could pose as another.

@@ -18,14 +18,6 @@ pub(crate) struct RequestContext {
 }
 
 impl RequestContext {
-    pub(crate) fn new(operation: Option<&'static Operation>, caller: Caller, trace: TraceId) -> Self {
-        Self {
-            operation,
-            caller: Arc::new(caller),
-            trace,
-        }
-    }
-
     pub(crate) fn log_context(&self) -> RequestLogContext {
         RequestLogContext {
             operation: self.operation.map_or("none", |operation| operation.action.name),

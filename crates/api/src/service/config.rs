@@ -48,6 +48,8 @@ pub struct ApiConfig {
     pub monitoring: Arc<dyn Monitoring>,
     /// Whether to serve a read-only, point-in-time view that rejects all changes. Default: false.
     pub is_read_only: bool,
+    /// Whether the writer turns the audit trail on if nobody has ever set it. Default: false.
+    pub enables_audit: bool,
     /// The routes of the web console. Default: none.
     pub console: Option<axum::Router>,
 }
@@ -81,6 +83,7 @@ impl Default for ApiConfig {
             collectors: Vec::new(),
             monitoring: Arc::new(Standalone),
             is_read_only: false,
+            enables_audit: false,
             console: None,
         }
     }

@@ -86,6 +86,8 @@ pub(crate) struct GatewayPort {
     pub with_pending: bool,
     /// Whether a request for transfers was applied, or may have been.
     pub may_have_booked: bool,
+    /// If set, collects the transfers of a dry run.
+    pub plan: Option<Vec<NewTransfer>>,
 }
 
 impl GatewayPort {
@@ -99,6 +101,7 @@ impl GatewayPort {
             last_error: None,
             with_pending: false,
             may_have_booked: false,
+            plan: None,
         }
     }
 
@@ -181,6 +184,29 @@ impl GatewayPort {
         port_error
     }
 
+    /// Whether a payment file can need approval.
+    pub(crate) fn has_amount_rules(&self) -> bool {
+        self.state.gateway.has_amount_rules()
+    }
+
+    /// Fails if the collected plan needs approval and does not have it.
+    pub(crate) fn check_plan(&mut self, sha256: String) -> Result<(), ApiError> {
+        let Some(plan) = self.plan.take().filter(|plan| !plan.is_empty()) else {
+            return Ok(());
+        };
+        let metadata = indexed(plan.iter().map(|new| &new.metadata));
+        let events = self
+            .state
+            .gateway
+            .build_events(plan.iter().map(|new| new.transfer).collect(), metadata);
+        let step = self.step(UPLOAD, self.call.deadline);
+        self.wait(async move {
+            step.gateway
+                .check_payment_file(step.request(), sha256, events)
+                .await
+        })
+    }
+
     /// Applies the policies of an operation to transfers, without booking them.
     fn require_may_book(&mut self, operation: &str, transfers: &[Transfer]) -> Result<(), PortError> {
         self.call(operation, &transfers.to_vec(), |step, transfers| async move {
@@ -258,6 +284,12 @@ impl LedgerPort for GatewayPort {
         self.may_have_booked |=
             replies.is_ok() || self.last_error.as_ref().is_some_and(ApiError::is_outcome_unknown);
         replies
+    }
+
+    fn record_planned(&mut self, transfers: &[NewTransfer]) {
+        self.plan
+            .iter_mut()
+            .for_each(|plan| plan.extend_from_slice(transfers));
     }
 
     fn authorize_transfers(&mut self, transfers: Vec<Transfer>) -> Result<(), PortError> {

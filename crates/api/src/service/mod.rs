@@ -1,6 +1,8 @@
 //! What REST and gRPC share: configuration, per-request context, metrics, tracing and access to the cluster.
 
 pub(crate) mod activity;
+pub(crate) mod audit_record;
+pub(crate) mod audit_tasks;
 pub(crate) mod bounds;
 pub(crate) mod call;
 pub(crate) mod cluster;

@@ -16,7 +16,21 @@ pub struct SettingsStatus {
 
 /// The current status. It stays empty on a node that has no live settings.
 #[derive(Debug, Default)]
-pub struct SharedSettingsStatus(Mutex<Option<SettingsStatus>>);
+pub struct SharedSettingsStatus {
+    status: Mutex<Option<SettingsStatus>>,
+    approval: Mutex<SettingsApproval>,
+}
+
+/// What two-person approval needs to know of the live settings. Each value is the JSON text of all settings.
+#[derive(Debug, Default)]
+pub struct SettingsApproval {
+    /// The value that the node uses.
+    pub applied: Option<String>,
+    /// The values from etcd that the node has applied, and that the writer has yet to report.
+    pub unreported: Vec<String>,
+    /// The value in etcd that the node does not apply, because it is not approved.
+    pub waiting: Option<String>,
+}
 
 impl SharedSettingsStatus {
     /// Replaces the status.
@@ -24,10 +38,18 @@ impl SharedSettingsStatus {
     /// # Panics
     /// Panics if the lock is poisoned. That cannot happen, because a panic stops the process.
     pub fn set(&self, status: SettingsStatus) {
-        *self.0.lock().expect("the lock is never poisoned") = Some(status);
+        *self.status.lock().expect("the lock is never poisoned") = Some(status);
+    }
+
+    /// Locks the state of approval.
+    ///
+    /// # Panics
+    /// As [`Self::set`].
+    pub fn approval(&self) -> std::sync::MutexGuard<'_, SettingsApproval> {
+        self.approval.lock().expect("the lock is never poisoned")
     }
 
     pub(crate) fn get(&self) -> Option<SettingsStatus> {
-        self.0.lock().expect("the lock is never poisoned").clone()
+        self.status.lock().expect("the lock is never poisoned").clone()
     }
 }

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 /// A decision, and the facts that it relies on.
 #[derive(Default)]
-pub(super) struct Decision {
+pub(crate) struct Decision {
     pub is_allowed: bool,
     /// The accounts and holds that did not exist. If one is created meanwhile, the request needs a new
     /// decision.
@@ -104,7 +104,7 @@ impl Gateway {
         Ok(holds)
     }
 
-    pub(super) async fn authorize_transfer_effects(
+    pub(crate) async fn authorize_transfer_effects(
         &self,
         deadline: Instant,
         permissions: &Permissions,

@@ -4,6 +4,7 @@
 use super::documents::decrypt;
 use super::{Filtered, Page};
 use crate::{AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{AccountView, Node, ReadError};
 use records::{Collection, Document};
@@ -64,6 +65,7 @@ impl Gateway {
             self.authorizer
                 .permissions(&self.node.access(), request.caller, request.action, None)?;
         let ids: Vec<AccountId> = labels.iter().map(|(id, _)| *id).collect();
+        request.note(SubjectKind::Account, ids.iter().map(|id| id.0));
         let facts = self.account_facts(request.deadline, &ids).await?;
         let filter = self.write_result_filter(request.caller);
         for (index, (id, facts)) in ids.into_iter().zip(facts).enumerate() {

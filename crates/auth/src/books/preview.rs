@@ -6,6 +6,7 @@
 use super::Filtered;
 use super::accounts::account_ids;
 use crate::{Action, AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
 use foldhash::{HashMap, HashSet};
 use ledger::{
     Account, AccountId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, Events, SCHEDULED_SINCE, Transfer,
@@ -31,6 +32,10 @@ impl Gateway {
         chain: Events<Transfer>,
     ) -> Result<Filtered<Preview>, AuthError> {
         let (deadline, transfers) = (request.deadline, chain.events.clone());
+        let accounts = transfers
+            .iter()
+            .flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0]);
+        request.note(SubjectKind::Account, accounts);
         let permissions =
             self.authorizer
                 .permissions(&self.node.access(), request.caller, booked_by, None)?;

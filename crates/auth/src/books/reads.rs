@@ -5,6 +5,7 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, VisibleTransfer};
 use crate::action::GET_ACCOUNT_TRANSFERS;
 use crate::{AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use ledger::{
     AccountId, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber, TimestampNs, TransferFlags,
@@ -73,6 +74,7 @@ impl Gateway {
         ids: Vec<AccountId>,
     ) -> Result<Filtered<Page<AccountView>>, AuthError> {
         let (filter, requested_count) = (self.read_filter(request, None)?, ids.len());
+        request.note(SubjectKind::Account, ids.iter().map(|id| id.0));
         let mut found = self.await_read(request.deadline, self.node.accounts(ids)).await?;
         found.retain(|view| filter.shows_account(&view.account));
         self.abuse
@@ -87,6 +89,7 @@ impl Gateway {
         ids: Vec<TransferId>,
     ) -> Result<Filtered<Page<VisibleTransfer>>, AuthError> {
         let (filter, requested_count) = (self.read_filter(request, None)?, ids.len());
+        request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let found = self.visible_transfers(request, &filter, ids).await?;
         self.abuse
             .record_lookup(request.caller, requested_count, found.len());
@@ -162,7 +165,12 @@ impl Gateway {
             page.items.retain(|view| filter.shows_account(&view.account));
             pager.add(page.items, page.next_cursor);
         }
-        Ok(pager.finish(|view| view.account.timestamp))
+        let page = pager.finish(|view| view.account.timestamp);
+        request.note(
+            SubjectKind::Account,
+            page.items.iter().map(|view| view.account.id.0),
+        );
+        Ok(page)
     }
 
     /// The transfers and expiries that match a query. `account_filter` narrows them to one account, which the caller must
@@ -189,7 +197,12 @@ impl Gateway {
             let visible = self.filter_rows(request.deadline, &filter, page.items).await?;
             pager.add(visible.into_iter().flatten(), page.next_cursor);
         }
-        Ok(pager.finish(|visible| visible.transfer.timestamp))
+        let page = pager.finish(|visible| visible.transfer.timestamp);
+        request.note(
+            SubjectKind::Transfer,
+            page.items.iter().map(|visible| visible.transfer.id.0),
+        );
+        Ok(page)
     }
 
     /// An account's totals at a point in time.
@@ -253,6 +266,7 @@ impl Gateway {
         filter: &ReadFilter,
         id: AccountId,
     ) -> Result<(), AuthError> {
+        request.note(SubjectKind::Account, [id.0]);
         let is_shown = self.shows_account(request.deadline, filter, id).await?;
         self.abuse.record_lookup(request.caller, 1, is_shown.into());
         is_shown
@@ -279,6 +293,7 @@ impl Gateway {
         ledger: LedgerId,
     ) -> Result<Filtered<VisibleTrialBalance>, AuthError> {
         let filter = self.read_filter(request, None)?;
+        request.note(SubjectKind::Ledger, [ledger.0.into()]);
         if !filter.shows_ledger(ledger) {
             return Err(AuthError::NotAllowed(request.action.name));
         }

@@ -5,6 +5,7 @@ use super::accounts::transfer_event;
 use super::read_filter::InspectedTransfer;
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
 use ledger::{
     AccountId, CancelTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId,
 };
@@ -39,6 +40,7 @@ impl Gateway {
         ids: &[TransferId],
     ) -> Result<Filtered<Vec<TransferState>>, AuthError> {
         let filter = self.read_filter(request, None)?;
+        request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let states: Vec<TransferState> = if filter.shows_all_records() {
             let records = self.transfer_records(request.deadline, ids).await?;
             records.iter().map(TransferRecord::state).collect()
@@ -89,6 +91,7 @@ impl Gateway {
         query: ScheduledQuery,
     ) -> Result<Filtered<SchedulePage>, AuthError> {
         let (filter, deadline) = (self.read_filter(request, None)?, request.deadline);
+        request.note(SubjectKind::Account, Some(query.account.0).filter(|id| *id != 0));
         let is_restricted = !filter.shows_all_records();
         let mut scan = ScheduledQuery {
             limit: if is_restricted {
@@ -148,6 +151,7 @@ impl Gateway {
         request: Request<'_>,
         mut ids: Vec<TransferId>,
     ) -> Result<Filtered<Vec<CancelTransferResult>>, AuthError> {
+        request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let Request {
             action,
             caller,

@@ -5,6 +5,7 @@
 
 use super::{AccountLabel, Filtered, LabeledAccount, Page};
 use crate::{AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
 use foldhash::HashSet;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use memchr::memmem::Finder;
@@ -198,6 +199,7 @@ impl Gateway {
         }
         let has_more = found.len() > query.limit;
         found.truncate(query.limit);
+        request.note(SubjectKind::Account, found.iter().map(|id| id.0));
         let items = match found.is_empty() {
             true => Vec::new(),
             false => {

@@ -90,7 +90,7 @@ impl Write {
         }
     }
 
-    fn transfers(&self) -> &[Transfer] {
+    pub(crate) fn transfers(&self) -> &[Transfer] {
         match self {
             Self::Transfers(events) => &events.events,
             _ => &[],
@@ -159,6 +159,7 @@ impl Gateway {
             [] => (request.action, None),
             _ => (write.action(), Some(request.action)),
         };
+        request.note_write(&write);
         loop {
             let permissions =
                 self.authorizer

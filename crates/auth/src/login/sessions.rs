@@ -6,7 +6,7 @@ use crate::{AuthError, Gateway, Permission, Request};
 use access::{Access, Change, ChangeResult, Key, Session};
 use identity::local::network_of;
 use ledger::TimestampNs;
-use node::{SubmitError, SystemClock};
+use node::{Preconditions, SubmitError, SystemClock};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,7 @@ pub(crate) fn own_access_only() -> BTreeSet<String> {
 impl Gateway {
     pub async fn log_in(&self, request: Request<'_>, login: PasswordLogin) -> Result<NewSession, AuthError> {
         let network = request.caller.client_ip;
+        request.note_user(&self.node.access(), &login.name);
         let attempt = Arc::new(LoginAttempt {
             login,
             client_ip: network,
@@ -145,8 +146,14 @@ impl Gateway {
             name: person.name.clone(),
             key,
         });
-        match self.apply_changes(request, person.number, changes, None).await? {
-            ChangeResult::Done => Ok(Some(session)),
+        match self
+            .apply_changes(request, person.number, changes, Preconditions::default())
+            .await?
+        {
+            ChangeResult::Done => {
+                request.note_login(person.number, &session.id);
+                Ok(Some(session))
+            }
             ChangeResult::Stale => Ok(None),
             rejection => Err(AuthError::access_change_rejected(rejection)),
         }

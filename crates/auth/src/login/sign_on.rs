@@ -17,7 +17,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use identity::issuer::Identity;
 use ledger::ActorId;
-use node::{SubmitError, SystemClock};
+use node::{Preconditions, SubmitError, SystemClock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -243,10 +243,12 @@ impl Gateway {
                 }
             };
             // After a change, the next iteration checks the result.
-            match self
-                .apply_changes(request, author, changes, Some(access.revision()))
-                .await
-            {
+            let preconditions = Preconditions {
+                access_revision: Some(access.revision()),
+                exception: Some(controls::Exception::SignOn),
+                ..Preconditions::default()
+            };
+            match self.apply_changes(request, author, changes, preconditions).await {
                 Ok(ChangeResult::Done) | Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
                 Ok(rejection) => {
                     return Err(AuthError::access_change_rejected(format!(

@@ -7,7 +7,7 @@ use crate::authorizer::{CurrentUser, SECOND_NS};
 use crate::{AuthError, Gateway, Request, login};
 use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, Key, first_administrator_changes};
 use ledger::TimestampNs;
-use node::SystemClock;
+use node::{Preconditions, SystemClock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -37,6 +37,8 @@ pub struct Recovery {
     pub time: TimestampNs,
     pub proof: String,
     pub revokes_others: bool,
+    /// Whether two-person approval is also turned off.
+    pub disables_approval: bool,
 }
 
 /// Whether an administrator presents the key that the last recovery issued, within its first hour.
@@ -65,6 +67,12 @@ pub fn bootstrap_message(name: &str, time_s: u64) -> String {
 pub fn recovery_message(name: &str, time: TimestampNs, revokes_others: bool) -> String {
     let others = if revokes_others { "ends" } else { "keeps" };
     format!("{time} {others} {name}")
+}
+
+/// The message to sign if the recovery also turns approval off. A user name cannot contain a space.
+#[must_use]
+pub fn without_approval(recovery_message: &str) -> String {
+    format!("{recovery_message} without approval")
 }
 
 impl Gateway {
@@ -104,7 +112,7 @@ impl Gateway {
         );
         let time = TimestampNs(params.time_s.saturating_mul(SECOND_NS));
         let (key, secret) = self.generate_key();
-        self.plan_and_apply(request, |access| {
+        self.plan_and_apply(request, Preconditions::default(), |access| {
             if access.requires_authentication() {
                 return Err(AuthError::access_change_rejected(
                     "an administrator already exists",
@@ -123,11 +131,7 @@ impl Gateway {
             ))
         })
         .await?;
-        Ok(IssuedKey {
-            id: key.id,
-            secret,
-            expires_at_ns: None,
-        })
+        Ok(IssuedKey::new(key, secret))
     }
 
     /// Gives an administrator a new key. An unused name becomes a new administrator.
@@ -137,13 +141,25 @@ impl Gateway {
         params: Recovery,
     ) -> Result<IssuedKey, AuthError> {
         let message = recovery_message(&params.name, params.time, params.revokes_others);
+        let message = if params.disables_approval {
+            without_approval(&message)
+        } else {
+            message
+        };
         let proofs = storage::recovery_proofs(self.node.keys(), &message);
         let (key, secret) = self.generate_key();
         let key = Key {
             note: "made with the key file".to_owned(),
             ..key
         };
-        self.plan_and_apply(request, |access| {
+        let preconditions = Preconditions {
+            exception: Some(controls::Exception::Recovery {
+                name: params.name.clone(),
+                disables_approval: params.disables_approval,
+            }),
+            ..Preconditions::default()
+        };
+        self.plan_and_apply(request, preconditions, |access| {
             if !access.requires_authentication() {
                 return Err(AuthError::access_change_rejected(
                     "there is no administrator yet; create the first one with `shanraq access init`",
@@ -161,11 +177,7 @@ impl Gateway {
         .await?;
         let from = request.caller.client_ip;
         tracing::warn!(code = "API-0023", %from, key = key.id, "a new administrator key was issued using the ledger's key file");
-        Ok(IssuedKey {
-            id: key.id,
-            secret,
-            expires_at_ns: None,
-        })
+        Ok(IssuedKey::new(key, secret))
     }
 }
 

@@ -1,11 +1,13 @@
 //! Replaces the policies, and warns about effects that their author may not intend.
 
 use super::privileges;
-use crate::authorizer::{current_user, policy_environment};
-use crate::{AuthError, Gateway, Request, evaluator};
-use access::{Access, Change};
+use crate::authorizer::{SECOND_NS, current_user, policy_environment};
+use crate::{AuthError, Caller, Gateway, Permission, Request, evaluator};
+use access::{Access, Actor, Change};
 use node::SystemClock;
-use policy::{Event, Policies};
+use policy::{Environment, Event, Policies, Verdict};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 impl Gateway {
     /// Validates policies and replaces the current ones. With `expected_current`, the current ones must match it.
@@ -53,6 +55,32 @@ impl Gateway {
             );
         }
         Ok(warnings)
+    }
+
+    /// The permissions of which the user has at least a part, if they logged in now from the caller's address.
+    #[must_use]
+    pub fn permissions_of(
+        &self,
+        access: &Access,
+        user: &Arc<Actor>,
+        caller: &Caller,
+    ) -> BTreeSet<&'static str> {
+        let Some(policies) = self.authorizer.policies(access).filter(|_| !user.is_disabled) else {
+            return BTreeSet::new();
+        };
+        let environment = Environment {
+            network: caller.client_ip,
+            time_s: SystemClock::wall_clock_now().0 / SECOND_NS,
+            second_factor_age_s: Some(0),
+        };
+        let governed = self
+            .authorizer
+            .actions
+            .iter()
+            .filter(|it| !matches!(it.permission, Permission::Nothing | Permission::OwnAccess));
+        let granted = governed
+            .filter(|action| evaluator(&policies, user, action, environment).verdict() != Verdict::Never);
+        granted.map(|action| action.permission.name()).collect()
     }
 
     /// Compiles the `policies` field of a request, on a thread that may block.

@@ -3,8 +3,8 @@
 //! The decoder must not panic on any input, or allocate more than the input's size justifies.
 
 use super::{
-    BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_SCHEDULED, EVENTS_PER_GROUP, account, kind,
-    transfer,
+    BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_RECORDS, BODY_VERSION_SCHEDULED, EVENTS_PER_GROUP,
+    account, kind, transfer,
 };
 use crate::Entry;
 use crate::merkle::LeafBoundaries;
@@ -67,6 +67,9 @@ pub enum DecodeErrorKind {
     /// An access command is malformed or not canonical.
     #[error("an access command is not in canonical form")]
     InvalidAccessCommand,
+    /// A command of the controls is malformed or not canonical.
+    #[error("a command of the controls is not in canonical form")]
+    InvalidControlsCommand,
     /// This version does not support the kind of document.
     #[error("document collection {0} is not supported by this version")]
     UnknownCollection(u8),
@@ -117,6 +120,45 @@ pub(crate) fn decode(
     })
 }
 
+/// Decodes the transfer at `index` of the entry that `entry` begins with. `later_group` holds that transfer's group
+/// if it is not the entry's first.
+pub(crate) fn decode_transfer_at(
+    header: &crate::Header,
+    entry: &[u8],
+    later_group: &[u8],
+    index: usize,
+) -> Result<crate::BookedTransfer, DecodeErrorKind> {
+    let mut reader = Reader {
+        body_version: header.body_version,
+        bytes: entry,
+        position: 0,
+        leaves: LeafBoundaries::default(),
+        event_count: 0,
+    };
+    let (kind, actor, timestamp) = reader.read_entry_head(header.timestamp)?;
+    if ![kind::CREATE_TRANSFERS, kind::APPLY_SCHEDULED, kind::REFUND].contains(&kind) {
+        return Err(DecodeErrorKind::UnknownKind(kind));
+    }
+    let count = reader.varint(EVENTS_PER_REQUEST_MAX as u64)? as usize;
+    if index >= count {
+        return Err(DecodeErrorKind::InvalidCount);
+    }
+    if index >= EVENTS_PER_GROUP {
+        (reader.bytes, reader.position) = (later_group, 0);
+    }
+    let offset = index % EVENTS_PER_GROUP;
+    let group_len = (count - (index - offset)).min(EVENTS_PER_GROUP);
+    let transfers: Result<Vec<_>, _> = (0..group_len).map(|_| reader.read_transfer()).collect();
+    let (transfers, mut results) = (transfers?, Vec::new());
+    reader.read_results(group_len, &CreateTransferResult::from_code, &mut results)?;
+    Ok(crate::BookedTransfer {
+        actor: ActorId(actor),
+        timestamp: TimestampNs(timestamp.0.saturating_add(index as u64)),
+        transfer: transfers[offset].0,
+        result: results[offset],
+    })
+}
+
 struct Reader<'a> {
     body_version: u16,
     bytes: &'a [u8],
@@ -155,8 +197,11 @@ impl Reader<'_> {
         Ok(entries)
     }
 
-    fn read_entry(&mut self, block_timestamp: TimestampNs) -> Result<Entry, DecodeErrorKind> {
-        let start = self.position;
+    /// Reads an entry's kind, actor and timestamp.
+    fn read_entry_head(
+        &mut self,
+        block_timestamp: TimestampNs,
+    ) -> Result<(u8, u128, TimestampNs), DecodeErrorKind> {
         let [kind_byte] = self.read_array()?;
         let kind = kind_byte & !kind::HAS_ACTOR;
         let actor = if kind_byte & kind::HAS_ACTOR == 0 {
@@ -171,6 +216,12 @@ impl Reader<'_> {
                 .checked_add(delta)
                 .ok_or(DecodeErrorKind::TimestampOutOfOrder)?,
         );
+        Ok((kind, actor, timestamp))
+    }
+
+    fn read_entry(&mut self, block_timestamp: TimestampNs) -> Result<Entry, DecodeErrorKind> {
+        let start = self.position;
+        let (kind, actor, timestamp) = self.read_entry_head(block_timestamp)?;
         let (body, results) = match kind {
             kind::BEGIN_EPOCH if actor == 0 => {
                 self.leaves.add_group(start, 0);
@@ -194,6 +245,17 @@ impl Reader<'_> {
                     timestamp,
                     results: Results::Documents(documents.len()),
                     command: Command::Documents(records::Command { actor, documents }),
+                });
+            }
+            kind::CONTROLS if self.body_version > BODY_VERSION_RECORDS => {
+                let (json, attachment) = (self.length_prefixed()?.to_vec(), self.length_prefixed()?);
+                let command =
+                    controls::Command::decode(&json, attachment).filter(|it| u128::from(it.actor) == actor);
+                self.leaves.add_group(start, EVENTS_PER_GROUP);
+                return Ok(Entry {
+                    timestamp,
+                    command: Command::Controls(command.ok_or(DecodeErrorKind::InvalidControlsCommand)?),
+                    results: Results::None,
                 });
             }
             kind::REFUND if self.body_version <= BODY_VERSION_ACCESS => {

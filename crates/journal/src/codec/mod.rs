@@ -6,8 +6,8 @@
 mod decode;
 mod encode;
 
-pub(crate) use decode::decode;
 pub use decode::{DecodeError, DecodeErrorKind};
+pub(crate) use decode::{decode, decode_transfer_at};
 pub(crate) use encode::{ByteSink, EventBuffer, put_account, put_result_codes, put_transfer};
 
 /// The first encoding version, which supports entry kinds up to `DESCRIBE_LEDGER`.
@@ -16,8 +16,11 @@ pub const BODY_VERSION_FIRST: u16 = 1;
 pub const BODY_VERSION_SCHEDULED: u16 = 2;
 /// The encoding version that supports entry kinds up to `ACCESS`.
 pub const BODY_VERSION_ACCESS: u16 = 3;
+/// The encoding version that supports entry kinds up to `PUT_DOCUMENTS`.
+pub const BODY_VERSION_RECORDS: u16 = 4;
+
 /// The latest encoding version, which supports all entry kinds. A block's version is covered by its hash.
-pub const BODY_VERSION: u16 = 4;
+pub const BODY_VERSION: u16 = 5;
 /// The maximum size of a body. A request of 8,190 events with 4 KiB of metadata each takes about 35 MB.
 pub const BODY_BYTES_MAX: usize = 256 << 20;
 
@@ -37,6 +40,7 @@ pub(crate) mod kind {
     pub(crate) const ACCESS: u8 = 8;
     pub(crate) const REFUND: u8 = 9;
     pub(crate) const PUT_DOCUMENTS: u8 = 10;
+    pub(crate) const CONTROLS: u8 = 11;
     pub(crate) const HAS_ACTOR: u8 = 0x80;
 }
 

@@ -43,6 +43,22 @@ impl Node {
         }
     }
 
+    /// The final block at `height`; `None` if it is not readable yet. Blocking.
+    ///
+    /// # Errors
+    /// [`ReadError::HistoryUnreadable`].
+    pub fn final_block(&self, height: Height) -> Result<Option<Arc<Block>>, ReadError> {
+        self.block_sources().find(height)
+    }
+
+    /// Takes the summaries of the blocks that became final since the last call. There are gaps where the audit
+    /// trail was off or the caller fell far behind.
+    #[must_use]
+    pub fn take_block_summaries(&self) -> std::collections::VecDeque<crate::BlockSummary> {
+        let summaries = &self.inner.shared.block_summaries;
+        std::mem::take(&mut summaries.lock().expect("the queue's mutex is not poisoned"))
+    }
+
     pub(super) fn block_sources(&self) -> BlockSources {
         let shared = &self.inner.shared;
         BlockSources {

@@ -5,6 +5,7 @@
 
 pub(crate) mod explain;
 pub(crate) mod requests;
+pub(crate) mod review;
 
 use super::deserializer::from_body;
 use super::handlers::{BufferedRequest, RestResult, json_response};
@@ -64,6 +65,12 @@ pub(in crate::rest) struct GivenInvitation {
     key: String,
     /// When the key expires, in nanoseconds since 1970.
     ends: Uint64,
+    /// The proposal that a second person must approve before the key works.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proposal: Option<Uint64>,
+    /// Present if `key` lacks its last 32 characters. The approver receives them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial: Option<bool>,
 }
 
 pub(crate) async fn invite_actor(
@@ -78,6 +85,8 @@ pub(crate) async fn invite_actor(
         id: issued.id,
         key: issued.secret,
         ends: Uint64(issued.expires_at_ns.expect("an invitation always expires")),
+        proposal: issued.proposal.map(Uint64),
+        partial: issued.is_partial.then_some(true),
     })
 }
 
@@ -91,6 +100,12 @@ pub(in crate::rest) struct GivenKey {
     /// When the key expires, in nanoseconds since 1970. Absent if it never expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     ends: Option<Uint64>,
+    /// The proposal that a second person must approve before the key works.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proposal: Option<Uint64>,
+    /// Present if `key` lacks its last 32 characters. The approver receives them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial: Option<bool>,
 }
 
 fn issued_key_response(issued: IssuedKey) -> RestResult {
@@ -98,6 +113,8 @@ fn issued_key_response(issued: IssuedKey) -> RestResult {
         id: issued.id,
         key: issued.secret,
         ends: issued.expires_at_ns.map(Uint64),
+        proposal: issued.proposal.map(Uint64),
+        partial: issued.is_partial.then_some(true),
     })
 }
 

@@ -49,6 +49,8 @@ pub(in crate::rest) struct RecoverAccess {
     proof: ShortText,
     /// Whether to revoke all other keys and sessions of this administrator.
     ends_others: Option<bool>,
+    /// Whether to turn two-person approval off, because no approver can log in any more.
+    disables_approval: Option<bool>,
 }
 
 impl From<RecoverAccess> for Recovery {
@@ -58,6 +60,7 @@ impl From<RecoverAccess> for Recovery {
             time: TimestampNs(body.time.0),
             proof: body.proof.0,
             revokes_others: body.ends_others.unwrap_or(false),
+            disables_approval: body.disables_approval.unwrap_or(false),
         }
     }
 }

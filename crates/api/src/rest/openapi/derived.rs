@@ -9,6 +9,7 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
+use crate::rest::{approvals, audit, cases, statements};
 use crate::service::{activity, diagnostics, monitoring};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -39,6 +40,8 @@ pub(super) fn all() -> Map<String, Value> {
         login_requests::CreateOwnPasskey, login_requests::RedeemTicket, issuers::SetIssuer,
         accounts::DescribeAccount, accounts::DescribeAccounts, accounts::SearchAccounts,
         payment_files::SetPaymentMapping, transfers::CreateRefund, transfers::CreateReversal,
+        approvals::SetApprovalRules, approvals::ProposeChange, approvals::ApproveProposal, approvals::RejectProposal,
+        cases::CloseCase, audit::SetAudit,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -50,6 +53,9 @@ pub(super) fn all() -> Map<String, Value> {
         payment_files::views::ReceiptList, payment_files::views::ReceiptPage,
         accounts::AccountsDescribed, accounts::BalanceSeries, transfers::Booking, transfers::Preview,
         transfers::HoldStatus, transfers::RefundStatus,
+        approvals::ApprovalRulesInForce, approvals::views::ProposalList, cases::CaseList, audit::AuditStatus,
+        audit::AuditPage, audit::log::LogProof, statements::IssuedStatement, access::review::AccessReview,
+        access::review::DataKeys,
     ));
     all
 }
@@ -121,6 +127,7 @@ macro_rules! field_schemas {
 
 field_schemas! {
     [] ShortText => fields::text("");
+    [] values::Note => fields::text("");
     [] AccountName => fields::text("");
     [] Id => fields::id("");
     [] MinorUnits => fields::uint128("");

@@ -123,6 +123,10 @@ fn problem_schema() -> Value {
             ),
         ],
         vec![
+            (
+                "proposal",
+                text("The number of the pending proposal that holds the request."),
+            ),
             ("pointer", text("A JSON pointer to the invalid field (RFC 6901).")),
             ("parameter", text("The invalid parameter.")),
             ("header", text("The invalid header.")),

@@ -39,9 +39,12 @@ impl Upload {
     /// Imports the file, and stores its receipt before and after.
     pub(super) fn pay(mut self, with_status_report: bool) -> Result<PaymentFileOutcome, ApiError> {
         let (mut file, payment_count) = self.open()?;
-        if !self.options.confirmations.is_empty() {
+        let sha256 = data_encoding::HEXLOWER.encode(digest(&SHA256, &self.file).as_ref());
+        self.port.plan = self.port.has_amount_rules().then(Vec::new);
+        if !self.options.confirmations.is_empty() || self.port.plan.is_some() {
             self.dry_run(file.as_mut())?;
         }
+        self.port.check_plan(sha256.clone())?;
         let (id, started_at) = (u128::from(rand::random::<u64>()), SystemClock::wall_clock_now().0);
         let time_left = self.call.deadline.saturating_duration_since(Instant::now());
         let mut receipt = Receipt {
@@ -50,7 +53,7 @@ impl Upload {
             started_at,
             deadline_at: started_at + time_left.as_nanos() as u64,
             is_csv: file.is_csv(),
-            sha256: data_encoding::HEXLOWER.encode(digest(&SHA256, &self.file).as_ref()),
+            sha256,
             payment_count,
             counts: BTreeMap::new(),
         };

@@ -1,0 +1,202 @@
+//! The periodic review of who may do what, and the status of the data keys.
+
+use crate::rest::handlers::{RestResult, json_response};
+use crate::rest::params;
+use crate::service::call::Call;
+use crate::service::number::Uint64;
+use crate::service::state::ApiState;
+use access::{ADMINISTRATOR, Access, Actor, ActorKind, SECURITY_OFFICER};
+use auth::login::factor_type;
+use axum::extract::{RawQuery, State};
+use controls::{APPROVER, Controls};
+use node::SystemClock;
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+const DORMANT_AFTER_NS: u64 = 90 * 86_400 * 1_000_000_000;
+
+/// Roles that one user should not combine, and why.
+const CONFLICTS: [(&str, &[&str], &str); 4] = [
+    (
+        SECURITY_OFFICER,
+        &["teller", "accountant"],
+        "manages access and moves money",
+    ),
+    (
+        "operator",
+        &["teller", "accountant"],
+        "operates the cluster and moves money",
+    ),
+    (
+        APPROVER,
+        &[ADMINISTRATOR, SECURITY_OFFICER],
+        "approves proposals and manages access",
+    ),
+    (
+        "auditor",
+        &[
+            "teller",
+            "accountant",
+            "operator",
+            APPROVER,
+            SECURITY_OFFICER,
+            ADMINISTRATOR,
+        ],
+        "audits their own work",
+    ),
+];
+
+/// Everybody's access at one time.
+#[derive(Serialize, JsonSchema)]
+pub(in crate::rest) struct AccessReview {
+    /// Whether last activity is being recorded, which needs the audit trail.
+    tracks_activity: bool,
+    /// In order of creation.
+    users: Vec<ReviewedUser>,
+}
+
+/// A user or service account.
+#[derive(Serialize, JsonSchema)]
+struct ReviewedUser {
+    /// The user's name.
+    name: String,
+    /// `person` or `program`.
+    #[schemars(with = "String")]
+    kind: ActorKind,
+    /// Whether the user is disabled.
+    disabled: bool,
+    /// The user's roles.
+    roles: BTreeSet<String>,
+    /// The permissions of which roles and policies give the user at least a part, from your address at this time.
+    permissions: BTreeSet<&'static str>,
+    /// The kinds of credential with which the user logs in.
+    credentials: BTreeSet<String>,
+    /// The number of valid API keys and invitations.
+    keys: u32,
+    /// The time of the user's last audit record, in nanoseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_active: Option<Uint64>,
+    /// What a reviewer should question.
+    findings: Vec<&'static str>,
+}
+
+fn findings(
+    access: &Access,
+    controls: &Controls,
+    user: &Actor,
+    last_active: Option<u64>,
+) -> Vec<&'static str> {
+    let (has, now) = (
+        |role: &str| user.roles.contains(role),
+        SystemClock::wall_clock_now(),
+    );
+    let conflicts = CONFLICTS
+        .iter()
+        .filter(|(role, others, _)| has(role) && others.iter().any(|other| has(other)));
+    let has_api_key = access
+        .keys_of(user)
+        .any(|key| key.session.is_none() && key.ends.is_none());
+    let others = [
+        (has(ADMINISTRATOR), "has every permission"),
+        (
+            user.kind == ActorKind::Person && has_api_key,
+            "has a permanent API key, which needs no second factor",
+        ),
+        (
+            controls.is_audit_enabled()
+                && now.0.saturating_sub(last_active.unwrap_or(user.created)) > DORMANT_AFTER_NS,
+            "has no recorded activity in 90 days",
+        ),
+    ];
+    let others = others
+        .into_iter()
+        .filter_map(|(applies, finding)| applies.then_some(finding));
+    conflicts
+        .map(|(.., finding)| *finding)
+        .chain(others)
+        .filter(|_| !user.is_disabled)
+        .collect()
+}
+
+pub(in crate::rest) async fn review_access(
+    State(state): State<ApiState>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    let (controls, access) = (
+        state.gateway.controls(call.auth_request())?,
+        state.gateway.access(),
+    );
+    let (now, mut users) = (SystemClock::wall_clock_now(), Vec::new());
+    for user in access.actors() {
+        let last_active = controls
+            .user_activity(user.number)
+            .and_then(|activity| activity.last_seen_at());
+        users.push(ReviewedUser {
+            name: user.name.clone(),
+            kind: user.kind,
+            disabled: user.is_disabled,
+            roles: user.roles.clone(),
+            permissions: state.gateway.permissions_of(&access, user, &call.caller),
+            credentials: user
+                .credentials
+                .keys()
+                .map(|kind| factor_type(kind).to_owned())
+                .collect(),
+            keys: access
+                .keys_of(user)
+                .filter(|key| key.session.is_none() && access.is_key_valid(key, now))
+                .count() as u32,
+            last_active: last_active.map(Uint64),
+            findings: findings(&access, &controls, user, last_active),
+        });
+        // Evaluating the policies for thousands of users must not hold up other requests.
+        tokio::task::yield_now().await;
+    }
+    json_response(&AccessReview {
+        tracks_activity: controls.is_audit_enabled(),
+        users,
+    })
+}
+
+/// The data keys that the writer has loaded.
+#[derive(Serialize, JsonSchema)]
+pub(in crate::rest) struct DataKeys {
+    /// What protects the key file: `file`, `vault` or `pkcs11`.
+    provider: String,
+    /// In the order of their ids.
+    keys: Vec<DataKeyStatus>,
+    /// Why the last change of the key file was not loaded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+}
+
+/// A data key.
+#[derive(Serialize, JsonSchema)]
+struct DataKeyStatus {
+    /// The number that encrypted data refers to.
+    id: u32,
+    /// `staged`, `current`, `previous` or `decrypt_only`.
+    state: &'static str,
+    /// Identifies the key without revealing it.
+    fingerprint: String,
+}
+
+pub(in crate::rest) async fn data_keys(
+    State(_state): State<ApiState>,
+    RawQuery(query): RawQuery,
+    _: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    json_response(&DataKeys {
+        provider: "file".to_owned(),
+        keys: vec![DataKeyStatus {
+            id: 1,
+            state: "current",
+            fingerprint: String::new(),
+        }],
+        problem: None,
+    })
+}

@@ -1,0 +1,254 @@
+//! Handlers for the approval rules and for proposals.
+//!
+//! The names and doc comments of the body types are published in the OpenAPI specification.
+
+pub(super) mod views;
+
+use super::deserializer::from_body;
+use super::handlers::{BufferedRequest, RestResult, json_response};
+use super::params;
+use super::values::{MinorUnits, Note, ShortText};
+use crate::error::{ApiError, ErrorLocation};
+use crate::service::call::Call;
+use crate::service::state::ApiState;
+use axum::extract::{Path, RawQuery, Request, State};
+use controls::{AmountRule, ApprovalRules, ExternalSubject, Setting};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use views::{ProposalList, StoredProposal};
+
+/// The new approval rules.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SetApprovalRules {
+    /// Whether approval is on. Changes to access, keys and settings then always need it.
+    enabled: bool,
+    /// The limits for transfers, at most one per ledger. Default: none.
+    rules: Option<Vec<NewAmountRule>>,
+}
+
+/// The limits in one ledger, in minor units. At least one is required.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewAmountRule {
+    /// The ledger's number.
+    ledger: u32,
+    /// A transfer of more than this needs approval.
+    amount_max: Option<MinorUnits>,
+    /// A transfer needs approval if it would take its maker's total for the UTC day above this.
+    daily_total_max: Option<MinorUnits>,
+    /// The names of service accounts to which the rule does not apply.
+    exempt: Option<Vec<ShortText>>,
+}
+
+/// The approval rules.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ApprovalRulesInForce {
+    /// Whether approval is on.
+    enabled: bool,
+    /// The limits for transfers, by ledger.
+    rules: Vec<StoredAmountRule>,
+    /// The names of the enabled people with the role approver.
+    approvers: Vec<String>,
+}
+
+/// The limits in one ledger, in minor units.
+#[derive(Serialize, JsonSchema)]
+struct StoredAmountRule {
+    /// The ledger's number.
+    ledger: u32,
+    /// A transfer of more than this needs approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount_max: Option<String>,
+    /// A transfer needs approval if it would take its maker's total for the UTC day above this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    daily_total_max: Option<String>,
+    /// The names of service accounts to which the rule does not apply.
+    exempt: Vec<String>,
+}
+
+impl SetApprovalRules {
+    fn into_rules(self, access: &access::Access) -> Result<Option<ApprovalRules>, ApiError> {
+        let mut rules = ApprovalRules::default();
+        for (index, new) in self.rules.into_iter().flatten().enumerate() {
+            let rule = AmountRule {
+                amount_max: new.amount_max.map(|amount| amount.0),
+                daily_total_max: new.daily_total_max.map(|amount| amount.0),
+                exempt: new.exempt.into_iter().flatten().map(String::from).collect(),
+            };
+            let is_service_account = |name: &String| {
+                access
+                    .actor_by_name(name)
+                    .is_some_and(|it| it.kind == access::ActorKind::Program)
+            };
+            let (field, problem) = match () {
+                () if !self.enabled => ("", "must be left out while approval is off"),
+                () if new.ledger == 0 => ("/ledger", "must not be 0"),
+                () if rule.amount_max.or(rule.daily_total_max).is_none() => {
+                    ("", "needs amount_max or daily_total_max")
+                }
+                () if !rule.exempt.iter().all(is_service_account) => {
+                    ("/exempt", "must name only existing service accounts")
+                }
+                () if rules.amounts.insert(new.ledger, rule).is_some() => ("/ledger", "already has a rule"),
+                () => continue,
+            };
+            return Err(ApiError::invalid_field(
+                ErrorLocation::Pointer(format!("/rules/{index}{field}")),
+                problem,
+            ));
+        }
+        Ok(self.enabled.then_some(rules))
+    }
+}
+
+fn rules_response(state: &ApiState, call: &Call) -> RestResult {
+    let (controls, access) = (
+        state.gateway.controls(call.auth_request())?,
+        state.gateway.access(),
+    );
+    let stored = |(ledger, rule): (&u32, &AmountRule)| StoredAmountRule {
+        ledger: *ledger,
+        amount_max: rule.amount_max.map(|amount| amount.to_string()),
+        daily_total_max: rule.daily_total_max.map(|amount| amount.to_string()),
+        exempt: rule.exempt.iter().cloned().collect(),
+    };
+    json_response(&ApprovalRulesInForce {
+        enabled: controls.approval().is_some(),
+        rules: controls
+            .approval()
+            .into_iter()
+            .flat_map(|rules| &rules.amounts)
+            .map(stored)
+            .collect(),
+        approvers: access
+            .actors()
+            .filter(|user| controls::is_approver(user))
+            .map(|user| user.name.clone())
+            .collect(),
+    })
+}
+
+pub(super) async fn get_rules(
+    State(state): State<ApiState>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    rules_response(&state, &call)
+}
+
+pub(super) async fn set_rules(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let rules = from_body::<SetApprovalRules>(&input.body)?.into_rules(&state.gateway.access())?;
+    state
+        .gateway
+        .set_control(call.auth_request(), Setting::Approval(rules))
+        .await?;
+    rules_response(&state, &call)
+}
+
+pub(super) async fn list(State(state): State<ApiState>, RawQuery(query): RawQuery, call: Call) -> RestResult {
+    let [pending] = params::parse_query(query.as_deref(), &["pending"])?;
+    let proposals = state
+        .gateway
+        .proposals(call.auth_request(), params::flag("pending", pending.as_deref())?)
+        .await?;
+    json_response(&ProposalList::new(&state, &proposals))
+}
+
+pub(super) async fn get(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    let [offset] = params::parse_query(query.as_deref(), &["offset"])?;
+    let offset = params::number("offset", offset.as_deref().or(Some("0")))?.min(u32::MAX.into());
+    let proposal = state
+        .gateway
+        .proposal(call.auth_request(), params::number("id", Some(&id))?)
+        .await?;
+    json_response(&StoredProposal::with_content(&state, &proposal, offset as usize)?)
+}
+
+/// Something outside the ledger that waits for approval.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ProposeChange {
+    /// `live_settings`: the version in etcd that the nodes do not apply yet. `data_key`: the staged key.
+    #[schemars(with = "String", extend("enum" = [ExternalSubject::LiveSettings, ExternalSubject::DataKey]))]
+    subject: ExternalSubject,
+}
+
+pub(super) async fn propose_change(
+    State(state): State<ApiState>,
+    call: Call,
+    request: Request,
+) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let subject = from_body::<ProposeChange>(&input.body)?.subject;
+    let waiting = match subject {
+        ExternalSubject::LiveSettings => {
+            let waiting = state.config.settings.approval().waiting.clone();
+            waiting
+                .ok_or("no live settings wait for approval; change them first with `shanraq cluster config`")
+        }
+        ExternalSubject::DataKey => {
+            let staged = state.gateway.trail().staged_data_key();
+            staged.ok_or("no data key is staged; start with `shanraq keys rotate`")
+        }
+    };
+    let value = waiting.map_err(ApiError::NothingToPropose)?;
+    let proposal = state
+        .gateway
+        .propose_external(call.auth_request(), subject, value)
+        .await?;
+    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
+}
+
+/// An approval.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ApproveProposal {
+    /// The `hash` of the proposal that you reviewed.
+    hash: ShortText,
+}
+
+pub(super) async fn approve(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(id): Path<String>,
+    request: Request,
+) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let (id, hash) = (
+        params::number("id", Some(&id))?,
+        from_body::<ApproveProposal>(&input.body)?.hash.0,
+    );
+    let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
+    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
+}
+
+/// A rejection or a withdrawal.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RejectProposal {
+    /// Why, in at most 1,000 characters. It stays in the journal, so leave out personal data.
+    reason: Note,
+}
+
+pub(super) async fn reject(
+    State(state): State<ApiState>,
+    call: Call,
+    Path(id): Path<String>,
+    request: Request,
+) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let (id, reason) = (
+        params::number("id", Some(&id))?,
+        from_body::<RejectProposal>(&input.body)?.reason.0,
+    );
+    let proposal = state.gateway.reject(call.auth_request(), id, reason).await?;
+    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
+}

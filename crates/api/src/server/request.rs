@@ -1,0 +1,207 @@
+//! What happens around every request: authentication and admission before it, and its audit record, metrics and
+//! trace after it.
+
+use crate::error::{ApiError, ErrorCode, error_response, is_grpc};
+use crate::grpc;
+use crate::middleware::body_deadline::with_deadline;
+use crate::middleware::{browser, cross_site};
+use crate::net::proxy_protocol::ClientAddress;
+use crate::operations::{self, Operation};
+use crate::service::audit_record::PendingRecord;
+use crate::service::call::RequestContext;
+use crate::service::cluster::ForwardedTo;
+use crate::service::completion::CompletedRequest;
+use crate::service::metrics::Protocol;
+use crate::service::stages::{RemoteStages, Stage, Stages};
+use crate::service::state::ApiState;
+use crate::service::trace::{TraceContext, TraceId};
+use auth::{ListenerKind, Permission};
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::Response;
+use connect::tls::PeerCertificate;
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Instant;
+
+const MEMBERS_SERVICE_PREFIX: &str = "/shanraq.members.v1.Members/";
+
+/// Authenticates the caller and checks that it may call the operation.
+async fn admit_request(
+    state: &ApiState,
+    listener_kind: ListenerKind,
+    operation: Option<&'static Operation>,
+    trace: TraceId,
+    request: &mut Request,
+    record: &mut Option<PendingRecord>,
+) -> Result<RequestContext, ApiError> {
+    let client_ip = request
+        .extensions()
+        .get::<ClientAddress>()
+        .ok_or(ApiError::Internal)?
+        .ip();
+    let is_for_members = request.uri().path().starts_with(MEMBERS_SERVICE_PREFIX);
+    let certificate = request.extensions().get::<PeerCertificate>().cloned();
+    if let Some(operation) = operation.filter(|_| !state.config.is_read_only) {
+        *record = PendingRecord::begin(&state.gateway, operation, client_ip, trace);
+        record
+            .iter()
+            .for_each(|record| record.note_path(request.uri().path()));
+    }
+    let headers = request.headers_mut();
+    let caller = state
+        .gateway
+        .authenticate(listener_kind, client_ip, certificate.as_ref(), headers)
+        .await?;
+    let caller = match record {
+        Some(record) => record.identify(caller),
+        None => Arc::new(caller),
+    };
+    // The node that forwarded a request has checked it, and has removed its `Host`.
+    if listener_kind == ListenerKind::Api && !caller.is_forwarded {
+        cross_site::require_same_origin(request, state.config.relying_party.as_ref())?;
+    }
+    match operation {
+        // This node may be lagging, so the writer decides. The writer never forwards a request again.
+        Some(operation) if state.defers_to_writer(&caller, operation, request.headers()) => {}
+        Some(operation) => state.gateway.admit(&caller, &operation.action)?,
+        None if is_for_members => state.gateway.admit_member(&caller)?,
+        None => {}
+    }
+    let reads_books = operation.is_some_and(|it| {
+        matches!(
+            it.action.permission,
+            Permission::ReadBooks | Permission::ReadAudit
+        )
+    });
+    if reads_books && record.is_some() && state.gateway.trail().is_backlog_full() {
+        return Err(ApiError::AuditUnavailable(
+            "too many audit records are not committed, so reads are refused",
+        ));
+    }
+    Ok(RequestContext {
+        operation,
+        caller,
+        trace,
+    })
+}
+
+/// Completes a request's audit record, unless something else records the request.
+fn finish_record(record: PendingRecord, response: &Response, is_stream: bool, listener_kind: ListenerKind) {
+    let grpc_code = response
+        .headers()
+        .get(wire::ERROR_CODE)
+        .and_then(|code| code.to_str().ok());
+    let error_code = match (
+        response.extensions().get::<ErrorCode>(),
+        grpc_code,
+        response.status(),
+    ) {
+        (Some(ErrorCode(code)), ..) => Some(Cow::Borrowed(*code)),
+        (_, Some(code), _) => Some(code.to_owned().into()),
+        (_, _, StatusCode::UNAUTHORIZED) => Some("API-0018".into()),
+        (_, _, status) if status.as_u16() >= 400 => Some(format!("HTTP-{}", status.as_u16()).into()),
+        _ => Some(grpc::status_code(response.headers()))
+            .filter(|code| *code != 0)
+            .map(|code| format!("GRPC-{code}").into()),
+    };
+    // The writer decides on a key that a follower does not know, but only the follower knows the client's address.
+    let is_unknown_key = record.has_unknown_key() && error_code.as_deref() == Some("API-0018");
+    let is_recorded_elsewhere = match response.extensions().get::<ForwardedTo>() {
+        Some(_) => !is_unknown_key,
+        None => is_unknown_key && listener_kind == ListenerKind::Members || is_stream && error_code.is_none(),
+    };
+    match is_recorded_elsewhere {
+        true => record.discard(),
+        false => record.finish(error_code),
+    }
+}
+
+/// Middleware for every request: admits the caller, then records the audit record, metrics, stage timings and trace headers.
+pub(super) async fn request_middleware(
+    State((state, listener_kind)): State<(ApiState, ListenerKind)>,
+    matched: Option<MatchedPath>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let mut stages = Stages::new(Instant::now());
+    let path_template = matched.as_ref().map_or("", MatchedPath::as_str);
+    let operation = operations::find(request.method(), path_template, request.uri().path());
+    let trace_context = TraceContext::from_headers(request.headers());
+    let is_grpc = is_grpc(request.headers());
+    browser::authorize_from_cookie(operation, request.headers_mut());
+    let mut record = None;
+    let admitted = admit_request(
+        &state,
+        listener_kind,
+        operation,
+        trace_context.trace,
+        &mut request,
+        &mut record,
+    )
+    .await;
+    stages.end(Stage::Admit, Instant::now());
+    let mut is_forwarded = false;
+    let mut response = match admitted {
+        Ok(request_context) => {
+            let log_context = request_context.log_context();
+            is_forwarded = request_context.caller.is_forwarded;
+            if is_grpc && operation.is_some_and(|it| !it.is_stream()) {
+                let timeout = grpc::grpc_timeout(request.headers()).unwrap_or_default();
+                let deadline = state.deadline(timeout).into();
+                request = request.map(|body| with_deadline(body, deadline));
+            }
+            request.extensions_mut().insert(request_context);
+            let response;
+            (response, stages) = log_context.scope(stages.scope(next.run(request))).await;
+            response
+        }
+        Err(error) => error_response(error, is_grpc),
+    };
+    if let Some(record) = record {
+        finish_record(
+            record,
+            &response,
+            operation.is_some_and(Operation::is_stream),
+            listener_kind,
+        );
+    }
+    let now = Instant::now();
+    let (elapsed, status) = (now - stages.started_at, response.status().as_u16());
+    // The gRPC service counts client calls itself, by method. Member, health and reflection calls are not
+    // counted.
+    if !path_template.starts_with("/shanraq.") && !path_template.starts_with("/grpc.") {
+        state.metrics.record_rest(operation, status, elapsed);
+    }
+    stages.end(Stage::Reply, now);
+    let Some(operation) = operation.filter(|it| !it.is_stream()) else {
+        return response;
+    };
+    if is_forwarded {
+        stages.write_header(elapsed, response.headers_mut());
+    } else {
+        let forwarded_to = response.extensions_mut().remove::<ForwardedTo>();
+        let remote_stages = forwarded_to
+            .and_then(|ForwardedTo(name)| Some((RemoteStages::take(response.headers_mut())?, name)));
+        let (protocol, status) = match is_grpc {
+            true => (Protocol::Grpc, grpc::status_code(response.headers())),
+            false => (Protocol::Rest, status),
+        };
+        let trace_info = state.record_completed(&CompletedRequest {
+            operation,
+            protocol,
+            trace_context: &trace_context,
+            stages,
+            duration: elapsed,
+            status,
+            remote_stages,
+        });
+        trace_context.write_response_header(
+            trace_info.span_id,
+            trace_info.is_sampled,
+            response.headers_mut(),
+        );
+    }
+    response
+}

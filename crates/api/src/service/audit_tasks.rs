@@ -1,0 +1,147 @@
+//! The periodic work of the audit trail. It runs beside the API, because a follower sends its records to the writer
+//! over the connection that forwards requests.
+
+use crate::error::ApiError;
+use crate::service::state::ApiState;
+use audit::{Batch, Trail};
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, Version};
+use controls::ExternalSubject;
+use node::WriterLocation;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Only nodes of the cluster may call a path with this prefix.
+pub(crate) const COMMIT_PATH: &str = "/shanraq.members.v1.Members/CommitAuditRecords";
+/// A crash loses the records of at most this long, plus the time of one sync.
+const SYNC_INTERVAL: Duration = Duration::from_millis(100);
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// What is not committed by then stays in the spool until the next start.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// A batch is closed at 1 MiB, and its last chunk may add as much again.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// The writer's handler for the batches of other nodes.
+pub(crate) async fn commit_batch(
+    State(state): State<ApiState>,
+    request: Request,
+) -> Result<StatusCode, ApiError> {
+    let bytes = timeout(COMMIT_TIMEOUT, to_bytes(request.into_body(), BATCH_BYTES_MAX)).await;
+    let batch = bytes.ok().and_then(|bytes| Batch::decode(&bytes.ok()?));
+    let batch =
+        batch.ok_or_else(|| ApiError::invalid_parameter("body", "is not a batch of audit records"))?;
+    state
+        .with_trail(move |trail| trail.commit_batch(&batch))
+        .await
+        .ok_or(ApiError::Internal)??;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+impl ApiState {
+    /// Runs until it is cancelled.
+    pub(crate) async fn run_audit_tasks(&self) -> std::convert::Infallible {
+        if self.config.is_read_only {
+            return std::future::pending().await;
+        }
+        let sync = async {
+            loop {
+                sleep(SYNC_INTERVAL).await;
+                if self.gateway.trail().has_unsynced_records() {
+                    self.with_trail(Trail::sync_records).await;
+                }
+            }
+        };
+        let commit = async {
+            loop {
+                self.commit_records().await;
+                sleep(COMMIT_INTERVAL).await;
+            }
+        };
+        let maintain = async {
+            loop {
+                let state = self.clone();
+                self.with_trail(move |trail| state.maintain(trail)).await;
+                sleep(COMMIT_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            never = sync => never,
+            never = commit => never,
+            never = maintain => never,
+        }
+    }
+
+    /// Writes the closing record, and tries to commit all records.
+    pub(crate) async fn finish_audit(&self) {
+        self.gateway.trail().record_shutdown();
+        if self.gateway.trail().has_unsynced_records() {
+            self.with_trail(Trail::sync_records).await;
+            let _ = timeout(SHUTDOWN_TIMEOUT, self.commit_records()).await;
+        }
+    }
+
+    async fn with_trail<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Trail) -> T + Send + 'static,
+    ) -> Option<T> {
+        let trail = self.gateway.trail().clone();
+        tokio::task::spawn_blocking(move || call(&trail)).await.ok()
+    }
+
+    fn maintain(&self, trail: &Trail) {
+        let (applied, unreported) = {
+            let mut approval = self.config.settings.approval();
+            (approval.applied.clone(), std::mem::take(&mut approval.unreported))
+        };
+        let is_writer = self.gateway.status().writable;
+        let is_reported = |value: &String| is_writer && trail.observe(ExternalSubject::LiveSettings, value);
+        // A follower keeps only the last value, which it must report if it becomes the writer.
+        let last = unreported.last().filter(|_| !unreported.iter().all(is_reported));
+        self.config
+            .settings
+            .approval()
+            .unreported
+            .splice(..0, last.cloned());
+        if is_writer {
+            if let Some(applied) = applied {
+                trail.observe_first(ExternalSubject::LiveSettings, &applied);
+            }
+            trail.observe_data_key();
+            if self.config.enables_audit {
+                trail.enable_by_default();
+            }
+        }
+        trail.maintain();
+    }
+
+    /// Commits the batches in order, until one fails.
+    async fn commit_records(&self) {
+        for _ in 0..self.with_trail(Trail::close_batch).await.unwrap_or(0) {
+            let Some(batch) = self.with_trail(Trail::oldest_batch).await.flatten() else {
+                return;
+            };
+            if timeout(COMMIT_TIMEOUT, self.send_to_writer(batch.clone())).await != Ok(Some(true)) {
+                return;
+            }
+            self.with_trail(move |trail| trail.remove_batch(&batch)).await;
+        }
+    }
+
+    /// Returns `Some(true)` once the batch is committed.
+    async fn send_to_writer(&self, batch: Batch) -> Option<bool> {
+        let Some((cluster, WriterLocation::Remote(writer))) =
+            self.cluster.as_ref().map(|it| (it, it.members.writer()))
+        else {
+            return self
+                .with_trail(move |trail| trail.commit_batch(&batch).is_ok())
+                .await;
+        };
+        let request =
+            Request::post(format!("http://{}{COMMIT_PATH}", writer.peer_address())).version(Version::HTTP_2);
+        let mut request = request.body(Body::from(batch.encode())).ok()?;
+        self.gateway.add_member_proof(request.headers_mut());
+        Some(cluster.forwarder.request(request).await.ok()?.status() == StatusCode::NO_CONTENT)
+    }
+}

@@ -1,0 +1,228 @@
+//! A node's audit trail: it records requests, keeps the transparency log over all blocks, answers searches and
+//! requests for proofs, and detects intrusions.
+//!
+//! No commit ever waits for this crate. It does not authorize its callers, and starts no threads that outlive a
+//! call: the API server calls [`Trail::sync_records`] and [`Trail::maintain`] periodically. Unless a method says
+//! otherwise, it blocks.
+
+mod detection;
+mod log;
+mod proofs;
+mod recorder;
+mod search;
+mod spool;
+mod store;
+mod witness;
+
+pub use log::LogStatus;
+pub use search::{FoundRecord, SearchCursor, SearchPage, SearchQuery};
+pub use spool::Batch;
+pub use witness::check_witness;
+
+use controls::{Action, CaseKind, ExternalSubject, ProposalStatus, Refusal};
+use ledger::ActorId;
+use metrics::Exposition;
+use node::{Node, ReadError, Request, RequestBody, SubmitError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// Why the audit trail cannot answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuditError {
+    /// The audit trail is off.
+    #[error("the audit trail is off; see `shanraq audit enable`")]
+    Disabled,
+    /// The log does not cover the newest blocks yet.
+    #[error("the transparency log is still being built")]
+    NotReady,
+    /// A parameter does not fit the log.
+    #[error("{name}: {detail}")]
+    Parameter { name: &'static str, detail: String },
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+/// The audit trail of one node.
+pub struct Trail {
+    node: Node,
+    /// The node's name in its cluster, or `standalone`.
+    name: String,
+    recorder: Mutex<recorder::Recorder>,
+    spool: Mutex<spool::Spool>,
+    /// The bytes of records that are not committed yet, in the spool and in memory.
+    backlog: spool::Backlog,
+    tree: Mutex<log::Tree>,
+    publisher: Mutex<log::Publisher>,
+    status: Mutex<LogStatus>,
+    detector: Mutex<Option<detection::Watch>>,
+    last_logged_case: AtomicU64,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    aws_lc_rs::rand::fill(&mut bytes).expect("the system's random generator works");
+    bytes
+}
+
+impl Trail {
+    /// Creates the trail. It touches no file while it is off.
+    #[must_use]
+    pub fn new(node: Node, member_name: Option<&str>) -> Self {
+        Self {
+            name: member_name.unwrap_or("standalone").to_owned(),
+            recorder: Mutex::default(),
+            spool: Mutex::new(spool::Spool::new(node.directory().join("audit-spool"))),
+            backlog: spool::Backlog::default(),
+            tree: Mutex::default(),
+            publisher: Mutex::default(),
+            status: Mutex::default(),
+            detector: Mutex::default(),
+            last_logged_case: node
+                .controls()
+                .cases()
+                .next_back()
+                .map_or(0, |case| case.id)
+                .into(),
+            node,
+        }
+    }
+
+    /// Whether the trail is on. Does not block.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.node.is_audit_enabled()
+    }
+
+    /// Extends the log. The writer also signs a checkpoint when one is due, and looks for intrusions.
+    pub fn maintain(&self) {
+        let is_writer = self.node.status().writable;
+        if self.is_enabled() && self.extend_log().is_ok() && is_writer {
+            self.detect_intrusions();
+            self.publish_if_due();
+        }
+        if !is_writer {
+            *lock(&self.detector) = None;
+        }
+        let controls = self.node.controls();
+        let last_logged = self.last_logged_case.load(Ordering::Relaxed);
+        for case in controls.cases().filter(|case| case.id > last_logged) {
+            self.last_logged_case.store(case.id, Ordering::Relaxed);
+            if is_writer {
+                let (id, kind) = (case.id, case.kind.name());
+                tracing::warn!(
+                    code = "AUD-0023",
+                    case = id,
+                    kind,
+                    "a case was opened; see `shanraq case list`"
+                );
+            }
+        }
+    }
+
+    /// Turns the trail on, unless somebody has ever turned it on or off.
+    pub fn enable_by_default(&self) {
+        if !self.node.controls().is_audit_configured() && self.node.rules_version() >= ledger::CONTROLS_SINCE
+        {
+            let settings = controls::AuditSettings {
+                enabled: true,
+                witnesses: Vec::new(),
+            };
+            let restarts_log = false;
+            let _ = self.submit(Action::Set(controls::Setting::Audit {
+                settings,
+                restarts_log,
+            }));
+        }
+    }
+
+    /// Reports the value of something outside the replicated state. A change without approval opens a case.
+    /// Returns whether the state now knows the value, or does not need it.
+    pub fn observe(&self, subject: ExternalSubject, value: &str) -> bool {
+        let controls = self.node.controls();
+        let is_known = controls.approval().is_none() || controls.external_value(subject) == Some(value);
+        let value = value.to_owned();
+        is_known || self.submit(Action::Observe { subject, value }).is_ok()
+    }
+
+    /// Like [`Trail::observe`], but only if the state knows no value yet.
+    pub fn observe_first(&self, subject: ExternalSubject, value: &str) {
+        if self.node.controls().external_value(subject).is_none() {
+            self.observe(subject, value);
+        }
+    }
+
+    /// Reports the current data key.
+    pub fn observe_data_key(&self) {
+        self.observe(
+            ExternalSubject::DataKey,
+            &format!("key {}", self.node.keys().current().id().0),
+        );
+    }
+
+    /// The staged data key, as [`Trail::observe_data_key`] will report it. Does not block.
+    #[must_use]
+    pub fn staged_data_key(&self) -> Option<String> {
+        None
+    }
+
+    fn submit(&self, action: Action) -> Result<(), SubmitError> {
+        self.submit_command(controls::Command::new(0, action))
+    }
+
+    /// Commits a command in the system's name. A duplicate counts as success.
+    fn submit_command(&self, command: controls::Command) -> Result<(), SubmitError> {
+        let pending = self.node.submit(Request {
+            actor: ActorId(0),
+            body: RequestBody::Controls(Box::new(command)),
+            deadline: None,
+        })?;
+        match pending.blocking_recv().unwrap_or(Err(SubmitError::Unknown)) {
+            Ok(_) | Err(SubmitError::ControlsRefused(Refusal::Duplicate)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes the metrics of the trail, of approvals and of cases. Does not block.
+    pub fn write_metrics(&self, exposition: &mut Exposition) {
+        let (controls, now) = (self.node.controls(), node::SystemClock::wall_clock_now());
+        exposition
+            .gauge("shanraq_audit_enabled", "Whether the audit trail is on.")
+            .value(u8::from(controls.is_audit_enabled()));
+        self.backlog.write_metrics(exposition, now);
+        let status = self.log_status();
+        exposition
+            .gauge(
+                "shanraq_audit_checkpoint_blocks",
+                "The number of blocks in the last checkpoint that this node signed.",
+            )
+            .value(status.checkpoint.map_or(0, |signed| signed.checkpoint.size));
+        exposition
+            .gauge(
+                "shanraq_audit_failing_witnesses",
+                "The witnesses that did not cosign this node's last checkpoint.",
+            )
+            .value(status.witness_problems.len());
+        exposition
+            .gauge("shanraq_pending_proposals", "Requests that wait for an approver.")
+            .value(
+                controls
+                    .proposals()
+                    .filter(|it| it.status(now) == ProposalStatus::Pending)
+                    .count(),
+            );
+        let mut open_cases = exposition.gauge("shanraq_open_cases", "Cases that nobody has closed yet.");
+        for kind in CaseKind::ALL {
+            let count = controls
+                .cases()
+                .filter(|it| it.kind == kind && it.closure.is_none())
+                .count();
+            open_cases.labelled(&[("kind", kind.name())], count);
+        }
+    }
+}

@@ -1,0 +1,347 @@
+//! Proposals, their approval, and cases. The replicated state enforces the rules; this module decides who may see
+//! what, and passes requests on.
+
+use crate::action::{APPROVE_PROPOSAL, GET_APPROVAL_RULES, LOOKUP_TRANSFERS};
+use crate::gateway::unexpected_reply;
+use crate::{AuthError, Caller, Gateway, Permission, Request};
+use access::ActorKind;
+use controls::{
+    Action, Content, Controls, ExternalSubject, NewProposal, Proposal, ProposalStatus, Reason, Refusal,
+    Setting,
+};
+use data_encoding::BASE64;
+use evidence::record::SubjectKind;
+use http::HeaderMap;
+use ledger::{CONTROLS_SINCE, Events, Height, Transfer};
+use node::{Preconditions, Proposer, Reply, RequestBody, SystemClock};
+use std::sync::Arc;
+
+const PROPOSE_HEADER: &str = "Shanraq-Propose";
+
+/// A proposal as one caller may see it.
+pub struct VisibleProposal {
+    pub proposal: Arc<Proposal>,
+    pub status: ProposalStatus,
+    /// Whether the caller may read the proposal's transfers or changes.
+    pub shows_content: bool,
+    /// Why the caller could not approve it, even with a fresh second factor.
+    pub obstacle: Option<String>,
+    /// The end of a new credential. Only its approver sees it.
+    pub approver_part: Option<String>,
+}
+
+pub(crate) fn wants_proposal(headers: &HeaderMap) -> Result<bool, AuthError> {
+    match headers.get("shanraq-propose").map(|value| value.as_bytes()) {
+        None | Some(b"false") => Ok(false),
+        Some(b"true") => Ok(true),
+        Some(_) => Err(AuthError::InvalidHeader {
+            name: PROPOSE_HEADER,
+            detail: "must be true or false",
+        }),
+    }
+}
+
+fn session_id(caller: &Caller) -> String {
+    caller.key().map(|key| key.id.clone()).unwrap_or_default()
+}
+
+impl Gateway {
+    /// Set if a request that needs approval should become a proposal. A program must ask for that, because it would
+    /// otherwise take the refusal as final and might pay again in another way.
+    pub(crate) fn proposer(&self, caller: &Caller) -> Option<Proposer> {
+        let is_person = caller.actor()?.kind == ActorKind::Person;
+        ((is_person || caller.wants_proposal) && self.node.is_approval_enabled()).then(|| Proposer {
+            api_key: caller
+                .key()
+                .filter(|key| key.session.is_none())
+                .map(|key| key.id.clone()),
+            approver_part: None,
+        })
+    }
+
+    pub(crate) fn encrypt_approver_part(&self, part: &str) -> String {
+        BASE64.encode(&self.node.encrypt_metadata(part.as_bytes()))
+    }
+
+    /// The controls, for a caller who may use the operation. The caller must not show the content of proposals.
+    pub fn controls(&self, request: Request<'_>) -> Result<Arc<Controls>, AuthError> {
+        self.admit(request.caller, request.action)?;
+        Ok(self.node.controls())
+    }
+
+    pub(crate) async fn submit_to_controls(
+        &self,
+        request: Request<'_>,
+        body: RequestBody,
+    ) -> Result<Height, AuthError> {
+        self.admit(request.caller, request.action)?;
+        self.require_rules(CONTROLS_SINCE)?;
+        let pending = self.enqueue(request, request.caller.actor_id(), body, Preconditions::default())?;
+        match self.await_reply(pending, request.deadline).await? {
+            Reply::Controls(height) => Ok(height),
+            other => Err(unexpected_reply(&other)),
+        }
+    }
+
+    pub(crate) async fn act(&self, request: Request<'_>, action: Action) -> Result<Height, AuthError> {
+        let body = RequestBody::Controls(Box::new(controls::Command::new(0, action)));
+        self.submit_to_controls(request, body).await
+    }
+
+    /// Replaces the approval rules or the audit settings.
+    pub async fn set_control(&self, request: Request<'_>, setting: Setting) -> Result<(), AuthError> {
+        self.act(request, Action::Set(setting)).await.map(drop)
+    }
+
+    /// Whether any transfers can need approval.
+    #[must_use]
+    pub fn has_amount_rules(&self) -> bool {
+        self.node
+            .controls()
+            .approval()
+            .is_some_and(|rules| !rules.amounts.is_empty())
+    }
+
+    /// Fails if the plan of a payment file needs approval and does not have it. The plan then becomes a proposal.
+    pub async fn check_payment_file(
+        &self,
+        request: Request<'_>,
+        sha256: String,
+        events: Events<Transfer>,
+    ) -> Result<(), AuthError> {
+        self.submit_to_controls(request, RequestBody::CheckPaymentFile { sha256, events })
+            .await
+            .map(drop)
+    }
+
+    /// Proposes a new value of something outside the replicated state.
+    pub async fn propose_external(
+        &self,
+        request: Request<'_>,
+        subject: ExternalSubject,
+        value: String,
+    ) -> Result<VisibleProposal, AuthError> {
+        let content = Content::External { subject, value };
+        let hash =
+            storage::hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &content.encode()).as_ref());
+        let maker = request
+            .caller
+            .actor()
+            .ok_or(AuthError::Forbidden("only a user can make a proposal"))?
+            .number;
+        let pending = || {
+            self.node
+                .controls()
+                .pending_proposal(maker, &hash, SystemClock::wall_clock_now())
+                .cloned()
+        };
+        if pending().is_none() {
+            let proposal = NewProposal {
+                content,
+                hash: hash.clone(),
+                reason: Reason::ProtectedChange,
+                api_key: self
+                    .proposer(request.caller)
+                    .and_then(|proposer| proposer.api_key),
+                approver_part: None,
+            };
+            self.act(request, Action::Propose(Box::new(proposal))).await?;
+        }
+        self.visible_proposal(request, pending().ok_or(AuthError::ResponseLost)?)
+            .await
+    }
+
+    fn may_see(&self, caller: &Caller, proposal: &Proposal) -> bool {
+        u128::from(proposal.maker) == caller.actor_id().0 || self.admit(caller, &GET_APPROVAL_RULES).is_ok()
+    }
+
+    /// The proposals that the caller may see, newest first: their own, and everybody's for a reviewer.
+    pub async fn proposals(
+        &self,
+        request: Request<'_>,
+        only_pending: bool,
+    ) -> Result<Vec<VisibleProposal>, AuthError> {
+        let (controls, now, mut visible) =
+            (self.controls(request)?, SystemClock::wall_clock_now(), Vec::new());
+        let listed = controls
+            .proposals()
+            .rev()
+            .filter(|it| !only_pending || it.status(now) == ProposalStatus::Pending);
+        for proposal in listed
+            .filter(|it| self.may_see(request.caller, it))
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            visible.push(self.visible_proposal(request, proposal).await?);
+        }
+        Ok(visible)
+    }
+
+    pub async fn proposal(&self, request: Request<'_>, id: u64) -> Result<VisibleProposal, AuthError> {
+        let proposal = self.controls(request)?.proposal(id).cloned();
+        let proposal = proposal.filter(|it| self.may_see(request.caller, it));
+        self.visible_proposal(request, proposal.ok_or(AuthError::NotFound("proposal"))?)
+            .await
+    }
+
+    async fn visible_proposal(
+        &self,
+        request: Request<'_>,
+        proposal: Arc<Proposal>,
+    ) -> Result<VisibleProposal, AuthError> {
+        let (caller, now) = (request.caller, SystemClock::wall_clock_now());
+        let shows_content = self.shows_content(request, &proposal).await?;
+        let (status, number) = (proposal.status(now), caller.actor().map_or(0, |user| user.number));
+        let may_approve = self.admit(caller, &APPROVE_PROPOSAL).is_ok();
+        let obstacle = match self
+            .node
+            .controls()
+            .check_may_approve(&self.node.access(), number, &proposal)
+        {
+            _ if status != ProposalStatus::Pending => Some(Refusal::NotPending(status).to_string()),
+            Err(refusal) => Some(refusal.to_string()),
+            Ok(()) if !may_approve || !shows_content => Some(UNREADABLE.to_owned()),
+            Ok(()) => None,
+        };
+        let is_its_approver = may_approve
+            && status == ProposalStatus::Approved
+            && now.0 < proposal.expires_at()
+            && proposal
+                .decision
+                .as_ref()
+                .is_some_and(|decision| decision.by == number);
+        let encrypted = proposal
+            .request
+            .approver_part
+            .as_ref()
+            .filter(|_| is_its_approver);
+        let encrypted = encrypted.and_then(|text| BASE64.decode(text.as_bytes()).ok());
+        let approver_part = self.node.decrypt_metadata(encrypted.map(Into::into))?;
+        Ok(VisibleProposal {
+            approver_part: approver_part.and_then(|bytes| String::from_utf8(bytes).ok()),
+            proposal,
+            status,
+            shows_content,
+            obstacle,
+        })
+    }
+
+    /// Proposed transfers are shown only to a caller who could read all of them once they are booked.
+    async fn shows_content(&self, request: Request<'_>, proposal: &Proposal) -> Result<bool, AuthError> {
+        let Some(events) = proposal.request.content.transfers() else {
+            // A maker may have logged in with only a password, or may use a key with a narrow scope.
+            let mut actions = self.authorizer.actions.iter();
+            let shows_changes = [Permission::Review, Permission::ReadAccess, Permission::Operate];
+            return Ok(actions
+                .any(|it| shows_changes.contains(&it.permission) && self.admit(request.caller, it).is_ok()));
+        };
+        Ok(
+            match self
+                .authorizer
+                .permissions(&self.node.access(), request.caller, &LOOKUP_TRANSFERS, None)
+            {
+                Err(_) => false,
+                Ok(permissions) if permissions.is_all() => true,
+                Ok(_) if events.events.len() < proposal.transfer_count => false,
+                Ok(permissions) => {
+                    self.authorize_transfer_effects(request.deadline, &permissions, &events.events)
+                        .await?
+                        .is_allowed
+                }
+            },
+        )
+    }
+
+    /// The proposal's transfers in this range, each with its decrypted metadata. Empty if they are hidden.
+    pub fn proposed_transfers(
+        &self,
+        visible: &VisibleProposal,
+        range: std::ops::Range<usize>,
+    ) -> Result<Vec<(Transfer, Option<Vec<u8>>)>, AuthError> {
+        let Some(events) = visible
+            .proposal
+            .request
+            .content
+            .transfers()
+            .filter(|_| visible.shows_content)
+        else {
+            return Ok(Vec::new());
+        };
+        let with_metadata = |(index, transfer): (usize, &Transfer)| {
+            let position = events
+                .metadata
+                .binary_search_by_key(&index, |it| it.index as usize);
+            let encrypted = position
+                .ok()
+                .map(|position| events.metadata[position].sealed.clone());
+            Ok((*transfer, self.node.decrypt_metadata(encrypted)?))
+        };
+        events
+            .events
+            .iter()
+            .enumerate()
+            .skip(range.start)
+            .take(range.len())
+            .map(with_metadata)
+            .collect()
+    }
+
+    /// Approves a proposal. Transfers and access changes take effect in the same commit.
+    pub async fn approve(
+        &self,
+        request: Request<'_>,
+        id: u64,
+        hash: String,
+    ) -> Result<VisibleProposal, AuthError> {
+        if !self.proposal(request, id).await?.shows_content {
+            return Err(AuthError::Forbidden(UNREADABLE));
+        }
+        let approval = Action::Approve {
+            proposal: id,
+            hash,
+            session: session_id(request.caller),
+        };
+        self.act(request, approval).await?;
+        let approved = self
+            .proposal(request, id)
+            .await
+            .map_err(|_| AuthError::ResponseLost)?;
+        let transfers = approved
+            .proposal
+            .request
+            .content
+            .transfers()
+            .into_iter()
+            .flat_map(|it| &it.events);
+        request.note(SubjectKind::Transfer, transfers.map(|transfer| transfer.id.0));
+        Ok(approved)
+    }
+
+    /// Rejects a proposal, or withdraws the caller's own.
+    pub async fn reject(
+        &self,
+        request: Request<'_>,
+        id: u64,
+        reason: String,
+    ) -> Result<VisibleProposal, AuthError> {
+        if u128::from(self.proposal(request, id).await?.proposal.maker) != request.caller.actor_id().0 {
+            self.admit(request.caller, &APPROVE_PROPOSAL)?;
+        }
+        self.act(request, Action::Reject { proposal: id, reason }).await?;
+        self.proposal(request, id)
+            .await
+            .map_err(|_| AuthError::ResponseLost)
+    }
+
+    pub async fn close_case(&self, request: Request<'_>, case: u64, note: String) -> Result<(), AuthError> {
+        self.controls(request)?
+            .case(case)
+            .ok_or(AuthError::NotFound("case"))?;
+        let session = session_id(request.caller);
+        self.act(request, Action::CloseCase { case, note, session })
+            .await
+            .map(drop)
+    }
+}
+
+const UNREADABLE: &str = "your credential or the policies do not let you read and approve this proposal";

@@ -1,0 +1,211 @@
+//! Applies commands that have passed [`Controls::refusal`].
+
+use crate::content::ExternalValue;
+use crate::refusal::is_approver;
+use crate::{
+    Action, CaseClosure, CaseKind, Command, Content, Controls, Exception, ExternalSubject, Permit, Proposal,
+    ProposalStatus, Setting,
+};
+use access::{Access, Change};
+use ledger::{ActorId, TimestampNs};
+use std::sync::Arc;
+
+impl Proposal {
+    /// The command that follows this proposal's approval, if there is one.
+    #[must_use]
+    pub fn permit(&self, access: &Access) -> Option<Permit> {
+        match &self.request.content {
+            Content::Transfers { events, is_refund } => Some(Permit::Transfers {
+                proposal: self.id,
+                actor: ActorId(self.maker.into()),
+                events: events.clone(),
+                is_refund: *is_refund,
+            }),
+            Content::Access(changes) => {
+                let is_reset = |owner: u64| {
+                    let name = access.actor(ActorId(owner.into())).map(|user| user.name.clone());
+                    name.is_some_and(|name| changes.contains(&Change::ResetCredentials { name }))
+                };
+                // A key that is already gone cannot be revoked again.
+                let is_needed = |change: &&Change| match change {
+                    Change::EndKey { id, .. } => access.key(id).is_some_and(|key| !is_reset(key.actor)),
+                    _ => true,
+                };
+                Some(Permit::Access {
+                    command: access::Command {
+                        actor: self.maker,
+                        changes: changes.iter().filter(is_needed).cloned().collect(),
+                    },
+                    has_split_secret: self.request.approver_part.is_some(),
+                })
+            }
+            Content::PaymentFile { .. } | Content::Setting(_) | Content::External { .. } => None,
+        }
+    }
+}
+
+fn name_of(access: &Access, actor: u64) -> Option<&str> {
+    access.actor(ActorId(actor.into())).map(|user| user.name.as_str())
+}
+
+impl Controls {
+    /// Applies a command at time `now`.
+    pub fn apply(&mut self, access: &Access, now: TimestampNs, command: &Command) {
+        self.permit = None;
+        self.revision += 1;
+        let actor = command.actor;
+        match &command.action {
+            Action::Set(setting) => self.set(access, now, actor, setting),
+            Action::Propose(proposal) => self.add_proposal(access, now, actor, proposal),
+            Action::Approve { proposal, .. } => self.approve(access, now, actor, *proposal),
+            Action::Reject { proposal, reason } => {
+                let status = match self.proposal(*proposal).is_some_and(|it| it.maker == actor) {
+                    true => ProposalStatus::Withdrawn,
+                    false => ProposalStatus::Rejected,
+                };
+                self.decide(*proposal, status, actor, now, reason);
+            }
+            Action::Exempt { exception, command } => {
+                self.record_exception(access, now, exception);
+                self.permit = command.clone().map(|command| {
+                    Arc::new(Permit::Access {
+                        command,
+                        has_split_secret: false,
+                    })
+                });
+            }
+            Action::Observe { subject, value } => self.observe(now, *subject, value),
+            Action::OpenCase {
+                kind,
+                subject,
+                user,
+                detail,
+                ..
+            } => {
+                let user = user.and_then(|user| name_of(access, user));
+                self.open_case(now, *kind, subject, user, detail.clone());
+            }
+            Action::CloseCase { case, note, .. } => {
+                if let Some(case) = self.cases.get_mut(case) {
+                    Arc::make_mut(case).closure = Some(CaseClosure {
+                        by: actor,
+                        at: now.0,
+                        note: note.clone(),
+                    });
+                }
+            }
+            Action::StartLog(identity) => self.audit.log = Some(Arc::new(identity.clone())),
+            Action::Audit(batch) => self.audit.record_batch(now, batch),
+            Action::Notarize { .. } => {}
+        }
+    }
+
+    fn approve(&mut self, access: &Access, now: TimestampNs, approver: u64, id: u64) {
+        self.decide(id, ProposalStatus::Approved, approver, now, "");
+        let Some(proposal) = self.proposal(id).cloned() else {
+            return;
+        };
+        self.permit = proposal.permit(access).map(Arc::new);
+        match &proposal.request.content {
+            Content::Transfers { .. } | Content::Access(_) => {}
+            Content::PaymentFile { .. } => self.index_payments(&proposal),
+            Content::Setting(setting) => self.set(access, now, proposal.maker, setting),
+            Content::External { subject, value } => {
+                if let Some(known) = self.external.get_mut(subject) {
+                    known.approved = Some(value.clone());
+                }
+                self.outdate_proposals(now, subject.item());
+            }
+        }
+    }
+
+    fn set(&mut self, access: &Access, now: TimestampNs, actor: u64, setting: &Setting) {
+        let name = name_of(access, actor);
+        let who = name.unwrap_or("anonymous");
+        match setting {
+            Setting::Approval(rules) if rules.as_ref() == self.approval() => return,
+            Setting::Approval(rules) => {
+                let was_off = std::mem::replace(&mut self.approval, rules.clone().map(Arc::new)).is_none();
+                if rules.is_none() {
+                    self.external = Default::default();
+                } else if was_off {
+                    let approvers = access.actors().filter(|user| is_approver(user));
+                    let approvers: Vec<&str> = approvers.map(|user| user.name.as_str()).collect();
+                    let detail = format!(
+                        "{who} turned approval on. Confirm that these approvers are different people who alone hold \
+                         their credentials: {}.",
+                        approvers.join(", ")
+                    );
+                    self.open_case(now, CaseKind::Setup, who, name, detail);
+                }
+            }
+            Setting::Audit {
+                settings,
+                restarts_log,
+            } => {
+                if self.is_audit_enabled() && !settings.enabled {
+                    let detail = format!("{who} turned the audit trail off.");
+                    self.open_case(now, CaseKind::AuditDisabled, who, name, detail);
+                }
+                if *restarts_log {
+                    self.audit.end_log();
+                }
+                self.audit.settings = Some(Arc::new(settings.clone()));
+            }
+        }
+        self.outdate_proposals(now, setting.item());
+    }
+
+    fn record_exception(&mut self, access: &Access, now: TimestampNs, exception: &Exception) {
+        match exception {
+            Exception::SignOn => {}
+            Exception::Recovery {
+                name,
+                disables_approval,
+            } => {
+                let suffix = if *disables_approval {
+                    ", and turned approval off"
+                } else {
+                    ""
+                };
+                let detail =
+                    format!("The holder of the key file issued an administrator key for {name}{suffix}.");
+                self.open_case(now, CaseKind::Recovery, name, Some(name), detail);
+                if *disables_approval {
+                    self.set(access, now, 0, &Setting::Approval(None));
+                }
+            }
+            Exception::Restore => {
+                let detail = "The ledger was restored from its archive. Later entries, approvals and audit records are \
+                              gone, and the transparency log continues under a new origin.";
+                self.open_case(now, CaseKind::Restore, "ledger", None, detail.to_owned());
+                self.audit.end_log();
+                // A proposal may have been rejected, or paid elsewhere, in the part that was lost.
+                self.outdate_proposals(now, crate::content::APPROVAL_ITEM);
+                self.external = Default::default();
+            }
+        }
+    }
+
+    fn observe(&mut self, now: TimestampNs, subject: ExternalSubject, value: &str) {
+        if !self.allows_external(subject, value) {
+            let (kind, detail) = match subject {
+                ExternalSubject::LiveSettings => (
+                    CaseKind::EmergencySettings,
+                    "These live settings took effect without approval",
+                ),
+                ExternalSubject::DataKey => (
+                    CaseKind::UnapprovedDataKey,
+                    "This data key became current without approval",
+                ),
+            };
+            self.open_case(now, kind, subject.item(), None, format!("{detail}: {value}"));
+        }
+        let known = ExternalValue {
+            current: value.to_owned(),
+            approved: None,
+        };
+        self.external.insert_mut(subject, known);
+        self.outdate_proposals(now, subject.item());
+    }
+}

@@ -1,0 +1,164 @@
+//! Cases: exceptions and suspected intrusions that a person must review and close.
+
+use crate::Controls;
+use ledger::TimestampNs;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Beyond this many cases, the oldest closed one remains only in the journal, and detections are dropped.
+pub(crate) const CASES_MAX: usize = 10_000;
+
+/// What a case is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CaseKind {
+    /// One person enrolled the first approvers and turned approval on.
+    Setup,
+    /// An administrator key was issued with the key file.
+    Recovery,
+    /// The ledger was restored from its archive.
+    Restore,
+    /// Live settings took effect without approval.
+    EmergencySettings,
+    /// A data key became current without approval.
+    UnapprovedDataKey,
+    /// The audit trail was turned off.
+    AuditDisabled,
+    /// A witness has seen another history.
+    Fork,
+    /// A user was refused many different requests.
+    RefusalBurst,
+    /// Many logins from one network failed.
+    PasswordGuessing,
+    /// Logins as one user failed from many networks.
+    DistributedGuessing,
+    /// A person read unusually many accounts.
+    BulkRead,
+    /// A privileged user was active from a new network.
+    NewNetwork,
+}
+
+impl CaseKind {
+    /// Every kind.
+    pub const ALL: [Self; 12] = [
+        Self::Setup,
+        Self::Recovery,
+        Self::Restore,
+        Self::EmergencySettings,
+        Self::UnapprovedDataKey,
+        Self::AuditDisabled,
+        Self::Fork,
+        Self::RefusalBurst,
+        Self::PasswordGuessing,
+        Self::DistributedGuessing,
+        Self::BulkRead,
+        Self::NewNetwork,
+    ];
+
+    /// The name in the API and in metrics.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Setup => "setup",
+            Self::Recovery => "recovery",
+            Self::Restore => "restore",
+            Self::EmergencySettings => "emergency_settings",
+            Self::UnapprovedDataKey => "unapproved_data_key",
+            Self::AuditDisabled => "audit_disabled",
+            Self::Fork => "fork",
+            Self::RefusalBurst => "refusal_burst",
+            Self::PasswordGuessing => "password_guessing",
+            Self::DistributedGuessing => "distributed_guessing",
+            Self::BulkRead => "bulk_read",
+            Self::NewNetwork => "new_network",
+        }
+    }
+
+    /// Whether the case records an exception to the controls, as opposed to a suspicion.
+    #[must_use]
+    pub fn is_exception(self) -> bool {
+        self <= Self::AuditDisabled
+    }
+}
+
+/// A case.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Case {
+    /// The case's number, starting at 1.
+    pub id: u64,
+    /// What it is about.
+    pub kind: CaseKind,
+    /// The user, network or witness concerned.
+    pub subject: String,
+    /// The name of the user who may not close the case.
+    pub user: Option<String>,
+    /// What happened, in a sentence.
+    pub detail: String,
+    /// In nanoseconds since the epoch.
+    pub opened_at: u64,
+    /// Whether only an approver may close it.
+    pub needs_approver: bool,
+    /// How it was closed.
+    pub closure: Option<CaseClosure>,
+}
+
+/// How a case was closed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CaseClosure {
+    /// The actor number of the user who closed it.
+    pub by: u64,
+    /// In nanoseconds since the epoch.
+    pub at: u64,
+    /// What they found.
+    pub note: String,
+}
+
+impl Controls {
+    /// Looks up a case.
+    #[must_use]
+    pub fn case(&self, id: u64) -> Option<&Arc<Case>> {
+        self.cases.get(&id)
+    }
+
+    /// All stored cases, oldest first.
+    pub fn cases(&self) -> impl DoubleEndedIterator<Item = &Arc<Case>> {
+        self.cases.values()
+    }
+
+    /// Whether a case is open for this, or was closed after the evidence appeared.
+    #[must_use]
+    pub fn has_case(&self, kind: CaseKind, subject: &str, observed_at: u64) -> bool {
+        let mut same = self.cases().filter(|it| it.kind == kind && it.subject == subject);
+        same.any(|it| {
+            it.closure
+                .as_ref()
+                .is_none_or(|closure| closure.at >= observed_at)
+        })
+    }
+
+    pub(crate) fn open_case(
+        &mut self,
+        now: TimestampNs,
+        kind: CaseKind,
+        subject: &str,
+        user: Option<&str>,
+        detail: String,
+    ) {
+        let id = self.cases.last().map_or(1, |(last, _)| last + 1);
+        let oldest_closed = self.cases().find(|it| it.closure.is_some()).map(|it| it.id);
+        if let Some(oldest_closed) = oldest_closed.filter(|_| self.cases.size() >= CASES_MAX) {
+            self.cases.remove_mut(&oldest_closed);
+        }
+        let case = Case {
+            id,
+            kind,
+            subject: subject.to_owned(),
+            user: user.map(str::to_owned),
+            detail,
+            opened_at: now.0,
+            needs_approver: kind.is_exception() && self.approval.is_some(),
+            closure: None,
+        };
+        self.cases.insert_mut(id, Arc::new(case));
+    }
+}

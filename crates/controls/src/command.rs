@@ -1,0 +1,154 @@
+//! The commands of this state machine. The journal stores them as JSON, so field names and order are part of the
+//! disk format.
+
+use crate::{AuditBatch, CaseKind, ExternalSubject, LogIdentity, NewProposal, Setting};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// An action and its sender.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Command {
+    /// The sender's actor number. 0 is the system, or anybody while authentication is disabled.
+    pub actor: u64,
+    /// What to do.
+    pub action: Action,
+    /// The encoded records of [`Action::Audit`]. The journal stores them after the JSON, and the state never reads
+    /// them.
+    #[serde(skip)]
+    pub attachment: Arc<[u8]>,
+}
+
+/// What a command does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Action {
+    /// Changes the approval rules or the audit settings. While approval is on, this needs a proposal.
+    Set(Setting),
+    /// Stores a request until a second person decides on it.
+    Propose(Box<NewProposal>),
+    /// Approves a proposal. For transfers and access changes, the next entry is the proposed command.
+    Approve {
+        /// The proposal's number.
+        proposal: u64,
+        /// The hash of the content that the approver saw.
+        hash: String,
+        /// The id of the approver's session.
+        session: String,
+    },
+    /// Rejects a proposal, or withdraws one's own.
+    Reject {
+        /// The proposal's number.
+        proposal: u64,
+        /// Why.
+        reason: String,
+    },
+    /// Lets the next entry bypass approval.
+    Exempt {
+        /// The documented exception that applies.
+        exception: Exception,
+        /// The only command that is exempt.
+        command: Option<access::Command>,
+    },
+    /// Reports the value of something that is stored outside the replicated state.
+    Observe {
+        /// What the writer looked at.
+        subject: ExternalSubject,
+        /// Its current value.
+        value: String,
+    },
+    /// Opens a case for something that the writer detected.
+    OpenCase {
+        /// The rule that matched.
+        kind: CaseKind,
+        /// Whom or what the case is about. Only one case per kind and subject is open at a time.
+        subject: String,
+        /// The user under suspicion, who may not close the case.
+        user: Option<u64>,
+        /// The evidence, in a sentence.
+        detail: String,
+        /// The time of the newest evidence, in nanoseconds since the epoch.
+        observed_at: u64,
+    },
+    /// Closes a case.
+    CloseCase {
+        /// The case's number.
+        case: u64,
+        /// What was found.
+        note: String,
+        /// The id of the sender's session, or nothing.
+        session: String,
+    },
+    /// Gives the transparency log its origin and signing key.
+    StartLog(LogIdentity),
+    /// Commits the audit records in [`Command::attachment`].
+    Audit(AuditBatch),
+    /// Commits to a statement that was issued. The entry is alone in its block.
+    Notarize {
+        /// SHA-256 of a random salt and the statement, in hexadecimal.
+        digest: String,
+    },
+}
+
+/// A way to change access without a second person.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Exception {
+    /// An approved identity provider creates a user or synchronizes their roles. It cannot grant a privileged role.
+    SignOn,
+    /// The holder of the key file issues an administrator key.
+    Recovery {
+        /// The administrator's name.
+        name: String,
+        /// Whether approval is also turned off, because no approver can log in any more.
+        disables_approval: bool,
+    },
+    /// The ledger was restored from its archive, which forks its history.
+    Restore,
+}
+
+impl Command {
+    /// Creates a command without an attachment.
+    #[must_use]
+    pub fn new(actor: u64, action: Action) -> Self {
+        Self {
+            actor,
+            action,
+            attachment: Arc::default(),
+        }
+    }
+
+    /// Whether the node itself sends this kind of command, as actor 0.
+    #[must_use]
+    pub fn is_from_system(&self) -> bool {
+        match &self.action {
+            Action::Exempt { .. }
+            | Action::Observe { .. }
+            | Action::OpenCase { .. }
+            | Action::StartLog(_)
+            | Action::Audit(_) => true,
+            // A new cluster turns its own audit trail on.
+            Action::Set(Setting::Audit { .. }) => self.actor == 0,
+            _ => false,
+        }
+    }
+
+    /// Serializes everything but the attachment.
+    ///
+    /// # Panics
+    /// Never: every field can be serialized to JSON.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("strings and numbers always serialize to JSON")
+    }
+
+    /// Parses the output of [`Command::encode`]. Returns `None` for anything else, including non-canonical JSON.
+    #[must_use]
+    pub fn decode(json: &[u8], attachment: &[u8]) -> Option<Self> {
+        let command: Self = serde_json::from_slice(json).ok()?;
+        (command.encode() == json).then(|| Self {
+            attachment: attachment.into(),
+            ..command
+        })
+    }
+}

@@ -1,0 +1,334 @@
+//! What a proposal would do, and how that differs from the current state.
+
+use crate::{APPROVER, ApprovalRules, AuditSettings, Controls};
+use access::{Access, ActorKind, Change, Key};
+use ledger::{Events, Transfer};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The item of the policies. Every proposal depends on it, because the maker was authorized by them.
+pub(crate) const POLICIES_ITEM: &str = "policies";
+pub(crate) const APPROVAL_ITEM: &str = "approval rules";
+/// Settings with these prefixes only record facts about a user.
+const MARKER_PREFIXES: [&str; 3] = ["had_credential.", "linked_explicitly.", "provisioned_by_officer."];
+
+/// The request that a proposal holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Content {
+    /// One request for transfers, which the approval books.
+    Transfers {
+        /// The transfers.
+        #[serde(with = "crate::events")]
+        events: Events<Transfer>,
+        /// Whether they are refunds.
+        is_refund: bool,
+    },
+    /// The plan of a payment file. After the approval, the maker may book exactly these payments.
+    PaymentFile {
+        /// The file's SHA-256 hash, in hexadecimal.
+        sha256: String,
+        /// The transfers that the import would book.
+        #[serde(with = "crate::events")]
+        events: Events<Transfer>,
+    },
+    /// Changes to users, credentials, policies or identity providers.
+    Access(Vec<Change>),
+    /// A change to the controls themselves.
+    Setting(Setting),
+    /// A new value of something that is stored outside the replicated state.
+    External {
+        /// What changes.
+        subject: ExternalSubject,
+        /// The new value.
+        value: String,
+    },
+}
+
+/// A setting of the controls.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Setting {
+    /// The approval rules. `None` turns approval off.
+    Approval(Option<ApprovalRules>),
+    /// The settings of the audit trail.
+    Audit {
+        /// The new settings.
+        settings: AuditSettings,
+        /// Whether the transparency log continues under a new origin and signing key.
+        restarts_log: bool,
+    },
+}
+
+/// Something that needs approval but is stored outside the replicated state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ExternalSubject {
+    /// The live settings in etcd.
+    LiveSettings,
+    /// The current data key, by its fingerprint.
+    DataKey,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ExternalValue {
+    /// The value that the writer last reported.
+    pub current: String,
+    /// An approved value that has not been reported yet.
+    pub approved: Option<String>,
+}
+
+/// One thing that a proposal changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Difference {
+    /// What changes, such as `user anna`. A proposal is outdated once another command changes one of its items.
+    pub item: String,
+    /// The text before the change. Empty if the item did not exist.
+    pub before: String,
+    /// The text after the change. Empty if the item is removed.
+    pub after: String,
+}
+
+impl ExternalSubject {
+    pub(crate) fn item(self) -> &'static str {
+        match self {
+            Self::LiveSettings => "live settings",
+            Self::DataKey => "data key",
+        }
+    }
+}
+
+impl Setting {
+    pub(crate) fn item(&self) -> &'static str {
+        match self {
+            Self::Approval(_) => APPROVAL_ITEM,
+            Self::Audit { .. } => "audit settings",
+        }
+    }
+}
+
+impl Content {
+    /// Proposes access changes. A user who becomes an approver first loses all credentials, because whoever issued
+    /// them alone may have kept a copy.
+    #[must_use]
+    pub fn from_access_changes(access: &Access, changes: &[Change]) -> Self {
+        let resets = new_approvers(access, changes).map(|name| Change::ResetCredentials {
+            name: name.to_owned(),
+        });
+        Self::Access(resets.chain(changes.iter().cloned()).collect())
+    }
+
+    /// The canonical JSON, which the proposal's hash covers.
+    ///
+    /// # Panics
+    /// Never: every field can be serialized to JSON.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("strings and numbers always serialize to JSON")
+    }
+
+    /// The proposed transfers, if any.
+    #[must_use]
+    pub fn transfers(&self) -> Option<&Events<Transfer>> {
+        match self {
+            Self::Transfers { events, .. } | Self::PaymentFile { events, .. } => Some(events),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn differences(&self, controls: &Controls, access: &Access) -> Vec<Difference> {
+        match self {
+            Self::Transfers { .. } | Self::PaymentFile { .. } => Vec::new(),
+            Self::Access(changes) => changes
+                .iter()
+                .filter_map(|it| access_difference(access, it))
+                .collect(),
+            Self::Setting(setting @ Setting::Approval(rules)) => {
+                let describe =
+                    |rules: Option<&ApprovalRules>| rules.map_or("off".to_owned(), ToString::to_string);
+                vec![difference(
+                    setting.item(),
+                    describe(controls.approval()),
+                    describe(rules.as_ref()),
+                )]
+            }
+            Self::Setting(
+                setting @ Setting::Audit {
+                    settings,
+                    restarts_log,
+                },
+            ) => {
+                let restart = if *restarts_log {
+                    "\nnew origin and signing key"
+                } else {
+                    ""
+                };
+                let before = controls.audit_settings().to_string();
+                vec![difference(setting.item(), before, format!("{settings}{restart}"))]
+            }
+            Self::External { subject, value } => {
+                let before = controls.external_value(*subject).unwrap_or_default();
+                vec![difference(subject.item(), before, value)]
+            }
+        }
+    }
+}
+
+impl Controls {
+    /// The value that the writer last reported since approval was turned on.
+    #[must_use]
+    pub fn external_value(&self, subject: ExternalSubject) -> Option<&str> {
+        self.external.get(&subject).map(|it| it.current.as_str())
+    }
+
+    /// Whether a node may start to use this value.
+    #[must_use]
+    pub fn allows_external(&self, subject: ExternalSubject, value: &str) -> bool {
+        let known = self.external.get(&subject);
+        known.is_none_or(|it| it.current == value || it.approved.as_deref() == Some(value))
+    }
+}
+
+pub(crate) fn user_item(name: &str) -> String {
+    format!("user {name}")
+}
+
+pub(crate) fn is_marker_setting(name: &str) -> bool {
+    MARKER_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+pub(crate) fn is_invitation(key: &Key) -> bool {
+    let is_own_access = |scope: &BTreeSet<String>| scope.iter().eq(["own_access"]);
+    key.session.is_none() && key.ends.is_some() && key.scope.as_ref().is_some_and(is_own_access)
+}
+
+/// The existing users to whom the changes give the approver role.
+pub(crate) fn new_approvers<'a>(access: &'a Access, changes: &'a [Change]) -> impl Iterator<Item = &'a str> {
+    changes.iter().filter_map(|change| match change {
+        Change::ChangeActor {
+            name,
+            roles: Some(roles),
+            ..
+        } if roles.contains(APPROVER) && !access.actor_by_name(name)?.roles.contains(APPROVER) => {
+            Some(name.as_str())
+        }
+        _ => None,
+    })
+}
+
+fn difference(item: impl Into<String>, before: impl Into<String>, after: impl Into<String>) -> Difference {
+    Difference {
+        item: item.into(),
+        before: before.into(),
+        after: after.into(),
+    }
+}
+
+fn describe_user(
+    kind: ActorKind,
+    roles: &BTreeSet<String>,
+    attributes: &BTreeMap<String, String>,
+    is_disabled: bool,
+) -> String {
+    let kind = match kind {
+        ActorKind::Person => "person",
+        ActorKind::Program => "service account",
+    };
+    let roles = roles.iter().map(|role| format!("role {role}"));
+    // The quotes keep a value with a line break from posing as another line.
+    let attributes = attributes
+        .iter()
+        .map(|(name, value)| format!("attribute {name:?} = {value:?}"));
+    let lines = std::iter::once(kind.to_owned()).chain(roles).chain(attributes);
+    let lines: Vec<String> = lines.chain(is_disabled.then(|| "disabled".to_owned())).collect();
+    lines.join("\n")
+}
+
+/// Describes a change without any secret. Revocations and markers are left out.
+pub(crate) fn access_difference(access: &Access, change: &Change) -> Option<Difference> {
+    Some(match change {
+        Change::AddActor {
+            name,
+            kind,
+            roles,
+            attributes,
+        } => difference(
+            user_item(name),
+            "",
+            describe_user(*kind, roles, attributes, false),
+        ),
+        Change::ChangeActor {
+            name,
+            roles,
+            attributes,
+            is_disabled,
+            ..
+        } => {
+            let user = access.actor_by_name(name)?;
+            let before = describe_user(user.kind, &user.roles, &user.attributes, user.is_disabled);
+            let after = describe_user(
+                user.kind,
+                roles.as_ref().unwrap_or(&user.roles),
+                attributes.as_ref().unwrap_or(&user.attributes),
+                is_disabled.unwrap_or(user.is_disabled),
+            );
+            Some(difference(user_item(name), before, after)).filter(|it| it.before != it.after)?
+        }
+        Change::SetCredential {
+            name,
+            kind,
+            credential,
+            ..
+        } => {
+            let describe =
+                |credential: Option<&access::Credential>| match (credential, access::link_issuer_url(kind)) {
+                    (None, _) => String::new(),
+                    (Some(link), Some(url)) => format!("subject {:?} at {url}", link.value),
+                    (Some(_), None) => kind.clone(),
+                };
+            let before = access
+                .actor_by_name(name)
+                .and_then(|user| user.credentials.get(kind));
+            difference(
+                format!("login of {name}"),
+                describe(before),
+                describe(credential.as_ref()),
+            )
+        }
+        Change::AddKey { key, .. } if key.session.is_some() => return None,
+        Change::AddKey { name, key } if is_invitation(key) => difference(
+            format!("invitation for {name}"),
+            "",
+            "replaces the password and second factors",
+        ),
+        Change::AddKey { name, key } => {
+            let scope = key
+                .scope
+                .as_ref()
+                .map_or("all permissions".to_owned(), |it| format!("scope {it:?}"));
+            let expiry = if key.ends.is_some() {
+                "expires"
+            } else {
+                "never expires"
+            };
+            let after = format!("id {}\n{scope}\n{expiry}\nnote {:?}", key.id, key.note);
+            difference(format!("API key for {name}"), "", after)
+        }
+        Change::ResetCredentials { name } => difference(
+            format!("credentials of {name}"),
+            "all keys, sessions and login methods",
+            "",
+        ),
+        Change::EndKey { .. } => return None,
+        Change::SetPolicies { text, .. } => difference(POLICIES_ITEM, &**access.policies(), text),
+        Change::Set { name, .. } if is_marker_setting(name) => return None,
+        Change::Set { name, value } => {
+            let before = access.setting(name).map_or("", |it| it);
+            difference(
+                format!("setting {name}"),
+                before,
+                value.as_deref().unwrap_or_default(),
+            )
+        }
+    })
+}

@@ -1,0 +1,81 @@
+//! The state machine for internal controls: two-person approval, cases, and the settings of the audit trail.
+//!
+//! [`Controls::requirement`] says whether a command needs a second person. The sequencer refuses such a command, and
+//! replay treats it as a divergence, unless the entry directly before it granted a permit for exactly that command.
+//! A command that [`Controls::refusal`] rejects is never journaled, so these commands have no result codes.
+//!
+//! The crate must not perform I/O, read clocks or draw randomness.
+
+#![deny(missing_docs)]
+
+mod apply;
+mod audit;
+mod cases;
+mod command;
+mod content;
+mod events;
+mod proposals;
+mod protection;
+mod refusal;
+mod snapshot;
+
+pub use audit::{AuditBatch, AuditSettings, LogIdentity, UserActivity, Witness};
+pub use cases::{Case, CaseClosure, CaseKind};
+pub use command::{Action, Command, Exception};
+pub use content::{Content, Difference, ExternalSubject, Setting};
+pub use proposals::{Decision, NewProposal, Proposal, ProposalStatus};
+pub use protection::{AmountRule, ApprovalRules, GuardedCommand, Permit, Reason};
+pub use refusal::{Refusal, is_approver};
+pub use snapshot::RestoreError;
+
+use ledger::TransferId;
+use rpds::RedBlackTreeMapSync as Map;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The role whose holders may approve proposals.
+pub const APPROVER: &str = "approver";
+
+const SECOND_NS: u64 = 1_000_000_000;
+const DAY_NS: u64 = 86_400 * SECOND_NS;
+
+/// The state of all controls. A clone shares its memory with the original.
+#[derive(Clone, Debug, Default)]
+pub struct Controls {
+    revision: u64,
+    /// `None` while approval is off.
+    approval: Option<Arc<ApprovalRules>>,
+    proposals: Map<u64, Arc<Proposal>>,
+    last_proposal: u64,
+    /// The proposal and position of each transfer that belongs to an approved payment file.
+    approved_payments: Map<TransferId, (u64, usize)>,
+    /// By maker and ledger: the day, and the sum of that day's transfers without approval.
+    daily_totals: Map<(u64, u32), (u64, u128)>,
+    /// For each user, the other users who were shown one of their API keys in full.
+    key_holders: Map<u64, BTreeSet<u64>>,
+    external: Map<ExternalSubject, content::ExternalValue>,
+    /// Valid only for the next entry, which is in the same block.
+    permit: Option<Arc<Permit>>,
+    cases: Map<u64, Arc<Case>>,
+    audit: audit::AuditState,
+}
+
+impl Controls {
+    /// Increases whenever anything that a reader can see changes.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The approval rules, or `None` while approval is off.
+    #[must_use]
+    pub fn approval(&self) -> Option<&ApprovalRules> {
+        self.approval.as_deref()
+    }
+
+    /// Whether approval or the audit trail is on.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.approval.is_some() || self.is_audit_enabled()
+    }
+}

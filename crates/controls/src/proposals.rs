@@ -1,0 +1,287 @@
+//! Proposals: requests that wait for a second person.
+
+use crate::content::{APPROVAL_ITEM, POLICIES_ITEM, user_item};
+use crate::{Content, Controls, DAY_NS, Difference, Reason};
+use access::{Access, Change};
+use ledger::{ActorId, TimestampNs};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// How long a proposal can be approved, and how long an approved payment file can be paid.
+pub(crate) const LIFETIME_NS: u64 = DAY_NS;
+/// Older finished proposals remain only in the journal.
+const FINISHED_PROPOSALS_MAX: usize = 1_000;
+/// A finished proposal keeps only its first transfers.
+const FINISHED_TRANSFERS_MAX: usize = 10;
+
+/// A proposal as its maker submits it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewProposal {
+    /// The request.
+    pub content: Content,
+    /// SHA-256 of [`Content::encode`], in hexadecimal.
+    pub hash: String,
+    /// Why the request needs approval.
+    pub reason: Reason,
+    /// The API key that the maker used. Revoking it makes the proposal outdated.
+    pub api_key: Option<String>,
+    /// For a credential of another person: the encrypted half of its secret, which only the approver receives.
+    pub approver_part: Option<String>,
+}
+
+/// A stored proposal.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Proposal {
+    /// The proposal's number, starting at 1.
+    pub id: u64,
+    /// The actor number of the user who made the request.
+    pub maker: u64,
+    /// In nanoseconds since the epoch.
+    pub created_at: u64,
+    /// The request. A finished proposal keeps only its first transfers.
+    pub request: NewProposal,
+    /// What the request changes.
+    pub differences: Vec<Difference>,
+    /// The number of proposed transfers.
+    pub transfer_count: usize,
+    /// The sum of their amounts, by ledger.
+    pub totals: BTreeMap<u32, u128>,
+    /// How the proposal ended, unless it is pending or expired.
+    pub decision: Option<Decision>,
+    /// The results of the approved transfers that the ledger refused: the number of each, by name.
+    pub refused: BTreeMap<String, u32>,
+    /// The size of the encoded content.
+    pub(crate) bytes: usize,
+    /// The items whose change makes the proposal outdated.
+    dependencies: BTreeSet<String>,
+}
+
+/// How a proposal ended.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Decision {
+    /// Neither `Pending` nor `Expired`.
+    pub status: ProposalStatus,
+    /// The actor number of the user who decided, or 0.
+    pub by: u64,
+    /// In nanoseconds since the epoch.
+    pub at: u64,
+    /// The reason for a rejection, or what made the proposal outdated.
+    pub note: String,
+}
+
+/// The stage that a proposal has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProposalStatus {
+    /// It waits for an approver.
+    Pending,
+    /// It was approved.
+    Approved,
+    /// An approver rejected it.
+    Rejected,
+    /// Its maker withdrew it.
+    Withdrawn,
+    /// Nobody decided in time.
+    Expired,
+    /// Something that it depends on has changed.
+    Outdated,
+}
+
+impl ProposalStatus {
+    /// The name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Approved => "approved",
+            Self::Rejected => "rejected",
+            Self::Withdrawn => "withdrawn",
+            Self::Expired => "expired",
+            Self::Outdated => "outdated",
+        }
+    }
+}
+
+impl Proposal {
+    /// When the proposal can no longer be approved. An approved payment file must be paid by then.
+    #[must_use]
+    pub fn expires_at(&self) -> u64 {
+        let approval = self
+            .decision
+            .as_ref()
+            .filter(|it| it.status == ProposalStatus::Approved);
+        approval
+            .map_or(self.created_at, |it| it.at)
+            .saturating_add(LIFETIME_NS)
+    }
+
+    /// The status at this time.
+    #[must_use]
+    pub fn status(&self, now: TimestampNs) -> ProposalStatus {
+        match &self.decision {
+            Some(decision) => decision.status,
+            None if now.0 < self.expires_at() => ProposalStatus::Pending,
+            None => ProposalStatus::Expired,
+        }
+    }
+
+    /// Whether this is an approved payment file that may still be paid.
+    #[must_use]
+    pub fn is_payable(&self, now: TimestampNs) -> bool {
+        matches!(self.request.content, Content::PaymentFile { .. })
+            && self.status(now) == ProposalStatus::Approved
+            && now.0 < self.expires_at()
+    }
+
+    /// Whether the state still needs the whole content.
+    pub(crate) fn is_open(&self, now: TimestampNs) -> bool {
+        self.status(now) == ProposalStatus::Pending || self.is_payable(now)
+    }
+}
+
+impl Controls {
+    /// Looks up a proposal.
+    #[must_use]
+    pub fn proposal(&self, id: u64) -> Option<&Arc<Proposal>> {
+        self.proposals.get(&id)
+    }
+
+    /// All stored proposals, oldest first.
+    pub fn proposals(&self) -> impl DoubleEndedIterator<Item = &Arc<Proposal>> {
+        self.proposals.values()
+    }
+
+    /// The maker's pending proposal with this hash.
+    #[must_use]
+    pub fn pending_proposal(&self, maker: u64, hash: &str, now: TimestampNs) -> Option<&Arc<Proposal>> {
+        self.proposals().find(|it| {
+            it.maker == maker && it.request.hash == hash && it.status(now) == ProposalStatus::Pending
+        })
+    }
+
+    pub(crate) fn add_proposal(
+        &mut self,
+        access: &Access,
+        now: TimestampNs,
+        maker: u64,
+        request: &NewProposal,
+    ) {
+        self.sweep_proposals(now);
+        let differences = request.content.differences(self, access);
+        let mut dependencies: BTreeSet<String> = differences.iter().map(|it| it.item.clone()).collect();
+        dependencies.extend([POLICIES_ITEM, APPROVAL_ITEM].map(str::to_owned));
+        dependencies.extend(access.actor(ActorId(maker.into())).map(|it| user_item(&it.name)));
+        dependencies.extend(request.api_key.as_deref().map(key_item));
+        if let Content::Access(changes) = &request.content {
+            dependencies.extend(changes.iter().filter_map(Change::user_name).map(user_item));
+        }
+        let transfers = request.content.transfers().map_or(&[][..], |it| &it.events);
+        let mut totals = BTreeMap::new();
+        for transfer in transfers {
+            let total: &mut u128 = totals.entry(transfer.ledger.0).or_default();
+            *total = total.saturating_add(crate::protection::new_amount(transfer));
+        }
+        self.last_proposal += 1;
+        let proposal = Proposal {
+            id: self.last_proposal,
+            maker,
+            created_at: now.0,
+            request: request.clone(),
+            differences,
+            transfer_count: transfers.len(),
+            totals,
+            decision: None,
+            refused: BTreeMap::new(),
+            bytes: request.content.encode().len(),
+            dependencies,
+        };
+        self.proposals.insert_mut(proposal.id, Arc::new(proposal));
+    }
+
+    pub(crate) fn edit_proposal(&mut self, id: u64, edit: impl FnOnce(&mut Proposal)) {
+        if let Some(proposal) = self.proposals.get_mut(&id) {
+            edit(Arc::make_mut(proposal));
+            self.revision += 1;
+        }
+    }
+
+    pub(crate) fn decide(&mut self, id: u64, status: ProposalStatus, by: u64, now: TimestampNs, note: &str) {
+        let (at, note) = (now.0, note.to_owned());
+        self.edit_proposal(id, |it| it.decision = Some(Decision { status, by, at, note }));
+    }
+
+    /// Ends the pending proposals that depend on an item, so that an approver never sees a stale difference and a
+    /// maker never acts on rights that they have lost.
+    pub(crate) fn outdate_proposals(&mut self, now: TimestampNs, item: &str) {
+        let is_affected =
+            |it: &&Arc<Proposal>| it.status(now) == ProposalStatus::Pending && it.dependencies.contains(item);
+        let ids: Vec<u64> = self.proposals().filter(is_affected).map(|it| it.id).collect();
+        for id in ids {
+            self.decide(
+                id,
+                ProposalStatus::Outdated,
+                0,
+                now,
+                &format!("changed since: {item}"),
+            );
+        }
+    }
+
+    /// Indexes the payments of an approved file.
+    pub(crate) fn index_payments(&mut self, proposal: &Proposal) {
+        if let Content::PaymentFile { events, .. } = &proposal.request.content {
+            for (index, transfer) in events.events.iter().enumerate() {
+                self.approved_payments
+                    .insert_mut(transfer.id, (proposal.id, index));
+            }
+        }
+    }
+
+    /// Frees the memory of finished proposals.
+    fn sweep_proposals(&mut self, now: TimestampNs) {
+        let finished: Vec<Arc<Proposal>> = self
+            .proposals()
+            .rev()
+            .filter(|it| !it.is_open(now))
+            .cloned()
+            .collect();
+        for (age, proposal) in finished.iter().enumerate() {
+            let transfers = proposal
+                .request
+                .content
+                .transfers()
+                .map_or(&[][..], |it| &it.events);
+            for transfer in transfers {
+                if self
+                    .approved_payments
+                    .get(&transfer.id)
+                    .is_some_and(|(id, _)| *id == proposal.id)
+                {
+                    self.approved_payments.remove_mut(&transfer.id);
+                }
+            }
+            if age >= FINISHED_PROPOSALS_MAX {
+                self.proposals.remove_mut(&proposal.id);
+            } else if transfers.len() > FINISHED_TRANSFERS_MAX {
+                self.edit_proposal(proposal.id, truncate_transfers);
+            }
+        }
+    }
+}
+
+pub(crate) fn key_item(id: &str) -> String {
+    format!("API key {id}")
+}
+
+fn truncate_transfers(proposal: &mut Proposal) {
+    if let Content::Transfers { events, .. } | Content::PaymentFile { events, .. } =
+        &mut proposal.request.content
+    {
+        events.events = events.events[..FINISHED_TRANSFERS_MAX].to_vec();
+        events
+            .metadata
+            .retain(|it| (it.index as usize) < FINISHED_TRANSFERS_MAX);
+    }
+}

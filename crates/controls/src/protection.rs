@@ -1,0 +1,423 @@
+//! Decides which commands need a second person, and tracks what that decision depends on.
+
+use crate::content::{access_difference, is_invitation, is_marker_setting};
+use crate::events::metadata_at;
+use crate::proposals::key_item;
+use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
+use access::{Access, Change, ChangeResult};
+use ledger::{ActorId, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// Which transfers need approval. Changes to access and to the controls always do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ApprovalRules {
+    /// The rules, by ledger.
+    pub amounts: BTreeMap<u32, AmountRule>,
+}
+
+/// The limits in one ledger, in its smallest unit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AmountRule {
+    /// A single transfer of more than this needs approval.
+    pub amount_max: Option<u128>,
+    /// A transfer needs approval if it would take its maker's total for the UTC day above this.
+    pub daily_total_max: Option<u128>,
+    /// The names of the users to whom the rule does not apply.
+    pub exempt: BTreeSet<String>,
+}
+
+/// Why a request needs approval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reason {
+    /// A transfer is above its ledger's limit.
+    Amount,
+    /// The maker's total for the day would be above the ledger's limit.
+    DailyTotal,
+    /// The request changes access, keys or settings.
+    ProtectedChange,
+}
+
+/// A journaled command, as far as approval is concerned.
+#[derive(Clone, Copy, Debug)]
+pub enum GuardedCommand<'a> {
+    /// A request for transfers.
+    Transfers {
+        /// The sender.
+        actor: ActorId,
+        /// The transfers.
+        events: &'a Events<Transfer>,
+        /// Whether they are refunds.
+        is_refund: bool,
+    },
+    /// Access changes.
+    Access(&'a access::Command),
+    /// A command of this state machine.
+    Controls(&'a Command),
+    /// Anything else. It never needs approval.
+    Other,
+}
+
+/// Permission for the next entry to be exactly one command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Permit {
+    /// The transfers of an approved proposal.
+    Transfers {
+        /// The proposal's number.
+        proposal: u64,
+        /// The maker.
+        actor: ActorId,
+        /// The transfers.
+        events: Events<Transfer>,
+        /// Whether they are refunds.
+        is_refund: bool,
+    },
+    /// Access changes that were approved or are exempt.
+    Access {
+        /// The changes and their maker.
+        command: access::Command,
+        /// Whether the maker was shown only half of any new key.
+        has_split_secret: bool,
+    },
+}
+
+impl Permit {
+    fn covers(&self, command: GuardedCommand<'_>) -> bool {
+        match (self, command) {
+            (
+                Self::Access {
+                    command: permitted, ..
+                },
+                GuardedCommand::Access(command),
+            ) => permitted == command,
+            (
+                Self::Transfers {
+                    actor: maker,
+                    events: permitted,
+                    is_refund: is_permitted_refund,
+                    ..
+                },
+                GuardedCommand::Transfers {
+                    actor,
+                    events,
+                    is_refund,
+                },
+            ) => *maker == actor && *is_permitted_refund == is_refund && permitted == events,
+            _ => false,
+        }
+    }
+}
+
+impl GuardedCommand<'_> {
+    /// The content of a proposal for this command.
+    #[must_use]
+    pub fn to_content(self, access: &Access) -> Option<Content> {
+        match self {
+            Self::Transfers {
+                events, is_refund, ..
+            } => Some(Content::Transfers {
+                events: events.clone(),
+                is_refund,
+            }),
+            Self::Access(command) => Some(Content::from_access_changes(access, &command.changes)),
+            Self::Controls(Command {
+                action: Action::Set(setting),
+                ..
+            }) => Some(Content::Setting(setting.clone())),
+            Self::Controls(_) | Self::Other => None,
+        }
+    }
+}
+
+/// The most that a transfer can newly commit. Posting or voiding commits nothing, because the hold was judged.
+pub(crate) fn new_amount(transfer: &Transfer) -> u128 {
+    let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
+    match transfer.flags.intersects(resolves_hold) {
+        true => 0,
+        false => transfer.amount.0,
+    }
+}
+
+impl Controls {
+    /// The permit that the last entry granted.
+    #[must_use]
+    pub fn permit(&self) -> Option<&Permit> {
+        self.permit.as_deref()
+    }
+
+    /// Why the command needs approval, or `None` if it may be applied. `is_new` says whether the id of the transfer
+    /// at an index is still unused, so that a retry of an approved request gets its result.
+    ///
+    /// # Errors
+    /// Any error from `is_new`.
+    pub fn requirement<E>(
+        &self,
+        access: &Access,
+        now: TimestampNs,
+        command: GuardedCommand<'_>,
+        is_new: impl FnMut(usize) -> Result<bool, E>,
+    ) -> Result<Option<Reason>, E> {
+        if self.approval.is_none() || self.permit().is_some_and(|permit| permit.covers(command)) {
+            return Ok(None);
+        }
+        let is_protected = match command {
+            GuardedCommand::Transfers { actor, events, .. } => {
+                // Ids are looked up only for a request that is above a limit, which is rare.
+                return match self.exceeded_limit(access, now, actor, events, |_| Ok(true))? {
+                    Some(_) => self.exceeded_limit(access, now, actor, events, is_new),
+                    None => Ok(None),
+                };
+            }
+            // A command that fails changes nothing, and its sender should learn why at once.
+            GuardedCommand::Access(command) => {
+                command
+                    .changes
+                    .iter()
+                    .any(|change| is_protected(access, command.actor, change))
+                    && access.clone().apply(now, command) == ChangeResult::Done
+            }
+            GuardedCommand::Controls(command) => match &command.action {
+                Action::Set(Setting::Approval(rules)) => rules.as_ref() != self.approval(),
+                Action::Set(Setting::Audit {
+                    settings,
+                    restarts_log,
+                }) => *restarts_log || settings != self.audit_settings(),
+                _ => false,
+            },
+            GuardedCommand::Other => false,
+        };
+        Ok(is_protected.then_some(Reason::ProtectedChange))
+    }
+
+    fn exceeded_limit<E>(
+        &self,
+        access: &Access,
+        now: TimestampNs,
+        actor: ActorId,
+        events: &Events<Transfer>,
+        mut is_new: impl FnMut(usize) -> Result<bool, E>,
+    ) -> Result<Option<Reason>, E> {
+        let (mut totals, mut reason) = (BTreeMap::new(), None);
+        for (index, rule) in self.limited_transfers(access, now, actor, events) {
+            if !is_new(index)? {
+                continue;
+            }
+            let Transfer { amount, ledger, .. } = events.events[index];
+            if rule.amount_max.is_some_and(|limit| amount.0 > limit) {
+                return Ok(Some(Reason::Amount));
+            }
+            let total = totals
+                .entry(ledger.0)
+                .or_insert_with(|| self.daily_total(actor, ledger.0, now));
+            *total = total.saturating_add(amount.0);
+            if rule.daily_total_max.is_some_and(|limit| *total > limit) {
+                reason = Some(Reason::DailyTotal);
+            }
+        }
+        Ok(reason)
+    }
+
+    /// The indexes of the transfers to which a rule applies, each with its rule.
+    fn limited_transfers<'a>(
+        &'a self,
+        access: &'a Access,
+        now: TimestampNs,
+        actor: ActorId,
+        events: &'a Events<Transfer>,
+    ) -> impl Iterator<Item = (usize, &'a AmountRule)> {
+        let name = access.actor(actor).map_or("", |user| &user.name);
+        events
+            .events
+            .iter()
+            .enumerate()
+            .filter_map(move |(index, transfer)| {
+                let rule = self.approval()?.amounts.get(&transfer.ledger.0)?;
+                let is_limited = new_amount(transfer) > 0
+                    && !rule.exempt.contains(name)
+                    && !self.is_approved_payment(now, actor, events, index);
+                is_limited.then_some((index, rule))
+            })
+    }
+
+    /// Whether the transfer is in a payment file that was approved for this maker. Its due time is not compared,
+    /// because the execution date may arrive between the plan and the payment.
+    fn is_approved_payment(
+        &self,
+        now: TimestampNs,
+        actor: ActorId,
+        events: &Events<Transfer>,
+        index: usize,
+    ) -> bool {
+        let undated = |transfer: &Transfer| Transfer {
+            flags: transfer.flags - TransferFlags::SCHEDULED,
+            timestamp: TimestampNs(0),
+            ..*transfer
+        };
+        let transfer = &events.events[index];
+        let matches_plan = |&(id, position): &(u64, usize)| {
+            let proposal = self
+                .proposal(id)
+                .filter(|it| it.is_payable(now) && u128::from(it.maker) == actor.0)?;
+            let plan = proposal.request.content.transfers()?;
+            Some(
+                undated(&plan.events[position]) == undated(transfer)
+                    && metadata_at(plan, position) == metadata_at(events, index),
+            )
+        };
+        self.approved_payments.get(&transfer.id).and_then(matches_plan) == Some(true)
+    }
+
+    fn daily_total(&self, actor: ActorId, ledger: u32, now: TimestampNs) -> u128 {
+        let stored = self.daily_totals.get(&(actor.0 as u64, ledger));
+        stored
+            .filter(|(day, _)| *day == now.0 / DAY_NS)
+            .map_or(0, |(_, total)| *total)
+    }
+
+    /// Takes the permit, which is only for the next entry.
+    fn take_permit(&mut self, command: GuardedCommand<'_>) -> Option<std::sync::Arc<Permit>> {
+        self.permit.take().filter(|permit| permit.covers(command))
+    }
+
+    /// Records any applied command that is not of this state machine, with its results if it creates transfers.
+    pub fn record_command(
+        &mut self,
+        access: &Access,
+        now: TimestampNs,
+        command: GuardedCommand<'_>,
+        result_at: impl Fn(usize) -> CreateTransferResult,
+    ) {
+        let permit = self.take_permit(command);
+        let (GuardedCommand::Transfers { actor, events, .. }, Some(_)) = (command, &self.approval) else {
+            return;
+        };
+        if let Some(&Permit::Transfers { proposal, .. }) = permit.as_deref() {
+            let results = (0..events.events.len()).map(result_at);
+            let refused = results
+                .filter(|it| !matches!(it, CreateTransferResult::Created | CreateTransferResult::Exists));
+            return self.edit_proposal(proposal, |proposal| {
+                refused
+                    .for_each(|result| *proposal.refused.entry(result.name().to_owned()).or_default() += 1);
+            });
+        }
+        let mut totals = BTreeMap::new();
+        for (index, _) in self.limited_transfers(access, now, actor, events) {
+            if result_at(index) == CreateTransferResult::Created {
+                let Transfer { amount, ledger, .. } = events.events[index];
+                let total = totals
+                    .entry(ledger.0)
+                    .or_insert_with(|| self.daily_total(actor, ledger.0, now));
+                *total = total.saturating_add(amount.0);
+            }
+        }
+        for (ledger, total) in totals {
+            self.daily_totals
+                .insert_mut((actor.0 as u64, ledger), (now.0 / DAY_NS, total));
+        }
+    }
+
+    /// Records access changes. `before` is the state to which they were applied.
+    pub fn record_access(
+        &mut self,
+        before: &Access,
+        now: TimestampNs,
+        command: &access::Command,
+        result: ChangeResult,
+    ) {
+        let permit = self.take_permit(GuardedCommand::Access(command));
+        let has_split_secret = matches!(
+            permit.as_deref(),
+            Some(Permit::Access {
+                has_split_secret: true,
+                ..
+            })
+        );
+        for change in command.changes.iter().filter(|_| result == ChangeResult::Done) {
+            let user = change.user_name().and_then(|name| before.actor_by_name(name));
+            match (change, user) {
+                (Change::EndKey { id, .. }, _) => self.outdate_proposals(now, &key_item(id)),
+                (Change::ResetCredentials { .. }, Some(user)) => {
+                    drop(self.key_holders.remove_mut(&user.number))
+                }
+                (Change::AddKey { key, .. }, Some(user))
+                    if user.number != command.actor && !is_invitation(key) && !has_split_secret =>
+                {
+                    let mut holders = self.key_holders.get(&user.number).cloned().unwrap_or_default();
+                    holders.insert(command.actor);
+                    self.key_holders.insert_mut(user.number, holders);
+                    self.revision += 1;
+                }
+                // Logins change credentials all the time, and several keys may be proposed at once.
+                (Change::SetCredential { .. } | Change::AddKey { .. }, _) => {}
+                _ => {
+                    if let Some(difference) = access_difference(before, change) {
+                        self.outdate_proposals(now, &difference.item);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Everything is protected except revocations and changes to one's own credentials.
+fn is_protected(access: &Access, actor: u64, change: &Change) -> bool {
+    let user = change.user_name().and_then(|name| access.actor_by_name(name));
+    let is_own = user.is_some_and(|user| user.number == actor);
+    match change {
+        Change::EndKey { .. } => false,
+        Change::Set { name, value } => value.is_none() || !is_marker_setting(name),
+        Change::AddKey { .. } => !is_own,
+        Change::SetCredential { kind, credential, .. } if access::is_link_kind(kind) => {
+            credential.is_some() && (!is_own || user.is_some_and(|user| user.roles.contains(APPROVER)))
+        }
+        Change::SetCredential { .. } => !is_own,
+        Change::ChangeActor {
+            roles,
+            attributes,
+            is_disabled,
+            ..
+        } => user.is_none_or(|user| {
+            roles.as_ref().is_some_and(|roles| *roles != user.roles)
+                || attributes
+                    .as_ref()
+                    .is_some_and(|attributes| *attributes != user.attributes)
+                || user.is_disabled && *is_disabled == Some(false)
+        }),
+        Change::SetPolicies { text, .. } => **text != **access.policies(),
+        Change::AddActor { .. } | Change::ResetCredentials { .. } => true,
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Amount => "the amount is above the ledger's approval limit",
+            Self::DailyTotal => "the maker's total for the day would be above the ledger's approval limit",
+            Self::ProtectedChange => "changes to access, keys and settings are protected",
+        })
+    }
+}
+
+impl fmt::Display for ApprovalRules {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("on")?;
+        for (ledger, rule) in &self.amounts {
+            for (name, limit) in [
+                ("transfers", rule.amount_max),
+                ("daily totals", rule.daily_total_max),
+            ] {
+                if let Some(limit) = limit {
+                    write!(formatter, "\nledger {ledger}: {name} above {limit} minor units")?;
+                }
+            }
+            for name in &rule.exempt {
+                write!(formatter, "\nledger {ledger}: {name} is exempt")?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! The snapshot encoding of the controls, which is JSON.
+
+use crate::audit::AuditState;
+use crate::content::ExternalValue;
+use crate::{
+    ApprovalRules, AuditSettings, Case, Controls, ExternalSubject, LogIdentity, Proposal, UserActivity,
+};
+use ledger::TransferId;
+use rpds::RedBlackTreeMapSync as Map;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The bytes are not valid output of [`Controls::encode`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestoreError;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Snapshot {
+    revision: u64,
+    approval: Option<ApprovalRules>,
+    proposals: Vec<Proposal>,
+    last_proposal: u64,
+    approved_payments: Vec<(u128, (u64, usize))>,
+    daily_totals: Vec<((u64, u32), (u64, u128))>,
+    key_holders: Vec<(u64, BTreeSet<u64>)>,
+    external: Vec<(ExternalSubject, ExternalValue)>,
+    cases: Vec<Case>,
+    audit_settings: Option<AuditSettings>,
+    log: Option<LogIdentity>,
+    earlier_log_keys: Vec<String>,
+    streams: Vec<(u64, (u64, u64))>,
+    users: Vec<(u64, UserActivity)>,
+    delay_max_ns: u64,
+}
+
+fn pairs<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<(K, V)> {
+    map.iter()
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
+}
+
+impl Controls {
+    /// Serializes the state between two blocks.
+    ///
+    /// # Panics
+    /// Never: every field can be serialized to JSON.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let snapshot = Snapshot {
+            revision: self.revision,
+            approval: self.approval().cloned(),
+            proposals: self.proposals().map(|it| Proposal::clone(it)).collect(),
+            last_proposal: self.last_proposal,
+            approved_payments: self
+                .approved_payments
+                .iter()
+                .map(|(id, at)| (id.0, *at))
+                .collect(),
+            daily_totals: pairs(&self.daily_totals),
+            key_holders: pairs(&self.key_holders),
+            external: pairs(&self.external),
+            cases: self.cases().map(|it| Case::clone(it)).collect(),
+            audit_settings: self.audit.settings.as_deref().cloned(),
+            log: self.log_identity().cloned(),
+            earlier_log_keys: self.earlier_log_keys().to_vec(),
+            streams: pairs(&self.audit.streams),
+            users: pairs(&self.audit.users),
+            delay_max_ns: self.audit.delay_max_ns,
+        };
+        serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
+    }
+
+    /// Parses the output of [`Controls::encode`].
+    ///
+    /// # Errors
+    /// [`RestoreError`] if the bytes cannot be parsed.
+    pub fn decode(bytes: &[u8]) -> Result<Self, RestoreError> {
+        let it: Snapshot = serde_json::from_slice(bytes).map_err(|_| RestoreError)?;
+        let approved_payments = it.approved_payments.into_iter();
+        Ok(Self {
+            revision: it.revision,
+            approval: it.approval.map(Arc::new),
+            proposals: it.proposals.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
+            last_proposal: it.last_proposal,
+            approved_payments: approved_payments.map(|(id, at)| (TransferId(id), at)).collect(),
+            daily_totals: it.daily_totals.into_iter().collect(),
+            key_holders: it.key_holders.into_iter().collect(),
+            external: it.external.into_iter().collect(),
+            permit: None,
+            cases: it.cases.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
+            audit: AuditState {
+                settings: it.audit_settings.map(Arc::new),
+                log: it.log.map(Arc::new),
+                earlier_keys: Arc::new(it.earlier_log_keys),
+                streams: it.streams.into_iter().collect(),
+                users: it.users.into_iter().collect(),
+                delay_max_ns: it.delay_max_ns,
+            },
+        })
+    }
+}

@@ -1,0 +1,286 @@
+//! Replays the users and the controls of an export, without the ledger. It checks every approval, and that no
+//! protected command lacks one, and collects what an auditor should look at.
+
+use crate::record::{NODE_STOPPED, Record, decode_all};
+use crate::{VerifyError, format_time};
+use access::Access;
+use controls::{Action, AuditBatch, CaseKind, Content, Controls, Exception};
+use data_encoding::HEXLOWER;
+use journal::{Block, Entry};
+use ledger::{ActorId, CreateTransferResult};
+use serde::Serialize;
+use serde_json::json;
+use state::{Command, Results};
+use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::io::Write;
+use transparency::tree::sha256;
+
+/// What the blocks hold.
+#[derive(Debug, Default, Serialize)]
+pub struct Findings {
+    /// The number of transfers that the ledger accepted.
+    pub transfers: u64,
+    /// The number of audit records.
+    pub audit_records: u64,
+    /// Every approval.
+    pub approvals: Vec<ApprovalFinding>,
+    /// Every case.
+    pub cases: Vec<CaseFinding>,
+    /// When approval and the audit trail were turned on and off, and where audit records may be missing.
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct ApprovalFinding {
+    pub proposal: u64,
+    pub time: String,
+    pub maker: String,
+    pub approver: String,
+    pub subject: String,
+}
+
+#[derive(Debug, Serialize)]
+pub struct CaseFinding {
+    pub id: u64,
+    pub kind: CaseKind,
+    pub time: String,
+    pub detail: String,
+    pub closed_by: Option<String>,
+}
+
+/// The last batch of one run of a node.
+struct Stream {
+    id: u64,
+    sequence: u64,
+    is_closed: bool,
+}
+
+pub(crate) struct Review<'a> {
+    access: Access,
+    controls: Controls,
+    findings: Findings,
+    streams_by_node: HashMap<String, Stream>,
+    last_restore_height: Option<u64>,
+    records: Option<&'a mut dyn Write>,
+}
+
+impl<'a> Review<'a> {
+    pub(crate) fn new(records: Option<&'a mut dyn Write>) -> Self {
+        Self {
+            access: Access::default(),
+            controls: Controls::default(),
+            findings: Findings::default(),
+            streams_by_node: HashMap::new(),
+            last_restore_height: None,
+            records,
+        }
+    }
+
+    pub(crate) fn finish(self) -> Findings {
+        self.findings
+    }
+
+    /// A sentence to append to the report of a fork, if the export records a restore.
+    pub(crate) fn restore_note(&self) -> String {
+        let note = |height| format!(". Block {height} records a restore, which discards later history");
+        self.last_restore_height.map(note).unwrap_or_default()
+    }
+
+    pub(crate) fn add_block(&mut self, block: &Block) -> Result<(), VerifyError> {
+        let height = block.height.0;
+        for entry in &block.entries {
+            let checked = self.check_entry(block, entry);
+            checked.map_err(|problem| VerifyError::Approval { height, problem })?;
+            if let Some((batch, bytes)) = entry.command.audit_batch() {
+                let records = decode_all(bytes);
+                let malformed =
+                    || VerifyError::Input(format!("the audit records in block {height} are malformed"));
+                self.add_records(height, batch, &records.ok_or_else(malformed)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_entry(&mut self, block: &Block, entry: &Entry) -> Result<(), String> {
+        let (now, guarded) = (entry.timestamp, entry.command.guarded());
+        let results = match &entry.results {
+            Results::Transfers(results) => &results[..],
+            _ => &[],
+        };
+        if matches!(guarded, controls::GuardedCommand::Transfers { .. }) {
+            self.findings.transfers += results
+                .iter()
+                .filter(|it| **it == CreateTransferResult::Created)
+                .count() as u64;
+        }
+        // A transfer that was created had an unused id. The others moved no money.
+        let is_new = |index: usize| Ok::<_, Infallible>(results[index] == CreateTransferResult::Created);
+        if let Ok(Some(reason)) = self.controls.requirement(&self.access, now, guarded, is_new) {
+            return Err(format!(
+                "a request by {} was not approved, although {reason}",
+                self.name(entry.command.actor().0)
+            ));
+        }
+        if entry.command.is_from_client() && !self.access.is_actor_allowed(entry.command.actor()) {
+            return Err("a request is from an unknown or disabled user".to_owned());
+        }
+        match &entry.command {
+            Command::Controls(command) => return self.apply_controls_command(block.height.0, entry, command),
+            Command::Access(command) => {
+                let before = self.access.clone();
+                let result = self.access.apply(now, command);
+                if entry.results != Results::Access(result) {
+                    return Err("an access change has another result than the rules give".to_owned());
+                }
+                if block.rules_version >= ledger::CONTROLS_SINCE {
+                    self.controls.record_access(&before, now, command, result);
+                }
+            }
+            _ => self
+                .controls
+                .record_command(&self.access, now, guarded, |index| results[index]),
+        }
+        Ok(())
+    }
+
+    fn apply_controls_command(
+        &mut self,
+        height: u64,
+        entry: &Entry,
+        command: &controls::Command,
+    ) -> Result<(), String> {
+        if let Some(refusal) = self.controls.refusal(&self.access, entry.timestamp, command) {
+            return Err(format!(
+                "a request by {} should have been refused: {refusal}",
+                self.name(command.actor.into())
+            ));
+        }
+        let time = || format_time(entry.timestamp.0);
+        let switches = |it: &Controls| {
+            [
+                ("Approval", it.approval().is_some()),
+                ("The audit trail", it.is_audit_enabled()),
+            ]
+        };
+        let switches_before = switches(&self.controls);
+        self.controls.apply(&self.access, entry.timestamp, command);
+        for (_, (name, is_on)) in switches_before
+            .iter()
+            .zip(switches(&self.controls))
+            .filter(|(old, new)| *old != new)
+        {
+            let state = if is_on { "on" } else { "off" };
+            self.findings.notes.push(format!(
+                "{name} was turned {state} at {}, in block {height}.",
+                time()
+            ));
+        }
+        match &command.action {
+            Action::Propose(new) if HEXLOWER.encode(&sha256(&[&new.content.encode()])) != new.hash => {
+                return Err("a proposal's hash does not match its content".to_owned());
+            }
+            Action::Approve { proposal, .. } => {
+                let proposal = self
+                    .controls
+                    .proposal(*proposal)
+                    .expect("the approval was accepted");
+                let items: Vec<&str> = proposal.differences.iter().map(|it| it.item.as_str()).collect();
+                self.findings.approvals.push(ApprovalFinding {
+                    proposal: proposal.id,
+                    time: time(),
+                    maker: self.name(proposal.maker.into()),
+                    approver: self.name(command.actor.into()),
+                    subject: match &proposal.request.content {
+                        Content::Transfers { events, .. } => {
+                            let first = events.events.first().map_or(0, |it| it.id.0);
+                            format!("{} transfers, the first with id {first}", proposal.transfer_count)
+                        }
+                        Content::PaymentFile { sha256, .. } => format!("payment file {sha256}"),
+                        _ => items.join(", "),
+                    },
+                });
+            }
+            Action::CloseCase { case, .. } => {
+                let name = self.name(command.actor.into());
+                let mut findings = self.findings.cases.iter_mut();
+                findings
+                    .rfind(|it| it.id == *case)
+                    .expect("the case was opened")
+                    .closed_by = Some(name);
+            }
+            Action::Exempt {
+                exception: Exception::Restore,
+                ..
+            } => {
+                self.last_restore_height = Some(height);
+                self.streams_by_node.clear();
+            }
+            _ => {}
+        }
+        let known = self.findings.cases.last().map_or(0, |it| it.id);
+        let opened = self.controls.cases().next_back().filter(|it| it.id > known);
+        self.findings.cases.extend(opened.map(|case| CaseFinding {
+            id: case.id,
+            kind: case.kind,
+            time: time(),
+            detail: case.detail.clone(),
+            closed_by: None,
+        }));
+        Ok(())
+    }
+
+    fn add_records(
+        &mut self,
+        height: u64,
+        batch: &AuditBatch,
+        records: &[Record<'_>],
+    ) -> Result<(), VerifyError> {
+        self.findings.audit_records += records.len() as u64;
+        let stream = Stream {
+            id: batch.stream,
+            sequence: batch.sequence,
+            is_closed: records.iter().any(|it| it.operation == NODE_STOPPED),
+        };
+        let previous = self.streams_by_node.insert(batch.node.clone(), stream);
+        let gap = match previous {
+            Some(it) if it.id == batch.stream => {
+                (batch.sequence != it.sequence + 1).then_some("lost batches of records")
+            }
+            Some(it) if !it.is_closed => {
+                Some("did not shut down cleanly, and may have lost its last records")
+            }
+            _ => None,
+        };
+        let (node, time) = (&batch.node, batch.oldest_at);
+        let note = |gap| format!("The node {node:?} {gap} before {}.", format_time(time));
+        self.findings.notes.extend(gap.map(note));
+        for record in records
+            .iter()
+            .take(if self.records.is_some() { usize::MAX } else { 0 })
+        {
+            let mut ids: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+            for (kind, id) in record.subjects.iter() {
+                ids.entry(kind.name()).or_default().push(id.to_string());
+            }
+            let line = json!({
+                "time": format_time(record.time), "node": batch.node, "height": height,
+                "operation": record.operation, "outcome": record.outcome, "user": self.name(record.user.into()),
+                "credential": record.credential, "address": record.address, "trace_id": format!("{:032x}", record.trace),
+                "count": record.count, "ids": ids, "omitted_ids": record.omitted_subjects,
+            });
+            if let Some(out) = &mut self.records {
+                writeln!(out, "{line}").map_err(|error| VerifyError::Input(format!("--records: {error}")))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// User names cannot contain parentheses.
+    fn name(&self, actor: u128) -> String {
+        self.access
+            .actor(ActorId(actor))
+            .map_or("(anonymous)", |user| &user.name)
+            .to_owned()
+    }
+}

@@ -1,0 +1,175 @@
+//! Enforces two-person approval: turns a protected request into a proposal, and follows an approval with the
+//! proposed command in the same block.
+
+use super::Sequencer;
+use super::dedicated_blocks::DedicatedEntry;
+use crate::reads::DeferredReply;
+use crate::reply::ReplySender;
+use crate::{NodeError, Preconditions, Reply, SubmitError};
+use aws_lc_rs::digest::{SHA256, digest};
+use controls::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
+use ledger::{ActorId, Archive, TimestampNs};
+use state::Command;
+
+/// An actor id beyond 64 bits was never assigned, so it maps to a number that matches no user.
+pub(super) fn actor_number(actor: ActorId) -> u64 {
+    u64::try_from(actor.0).unwrap_or(u64::MAX)
+}
+
+impl<A: Archive> Sequencer<A> {
+    /// Returns the rejection of a command that the controls do not let through. It may journal an exception or a
+    /// proposal.
+    pub(super) fn enforce_controls(
+        &mut self,
+        now: TimestampNs,
+        command: &Command,
+        preconditions: Option<&Preconditions>,
+    ) -> Result<Option<SubmitError>, NodeError> {
+        if let Some(refusal) = self.state.controls_refusal(now, command) {
+            return Ok(Some(SubmitError::ControlsRefused(refusal)));
+        }
+        let reason = self
+            .state
+            .approval_requirement(&self.history, now, command.guarded())?;
+        if let (Some(exception), Command::Access(changes)) =
+            (preconditions.and_then(|it| it.exception.clone()), command)
+        {
+            // A recovery opens a case even if it would have needed no approval.
+            let is_recorded = match exception {
+                Exception::SignOn => reason.is_some(),
+                _ => self.state.controls().is_active(),
+            };
+            let command = Some(changes.clone());
+            return match is_recorded {
+                true => self.apply_unless_refused(now, 0, Action::Exempt { exception, command }),
+                false => Ok(None),
+            };
+        }
+        let Some(reason) = reason else {
+            return Ok(None);
+        };
+        let content = command.guarded().to_content(self.state.access());
+        let content = content.expect("a command that needs approval can be proposed");
+        self.propose(now, command.actor(), content, reason, preconditions)
+            .map(Some)
+    }
+
+    fn apply_unless_refused(
+        &mut self,
+        now: TimestampNs,
+        actor: u64,
+        action: Action,
+    ) -> Result<Option<SubmitError>, NodeError> {
+        let command = Command::Controls(controls::Command::new(actor, action));
+        if let Some(refusal) = self.state.controls_refusal(now, &command) {
+            return Ok(Some(SubmitError::ControlsRefused(refusal)));
+        }
+        self.apply(now, command).map(|_| None)
+    }
+
+    /// Stores a proposal if the maker wants one, unless the same one is pending. Returns the request's rejection.
+    fn propose(
+        &mut self,
+        now: TimestampNs,
+        maker: ActorId,
+        content: Content,
+        reason: Reason,
+        preconditions: Option<&Preconditions>,
+    ) -> Result<SubmitError, NodeError> {
+        let (maker, hash) = (
+            actor_number(maker),
+            storage::hex(digest(&SHA256, &content.encode()).as_ref()),
+        );
+        let pending_id = |sequencer: &Self| {
+            let pending = sequencer.state.controls().pending_proposal(
+                maker,
+                &hash,
+                sequencer.state.next_timestamp(now),
+            );
+            pending.map(|proposal| proposal.id)
+        };
+        if let (None, Some(proposer)) = (pending_id(self), preconditions.and_then(|it| it.proposer.clone())) {
+            let proposal = NewProposal {
+                content,
+                hash: hash.clone(),
+                reason,
+                api_key: proposer.api_key,
+                approver_part: proposer.approver_part,
+            };
+            if let Some(rejection) =
+                self.apply_unless_refused(now, maker, Action::Propose(Box::new(proposal)))?
+            {
+                return Ok(rejection);
+            }
+        }
+        let proposal = pending_id(self);
+        Ok(SubmitError::ApprovalRequired { reason, proposal })
+    }
+
+    pub(super) fn check_payment_file(
+        &mut self,
+        now: TimestampNs,
+        actor: ActorId,
+        content: Content,
+        preconditions: Option<&Preconditions>,
+        reply: ReplySender,
+    ) -> Result<(), NodeError> {
+        let plan = content
+            .transfers()
+            .map_or(GuardedCommand::Other, |events| GuardedCommand::Transfers {
+                actor,
+                events,
+                is_refund: false,
+            });
+        let response = match self.state.approval_requirement(&self.history, now, plan)? {
+            None => DeferredReply::Reply(reply, Reply::Controls(self.open_block.height)),
+            Some(_) if !self.state.access().is_actor_allowed(actor) => {
+                DeferredReply::Rejection(reply, SubmitError::AccessRevoked)
+            }
+            Some(reason) => {
+                DeferredReply::Rejection(reply, self.propose(now, actor, content, reason, preconditions)?)
+            }
+        };
+        self.send_when_durable(response);
+        Ok(())
+    }
+
+    /// Applies a command that [`Self::enforce_controls`] has let through.
+    pub(super) fn apply_controls_command(
+        &mut self,
+        now: TimestampNs,
+        command: controls::Command,
+        reply: ReplySender,
+    ) -> Result<(), NodeError> {
+        let approved = match &command.action {
+            Action::Notarize { .. } => {
+                return self.request_dedicated_block(now, DedicatedEntry::Notarize(command), reply);
+            }
+            Action::Approve { proposal, .. } => {
+                let proposal = self.state.controls().proposal(*proposal);
+                proposal
+                    .and_then(|it| it.permit(self.state.access()))
+                    .map(Command::from)
+            }
+            _ => None,
+        };
+        if let Some(approved) = &approved {
+            let refund_refusal = self.state.refund_refusal(&self.history, approved)?;
+            if let Some(rejection) = self
+                .rejection_for(approved)
+                .or(refund_refusal.map(SubmitError::RefundRefused))
+            {
+                self.send_when_durable(DeferredReply::Rejection(reply, rejection));
+                return Ok(());
+            }
+        }
+        self.apply(now, Command::Controls(command))?;
+        if let Some(approved) = approved {
+            self.apply(now, approved)?;
+        }
+        self.open_block
+            .replies
+            .push((reply, Reply::Controls(self.open_block.height)));
+        Ok(())
+    }
+}

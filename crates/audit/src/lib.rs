@@ -25,6 +25,7 @@ use metrics::Exposition;
 use node::{Node, ReadError, Request, RequestBody, SubmitError};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use storage::{KeyRingStatus, KeyState};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -157,18 +158,21 @@ impl Trail {
         }
     }
 
-    /// Reports the current data key.
-    pub fn observe_data_key(&self) {
-        self.observe(
-            ExternalSubject::DataKey,
-            &format!("key {}", self.node.keys().current().id().0),
-        );
+    /// The data keys that the node has loaded. Does not block.
+    #[must_use]
+    pub fn data_keys(&self) -> KeyRingStatus {
+        self.node.keys().status()
     }
 
-    /// The staged data key, as [`Trail::observe_data_key`] will report it. Does not block.
+    /// The newest data key in this state, as proposals and cases name it. Does not block.
     #[must_use]
-    pub fn staged_data_key(&self) -> Option<String> {
-        None
+    pub fn describe_data_key(&self, state: KeyState) -> Option<String> {
+        let key = self
+            .data_keys()
+            .keys
+            .into_iter()
+            .rfind(|key| key.state == state)?;
+        Some(format!("key {} with fingerprint {}", key.id.0, key.fingerprint))
     }
 
     fn submit(&self, action: Action) -> Result<(), SubmitError> {
@@ -216,6 +220,15 @@ impl Trail {
                     .filter(|it| it.status(now) == ProposalStatus::Pending)
                     .count(),
             );
+        let staged = self.describe_data_key(KeyState::Staged);
+        exposition
+            .gauge(
+                "shanraq_data_key_awaits_approval",
+                "Whether a data key is staged that may not become current yet.",
+            )
+            .value(u8::from(staged.is_some_and(|key| {
+                !controls.allows_external(ExternalSubject::DataKey, &key)
+            })));
         let mut open_cases = exposition.gauge("shanraq_open_cases", "Cases that nobody has closed yet.");
         for kind in CaseKind::ALL {
             let count = controls

@@ -67,12 +67,13 @@ impl Trail {
     pub(crate) fn with_store<T>(&self, read: impl FnOnce(&Store) -> io::Result<T>) -> Result<T, AuditError> {
         let mut tree = lock(&self.tree);
         let store = tree.store.as_mut().ok_or(AuditError::NotReady)?;
-        read(store).map_err(|error| {
+        let result = read(store);
+        if let Err(error) = &result {
             tracing::warn!(code = "AUD-0024", %error, "the transparency log's files are damaged; rebuilding them");
             let _ = store.truncate(0);
             tree.store = None;
-            AuditError::NotReady
-        })
+        }
+        result.or(Err(AuditError::NotReady))
     }
 
     /// Adds all final blocks to the tree, and returns its size.
@@ -268,12 +269,12 @@ impl Trail {
                 .ok()
         };
         let responses: Vec<_> = std::thread::scope(|scope| {
-            let ask = |witness| {
-                let controls::Witness { url, .. } = witness;
-                let (old_size, unsigned) = (sizes.get(url).map_or(0, |known| size.min(*known)), &unsigned);
+            let ask = |index: usize| {
+                let (witness, unsigned) = (&witnesses[index], &unsigned);
+                let old_size = sizes.get(&witness.url).map_or(0, |known| size.min(*known));
                 scope.spawn(move || witness::add_checkpoint(witness, old_size, unsigned, prove))
             };
-            let threads: Vec<_> = witnesses.iter().map(ask).collect();
+            let threads: Vec<_> = (0..witnesses.len()).map(ask).collect();
             threads
                 .into_iter()
                 .map(|thread| thread.join().expect("the request does not panic"))

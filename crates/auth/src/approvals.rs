@@ -18,6 +18,9 @@ use std::sync::Arc;
 
 const PROPOSE_HEADER: &str = "Shanraq-Propose";
 
+/// A transfer and the JSON text of its metadata.
+type TransferWithMetadata = (Transfer, Option<Vec<u8>>);
+
 /// A proposal as one caller may see it.
 pub struct VisibleProposal {
     pub proposal: Arc<Proposal>,
@@ -257,7 +260,7 @@ impl Gateway {
         &self,
         visible: &VisibleProposal,
         range: std::ops::Range<usize>,
-    ) -> Result<Vec<(Transfer, Option<Vec<u8>>)>, AuthError> {
+    ) -> Result<Vec<TransferWithMetadata>, AuthError> {
         let Some(events) = visible
             .proposal
             .request

@@ -1,4 +1,5 @@
-//! Keeps revoked credentials revoked in a restored ledger, by appending one access change to its journal.
+//! Keeps revoked credentials revoked in a restored ledger, by appending one access change to its journal. If the
+//! ledger uses approval or the audit trail, the restore is also recorded as an exception.
 
 use crate::archive_timeline::non_empty_timelines;
 use crate::copying::{Cut, progress_bar};
@@ -11,8 +12,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::KeyRing;
 
+/// What a restore tracks while it reads entries.
+#[derive(Clone, Default)]
+pub struct AccessHistory {
+    access: Access,
+    /// Whether approval or the audit trail was ever set.
+    uses_controls: bool,
+}
+
+impl AccessHistory {
+    /// Takes the next entry into account.
+    pub fn add(&mut self, entry: &Entry) {
+        self.uses_controls |= matches!(entry.command, Command::Controls(_));
+        replay_access_entry(&mut self.access, entry);
+    }
+}
+
 /// Applies an entry if it is a successful access change.
-pub fn replay_access_entry(access: &mut Access, entry: &Entry) {
+fn replay_access_entry(access: &mut Access, entry: &Entry) {
     let (Command::Access(command), Results::Access(ChangeResult::Done)) = (&entry.command, &entry.results)
     else {
         return;
@@ -35,25 +52,23 @@ pub fn replay_access_entry(access: &mut Access, entry: &Entry) {
 }
 
 /// Returns the access state after the blocks that an interrupted restore has already copied.
-pub fn access_from_journal(journal: &dyn Import) -> Result<Access> {
-    let mut access = Access::default();
+pub fn access_from_journal(journal: &dyn Import) -> Result<AccessHistory> {
+    let mut access = AccessHistory::default();
     for block in journal.reader().scan(Height(1)) {
-        block?
-            .entries
-            .iter()
-            .for_each(|entry| replay_access_entry(&mut access, entry));
+        block?.entries.iter().for_each(|entry| access.add(entry));
     }
     Ok(access)
 }
 
 /// Returns the access state after applying, in time order, every change that any timeline made after the cut.
 pub fn latest_access(
-    restored: &Access,
+    history: &AccessHistory,
     store: &Arc<Store>,
     keys: &KeyRing,
     chain: &Chain,
     cut: &Cut,
-) -> Result<Access> {
+) -> Result<AccessHistory> {
+    let restored = &history.access;
     let last_block = chain.block(cut.height)?;
     let restore_time = cut
         .entries_before(&last_block)
@@ -91,11 +106,9 @@ pub fn latest_access(
     {
         eprintln!("warning: credentials that were revoked in unreadable blocks are valid again: {error}");
     }
-    let mut latest = restored.clone();
-    later_changes
-        .entries
-        .values()
-        .for_each(|entry| replay_access_entry(&mut latest, entry));
+    let mut latest = history.clone();
+    latest.uses_controls |= later_changes.uses_controls;
+    later_changes.entries.values().for_each(|entry| latest.add(entry));
     Ok(latest)
 }
 
@@ -107,6 +120,7 @@ struct LaterChanges {
     entries: BTreeMap<TimestampNs, Entry>,
     /// The first damage that was skipped.
     first_damage: Option<ArchiveError>,
+    uses_controls: bool,
 }
 
 impl LaterChanges {
@@ -116,6 +130,10 @@ impl LaterChanges {
             match block {
                 Ok(block) => {
                     bar.set_position(block.height.0);
+                    self.uses_controls |= block
+                        .entries
+                        .iter()
+                        .any(|it| matches!(it.command, Command::Controls(_)));
                     let is_later = |entry: &Entry| {
                         matches!(entry.command, Command::Access(_)) && entry.timestamp > self.restore_time
                     };
@@ -136,31 +154,51 @@ impl LaterChanges {
 
 /// Appends the revocations after the new timeline's epoch block. Returns the number of changes.
 pub fn append_revocations(
-    restored: &Access,
-    latest: &Access,
+    restored: &AccessHistory,
+    latest: &AccessHistory,
     journal: &mut dyn Import,
     term: Term,
 ) -> Result<usize> {
     let epoch_block = journal.reader().read(journal.head().height)?;
     let timestamp = TimestampNs(epoch_block.last_event_timestamp().0 + 1);
-    let revocations = auth::revocations(restored, latest, timestamp);
+    let revocations = auth::revocations(&restored.access, &latest.access, TimestampNs(timestamp.0 + 1));
     let revocations = revocations.map_err(|result| {
         anyhow!("later revocations cannot be applied to the restored ledger: {result:?}")
     })?;
     for warning in &revocations.warnings {
         eprintln!("warning: {warning}");
     }
-    let Some(command) = revocations.command else {
-        return Ok(0);
-    };
-    let change_count = command.changes.len();
+    let change_count = revocations
+        .command
+        .as_ref()
+        .map_or(0, |command| command.changes.len());
     let mut draft = Draft::new();
     draft.set_rules_version(epoch_block.rules_version);
-    draft.push_entry(&Entry {
-        timestamp,
-        command: Command::Access(command),
-        results: Results::Access(ChangeResult::Done),
-    });
-    journal.append(term, &mut draft).context("--to")?;
+    if latest.uses_controls && !restored.uses_controls {
+        eprintln!(
+            "warning: approval or the audit trail was turned on after the target, so it is off in the restored ledger"
+        );
+    }
+    if latest.uses_controls && epoch_block.rules_version >= ledger::CONTROLS_SINCE {
+        let exemption = controls::Action::Exempt {
+            exception: controls::Exception::Restore,
+            command: revocations.command.clone(),
+        };
+        draft.push_entry(&Entry {
+            timestamp,
+            command: Command::Controls(controls::Command::new(0, exemption)),
+            results: Results::None,
+        });
+    }
+    if let Some(command) = revocations.command {
+        draft.push_entry(&Entry {
+            timestamp: TimestampNs(timestamp.0 + 1),
+            command: Command::Access(command),
+            results: Results::Access(ChangeResult::Done),
+        });
+    }
+    if !draft.is_empty() {
+        journal.append(term, &mut draft).context("--to")?;
+    }
     Ok(change_count)
 }

@@ -6,6 +6,9 @@ use std::fmt;
 
 /// The document schema that this binary reads and writes. Any other schema is rejected.
 pub const SCHEMA_VERSION: u64 = 1;
+/// A change whose reason begins with this is applied without approval, and opens a case.
+pub const EMERGENCY_PREFIX: &str = "emergency: ";
+
 /// How many versions the history retains.
 pub const HISTORY_VERSIONS_MAX: usize = 100;
 /// The maximum length of a change's author, in characters.

@@ -64,6 +64,11 @@ pub enum ConfigurationError {
     /// The document has disappeared from etcd. The last applied settings stay active.
     #[error("CFG-0007: {key} is gone from etcd; the last applied settings stay active")]
     DocumentMissing { key: String },
+    /// Two-person approval is on, and the document does not have it.
+    #[error(
+        "CFG-0008: version {0} needs a second person; run `shanraq approval propose live-settings` and have it approved"
+    )]
+    NotApproved(u64),
 }
 
 impl ConfigurationError {
@@ -78,6 +83,7 @@ impl ConfigurationError {
             Self::Etcd { .. } => "CFG-0005",
             Self::System { .. } => "CFG-0006",
             Self::DocumentMissing { .. } => "CFG-0007",
+            Self::NotApproved(_) => "CFG-0008",
         }
     }
 }
@@ -106,6 +112,7 @@ mod tests {
                 reason: "no".into(),
             },
             ConfigurationError::DocumentMissing { key: "k".into() },
+            ConfigurationError::NotApproved(1),
         ];
         let codes: Vec<_> = errors.iter().map(ConfigurationError::code).collect();
         for (number, error) in errors.iter().enumerate() {

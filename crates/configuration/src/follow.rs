@@ -68,6 +68,18 @@ impl Follower {
         options: FollowOptions,
         on_change: impl FnMut(&NodeState, &Settings) + Send + 'static,
     ) -> Result<Self, ConfigurationError> {
+        Self::start_with_approval(options, Box::new(|_| true), on_change)
+    }
+
+    /// Like [`Follower::start`], but applies a document from etcd only once `is_approved` accepts it.
+    ///
+    /// # Errors
+    /// As [`Follower::start`].
+    pub fn start_with_approval(
+        options: FollowOptions,
+        is_approved: ApprovalCheck,
+        on_change: impl FnMut(&NodeState, &Settings) + Send + 'static,
+    ) -> Result<Self, ConfigurationError> {
         let keys = Keys::new(&options.ledger)?;
         let (stop_sender, stop_receiver) = watch::channel(false);
         let (startup_sender, startup_receiver) = mpsc::channel();
@@ -85,7 +97,7 @@ impl Follower {
                 }
             };
             runtime.block_on(async move {
-                match Watcher::new(options, keys, Box::new(on_change)) {
+                match Watcher::new(options, keys, is_approved, Box::new(on_change)) {
                     Ok(watcher) => {
                         let _ = startup_sender.send(Ok(()));
                         watcher.run(stop_receiver).await;
@@ -122,7 +134,11 @@ impl Drop for Follower {
 /// Called whenever the node's state changes.
 type ChangeCallback = Box<dyn FnMut(&NodeState, &Settings) + Send>;
 
+/// Called for each new document, and again at every poll while it returns `false`.
+pub type ApprovalCheck = Box<dyn FnMut(&Document) -> bool + Send>;
+
 struct Watcher {
+    is_approved: ApprovalCheck,
     options: FollowOptions,
     keys: Keys,
     etcd: Client,
@@ -139,12 +155,14 @@ impl Watcher {
     fn new(
         options: FollowOptions,
         keys: Keys,
+        is_approved: ApprovalCheck,
         on_change: ChangeCallback,
     ) -> Result<Self, ConfigurationError> {
         let mut watcher = Self {
             etcd: Client::with_tls(&options.etcd_endpoints, ATTEMPT_TIMEOUT, &options.tls)?,
             options,
             keys,
+            is_approved,
             on_change,
             settings: Settings::default(),
             state: NodeState::INITIAL,
@@ -240,6 +258,17 @@ impl Watcher {
         }
         self.last_seen_revision = Some(revision);
         match row.map(parse_document) {
+            Some(Ok(document)) if !(self.is_approved)(&document) => {
+                self.last_seen_revision = None;
+                if self
+                    .state
+                    .rejected
+                    .as_ref()
+                    .is_none_or(|rejected| rejected.revision != revision)
+                {
+                    self.reject(&ConfigurationError::NotApproved(document.version.0), revision);
+                }
+            }
             Some(Ok(document)) => {
                 self.apply(document.clone(), Origin::Etcd, revision);
                 self.notify();

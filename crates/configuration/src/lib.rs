@@ -14,9 +14,11 @@ mod settings;
 mod state;
 mod store;
 
-pub use document::{AttemptId, Change, Document, HISTORY_VERSIONS_MAX, SCHEMA_VERSION, Version};
+pub use document::{
+    AttemptId, Change, Document, EMERGENCY_PREFIX, HISTORY_VERSIONS_MAX, SCHEMA_VERSION, Version,
+};
 pub use error::{ConfigurationError, ValidationError};
-pub use follow::{FollowOptions, Follower};
+pub use follow::{ApprovalCheck, FollowOptions, Follower};
 pub use keys::check_ledger_name;
 pub use level::LogLevel;
 pub use settings::{SETTINGS, Setting, SettingKind, Settings};

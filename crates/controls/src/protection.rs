@@ -341,7 +341,7 @@ impl Controls {
             match (change, user) {
                 (Change::EndKey { id, .. }, _) => self.outdate_proposals(now, &key_item(id)),
                 (Change::ResetCredentials { .. }, Some(user)) => {
-                    drop(self.key_holders.remove_mut(&user.number))
+                    self.revision += u64::from(self.key_holders.remove_mut(&user.number))
                 }
                 (Change::AddKey { key, .. }, Some(user))
                     if user.number != command.actor && !is_invitation(key) && !has_split_secret =>

@@ -34,4 +34,10 @@ pub enum RotationError {
     /// The processes did not load the rewrapped keys.
     #[error("KEY-0013: the previous key file was restored, because the rewrapped one was not loaded")]
     RewrapUndone(#[source] Box<Self>),
+    /// Two-person approval is on.
+    #[error(
+        "KEY-0015: data key {0} is staged, but needs a second person; run `shanraq approval propose data-key`, have \
+         it approved, and run this command again"
+    )]
+    NotApproved(u32),
 }

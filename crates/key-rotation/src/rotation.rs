@@ -121,6 +121,11 @@ impl<'a> KeyChange<'a> {
     /// Makes the ledger encrypt with a key that every process has loaded. This step cannot be undone, because
     /// data depends on the key from then on.
     fn make_staged_key_current(&mut self, staged: KeyId) -> Result<(), RotationError> {
+        for holder in self.deployment.holders()? {
+            if holder.report().is_ok_and(|report| report.awaits_approval) {
+                return Err(RotationError::NotApproved(staged.0));
+            }
+        }
         let mut file = self.with_states(|key| match key.state {
             _ if key.id == staged => KeyState::Current,
             KeyState::DecryptOnly => KeyState::DecryptOnly,

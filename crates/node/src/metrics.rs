@@ -79,6 +79,7 @@ impl Metrics {
             | crate::Reply::Cancelled(_)
             | crate::Reply::Access(_)
             | crate::Reply::DocumentsWritten
+            | crate::Reply::Controls(_)
             | crate::Reply::RulesActivated(_)
             | crate::Reply::ImportLocksHeld(_) => {}
         }

@@ -29,6 +29,8 @@ pub struct KeyReport {
     pub keys: Vec<KeyStatus>,
     /// Whether its last attempt to load the key file failed.
     pub is_reload_failing: bool,
+    /// Whether two-person approval is on, and the staged key does not have it.
+    pub awaits_approval: bool,
     /// How many keys the newest recovery bundle lacks. Only a writer with an archive counts them.
     pub keys_missing_from_bundle: u64,
 }
@@ -73,6 +75,7 @@ impl KeyReport {
                     state: KeyState::from_name(label("state")?)?,
                     fingerprint: label("fingerprint")?.to_owned(),
                 }),
+                "shanraq_data_key_awaits_approval" => report.awaits_approval = value != "0",
                 "shanraq_data_key_reload_failed" => report.is_reload_failing = value != "0",
                 "shanraq_archive_bundle_missing_keys" => {
                     report.keys_missing_from_bundle = value.parse().ok()?

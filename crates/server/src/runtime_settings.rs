@@ -4,7 +4,8 @@
 use crate::config::{ClusterConfig, Config};
 use anyhow::Result;
 use api::{ApiConfig, LiveBounds, RequestBounds, SettingsStatus, SharedSettingsStatus};
-use configuration::{FollowOptions, Follower, NodeState, Origin, Settings};
+use configuration::{Document, EMERGENCY_PREFIX, FollowOptions, Follower, NodeState, Origin, Settings};
+use controls::ExternalSubject;
 use node::{BackpressureLimits, Node};
 use service::log::LogLevelHandle;
 use std::sync::Arc;
@@ -73,6 +74,12 @@ impl Components {
         }
         self.node.set_limits(&effective.node_bounds);
         self.request_bounds.set(&effective.request_bounds);
+        let mut approval = self.settings_status.approval();
+        if state.applied.origin == Origin::Etcd && state.rejected.is_none() {
+            approval.unreported.push(approval_text(settings));
+        }
+        approval.applied = Some(approval_text(settings));
+        drop(approval);
         self.settings_status.set(SettingsStatus {
             version: state.applied.version,
             origin: match state.applied.origin {
@@ -107,9 +114,27 @@ pub fn follow(
         request_bounds: api.bounds.clone(),
         settings_status: api.settings.clone(),
     };
-    Ok(Follower::start(options, move |state, settings| {
-        components.apply(state, settings)
-    })?)
+    let (node, status) = (node.clone(), api.settings.clone());
+    let is_approved = move |document: &Document| {
+        let value = approval_text(&document.settings);
+        let is_approved = document.change.reason.starts_with(EMERGENCY_PREFIX)
+            || node
+                .controls()
+                .allows_external(ExternalSubject::LiveSettings, &value);
+        status.approval().waiting = (!is_approved).then_some(value);
+        is_approved
+    };
+    let on_change = move |state: &NodeState, settings: &Settings| components.apply(state, settings);
+    Ok(Follower::start_with_approval(
+        options,
+        Box::new(is_approved),
+        on_change,
+    )?)
+}
+
+/// The settings as proposals and cases show them.
+fn approval_text(settings: &Settings) -> String {
+    serde_json::json!(settings.to_sections()).to_string()
 }
 
 #[cfg(test)]

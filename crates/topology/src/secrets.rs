@@ -22,6 +22,9 @@ pub const ETCD_PASSWORD_FILE: &str = "etcd";
 const PATRONI_ETCD_PASSWORD_FILE: &str = "etcd-patroni";
 /// The file with the API key of the ledger's first administrator, in the format that the CLI reads.
 const ADMINISTRATOR_KEY_FILE: &str = "administrator";
+/// Marks a cluster that starts with its audit trail on. Older clusters lack it, because their previous binary would
+/// reject the setting.
+const AUDIT_MARKER_FILE: &str = "audit";
 
 /// The passwords of the PostgreSQL roles and of Patroni's REST API, and the keys that encrypt blocks.
 #[derive(Clone, PartialEq, Eq)]
@@ -50,6 +53,8 @@ pub struct Secrets {
     /// The API key of the ledger's first administrator. `None` if the ledger starts with authentication
     /// disabled.
     pub administrator_key: Option<String>,
+    /// Whether the ledger starts with its audit trail on.
+    pub enables_audit: bool,
     /// The services' certificates. `None` without TLS.
     pub certificates: Option<Certificates>,
     /// The passwords of etcd users without a certificate. `None` if etcd authentication is disabled.
@@ -109,6 +114,7 @@ impl Secrets {
                 )?),
                 false => None,
             },
+            enables_audit: directory.join(AUDIT_MARKER_FILE).exists(),
             certificates: None,
             etcd: None,
         };
@@ -142,6 +148,9 @@ impl Secrets {
         };
         if is_new_cluster {
             load_or_generate_admin_key(&directory.join(ADMINISTRATOR_KEY_FILE))?;
+        }
+        if !directory.join("superuser").exists() {
+            write_atomically(&directory.join(AUDIT_MARKER_FILE), "on")?;
         }
         let (mut secrets, mut created) = Self::open(directory)?;
         secrets.certificates = certificates;

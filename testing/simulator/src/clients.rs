@@ -352,6 +352,7 @@ impl Clients {
                 reply @ (Reply::RulesActivated(_)
                 | Reply::Access(_)
                 | Reply::DocumentsWritten
+                | Reply::Controls(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

@@ -138,7 +138,7 @@ impl Oracle {
             let outcome = match &entry.command {
                 Command::BeginEpoch => self.model.advance_time(entry.timestamp),
                 Command::Ledger(command) => self.model.apply(entry.timestamp, command),
-                Command::Access(_) | Command::Refund(_) | Command::Documents(_) => {
+                Command::Access(_) | Command::Refund(_) | Command::Documents(_) | Command::Controls(_) => {
                     return Err(Violation(format!(
                         "block {height}, entry {index}: a kind of command that no client sent"
                     )));

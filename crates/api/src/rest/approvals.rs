@@ -164,10 +164,10 @@ pub(super) async fn get(
     call: Call,
 ) -> RestResult {
     let [offset] = params::parse_query(query.as_deref(), &["offset"])?;
-    let offset = params::number("offset", offset.as_deref().or(Some("0")))?.min(u32::MAX.into());
+    let offset = params::uint64("offset", offset.as_deref().or(Some("0")))?.min(u32::MAX.into());
     let proposal = state
         .gateway
-        .proposal(call.auth_request(), params::number("id", Some(&id))?)
+        .proposal(call.auth_request(), params::uint64("id", Some(&id))?)
         .await?;
     json_response(&StoredProposal::with_content(&state, &proposal, offset as usize)?)
 }
@@ -195,7 +195,7 @@ pub(super) async fn propose_change(
                 .ok_or("no live settings wait for approval; change them first with `shanraq cluster config`")
         }
         ExternalSubject::DataKey => {
-            let staged = state.gateway.trail().staged_data_key();
+            let staged = state.gateway.trail().describe_data_key(storage::KeyState::Staged);
             staged.ok_or("no data key is staged; start with `shanraq keys rotate`")
         }
     };
@@ -223,7 +223,7 @@ pub(super) async fn approve(
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let (id, hash) = (
-        params::number("id", Some(&id))?,
+        params::uint64("id", Some(&id))?,
         from_body::<ApproveProposal>(&input.body)?.hash.0,
     );
     let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
@@ -246,7 +246,7 @@ pub(super) async fn reject(
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let (id, reason) = (
-        params::number("id", Some(&id))?,
+        params::uint64("id", Some(&id))?,
         from_body::<RejectProposal>(&input.body)?.reason.0,
     );
     let proposal = state.gateway.reject(call.auth_request(), id, reason).await?;

@@ -100,7 +100,7 @@ pub(super) async fn close(
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let (id, note) = (
-        params::number("id", Some(&id))?,
+        params::uint64("id", Some(&id))?,
         from_body::<CloseCase>(&input.body)?.note.0,
     );
     state.gateway.close_case(call.auth_request(), id, note).await?;

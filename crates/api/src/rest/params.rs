@@ -29,12 +29,9 @@ pub(crate) fn small_integer(name: &str, text: &str, max: u32) -> Result<u32, Api
 }
 
 /// An id in the path.
-pub(crate) fn number(name: &str, text: Option<&str>) -> Result<u64, ApiError> {
+pub(crate) fn uint64(name: &str, text: Option<&str>) -> Result<u64, ApiError> {
     let text = text.ok_or_else(|| ApiError::invalid_parameter(name, "is missing"))?;
-    let number = crate::service::number::parse_decimal(text, u64::MAX.into());
-    number
-        .map(|number| number as u64)
-        .map_err(|_| ApiError::invalid_parameter(name, "must be a decimal number of at most 64 bits"))
+    Ok(number(name, text, u64::MAX.into())? as u64)
 }
 
 pub(crate) fn path_id(text: &str) -> Result<u128, ApiError> {

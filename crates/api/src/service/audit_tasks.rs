@@ -108,7 +108,9 @@ impl ApiState {
             if let Some(applied) = applied {
                 trail.observe_first(ExternalSubject::LiveSettings, &applied);
             }
-            trail.observe_data_key();
+            if let Some(key) = trail.describe_data_key(storage::KeyState::Current) {
+                trail.observe(ExternalSubject::DataKey, &key);
+            }
             if self.config.enables_audit {
                 trail.enable_by_default();
             }

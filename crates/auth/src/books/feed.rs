@@ -189,13 +189,13 @@ impl<'a> BlockFilter<'a> {
 
     async fn readable_entries(mut self, block: &Block) -> Result<Vec<FeedEntry>, AuthError> {
         let mut entries = Vec::new();
-        // Entries that only record an idempotency key, or that change users, policies or documents, are not
+        // Entries that only record an idempotency key, or that change users, policies, documents or controls, are not
         // part of the feed.
         let belongs_in_feed = |entry: &&Entry| {
             !node::is_marker_command(&entry.command)
                 && !matches!(
                     entry.command,
-                    state::Command::Access(_) | state::Command::Documents(_)
+                    state::Command::Access(_) | state::Command::Documents(_) | state::Command::Controls(_)
                 )
         };
         for entry in block.entries.iter().filter(belongs_in_feed) {

@@ -63,6 +63,8 @@ pub struct AccessConfig {
     pub administrator: Option<String>,
     /// The URLs of the identity providers from which TLS 1.2 is accepted. Default: none.
     pub tls12_issuers: Vec<String>,
+    /// Turns the audit trail on, unless somebody has ever turned it on or off. Default: false.
+    pub enable_audit: bool,
 }
 
 impl AccessConfig {
@@ -356,6 +358,7 @@ impl Config {
             None => ApiCallers::Clients,
         };
         api::ApiConfig {
+            enables_audit: self.access.enable_audit,
             bounds: Arc::new(LiveBounds::new(&RequestBounds {
                 default_timeout_ms: self.server.default_timeout_ms,
                 timeout_max_ms: self.server.timeout_max_ms,

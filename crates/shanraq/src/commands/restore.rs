@@ -272,9 +272,7 @@ fn build_ledger(
     let journal = &mut *target.journal;
     require_matching_prefix(chain, cut, &journal.head(), location)?;
     let mut access = restored_access::access_from_journal(journal).context("--to")?;
-    let restored_head = copy_blocks(chain, cut, journal, |entry| {
-        restored_access::replay_access_entry(&mut access, entry)
-    })?;
+    let restored_head = copy_blocks(chain, cut, journal, |entry| access.add(entry))?;
     let latest_access = restored_access::latest_access(&access, &store, keys, chain, cut)?;
     let term = journal
         .begin_term(random_writer_id()?, SystemClock::wall_clock_now())

@@ -234,6 +234,7 @@ pub fn fixed_secrets() -> Secrets {
         projector: secret("projector"),
         patroni_rest: secret("rest"),
         ledger_keys: secret("ledger-keys"),
+        enables_audit: false,
         administrator_key: None,
         certificates: None,
         etcd: None,

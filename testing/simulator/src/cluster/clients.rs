@@ -488,6 +488,7 @@ impl World {
                 reply @ (Reply::RulesActivated(_)
                 | Reply::Access(_)
                 | Reply::DocumentsWritten
+                | Reply::Controls(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

@@ -185,18 +185,20 @@ struct DataKeyStatus {
 }
 
 pub(in crate::rest) async fn data_keys(
-    State(_state): State<ApiState>,
+    State(state): State<ApiState>,
     RawQuery(query): RawQuery,
     _: Call,
 ) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
+    let status = state.gateway.trail().data_keys();
+    let key_status = |key: storage::KeyStatus| DataKeyStatus {
+        id: key.id.0,
+        state: key.state.as_str(),
+        fingerprint: key.fingerprint,
+    };
     json_response(&DataKeys {
-        provider: "file".to_owned(),
-        keys: vec![DataKeyStatus {
-            id: 1,
-            state: "current",
-            fingerprint: String::new(),
-        }],
-        problem: None,
+        provider: status.provider,
+        keys: status.keys.into_iter().map(key_status).collect(),
+        problem: status.reload_error,
     })
 }

@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::rest::handlers::{RestResult, json_response, with_content_type};
-use crate::rest::params::{self, number};
+use crate::rest::params::{self, uint64};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use audit::Trail;
@@ -59,8 +59,8 @@ pub(in crate::rest) async fn tile(
 fn two_numbers(query: Option<String>, names: [&str; 2]) -> Result<(u64, u64), ApiError> {
     let [first, second] = params::parse_query(query.as_deref(), &names)?;
     Ok((
-        number(names[0], first.as_deref())?,
-        number(names[1], second.as_deref())?,
+        uint64(names[0], first.as_deref())?,
+        uint64(names[1], second.as_deref())?,
     ))
 }
 
@@ -121,7 +121,7 @@ pub(in crate::rest) async fn prove_transfer(
     call: Call,
 ) -> RestResult {
     let [size] = params::parse_query(query.as_deref(), &["size"])?;
-    let size = size.map(|size| number("size", Some(&size))).transpose()?;
+    let size = size.map(|size| uint64("size", Some(&size))).transpose()?;
     let stored = state
         .gateway
         .stored_transfer(call.auth_request(), TransferId(params::path_id(&id)?))

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than a node works on a payment file by default.
 const FILE_TIMEOUT: Duration = Duration::from_secs(330);
-/// The error code for a transient lack of a writer. The request had no effect.
-const NO_WRITER_CODE: &str = "API-0010";
+/// There is no writer, or the transparency log is being built. Nothing was done.
+const RETRIED_CODES: [&str; 2] = ["API-0010", "API-0064"];
 /// The delay between retries while there is no writer.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The error context for a change whose outcome is unknown.
@@ -134,6 +134,29 @@ impl AdminClient {
         is_change: bool,
         send: impl Fn() -> Result<HttpResponse, HttpError>,
     ) -> Result<Value> {
+        let parsed = serde_json::from_slice(&self.exchange_bytes(is_change, send)?);
+        let parsed = parsed.with_context(|| format!("{} returned a body that is not JSON", self.address));
+        parsed.map_err(|error| {
+            if is_change {
+                error.context(UNKNOWN_OUTCOME)
+            } else {
+                error
+            }
+        })
+    }
+
+    /// Gets a response that is not JSON.
+    pub fn download(&self, path: &str) -> Result<Vec<u8>> {
+        self.exchange_bytes(false, || {
+            http::send(&self.address, path, HttpRequest::Get, &self.options)
+        })
+    }
+
+    fn exchange_bytes(
+        &self,
+        is_change: bool,
+        send: impl Fn() -> Result<HttpResponse, HttpError>,
+    ) -> Result<Vec<u8>> {
         let started = Instant::now();
         let with_unknown_outcome = |error: Error| {
             if is_change {
@@ -153,6 +176,9 @@ impl AdminClient {
                     with_unknown_outcome(failure)
                 }
             })?;
+            if (200..300).contains(&response.status) {
+                return Ok(response.body);
+            }
             let value: Value = serde_json::from_slice(&response.body)
                 .with_context(|| {
                     format!(
@@ -161,16 +187,13 @@ impl AdminClient {
                     )
                 })
                 .map_err(with_unknown_outcome)?;
-            if (200..300).contains(&response.status) {
-                return Ok(value);
-            }
             if is_change && value["outcome"] == "unknown" {
                 return Err(with_unknown_outcome(anyhow!(
                     "{} reported an unknown outcome",
                     self.address
                 )));
             }
-            if value["code"] != NO_WRITER_CODE || started.elapsed() >= TIMEOUT {
+            if !RETRIED_CODES.iter().any(|code| value["code"] == *code) || started.elapsed() >= TIMEOUT {
                 return Err(problem_to_error(&value));
             }
             std::thread::sleep(RETRY_DELAY);

@@ -7,6 +7,7 @@ extern crate logs;
 pub mod account_lookup;
 pub mod admin_client;
 pub mod amount;
+pub mod audit;
 pub mod books;
 pub mod demo;
 pub mod grpc;

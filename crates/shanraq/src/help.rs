@@ -8,6 +8,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run a ledger", &["up", "serve", "config", "keys"]),
     ("Accounts and payments", &["account", "transfer", "ledger", "import", "payment-file", "statement", "trial-balance"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
+    ("Audit and controls", &["audit", "approval", "case"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
     ("Cluster", &["cluster", "pki", "journal", "projection", "fence", "rewind"]),
     ("Monitoring", &["health", "activity", "logs", "slo", "capacity", "probe", "bench"]),

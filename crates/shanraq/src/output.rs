@@ -118,6 +118,29 @@ pub fn print(values: &[Value], json: bool) -> Result<()> {
     Ok(())
 }
 
+/// A time in nanoseconds, as RFC 3339.
+pub fn time_text(nanoseconds: &Value) -> String {
+    let time = nanoseconds.as_str().and_then(|text| text.parse().ok());
+    time.map(|time| backup::timestamp::format_timestamp(ledger::TimestampNs(time)))
+        .unwrap_or_default()
+}
+
+/// Like [`print`] for the items of an array. In text, the named fields are shown as times.
+pub fn print_with_times(array: &Value, time_fields: &[&str], json: bool) -> Result<()> {
+    let mut values = array.as_array().cloned().unwrap_or_default();
+    for (field, value) in values.iter_mut().filter_map(Value::as_object_mut).flatten() {
+        if !json && time_fields.contains(&field.as_str()) {
+            *value = time_text(value).into();
+        }
+    }
+    print(&values, json)
+}
+
+/// Prints a line that may contain text from users.
+pub fn print_line(line: &str) {
+    println!("{}", logs::escape_for_terminal(line));
+}
+
 /// Prints the accounts that a search found, one per line.
 pub fn print_matches(accounts: &[Value], json: bool) -> Result<()> {
     if json {

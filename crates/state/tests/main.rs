@@ -1,5 +1,6 @@
 //! The integration tests of `state`, in one binary so that they are linked once.
 
 mod access;
+mod controls;
 mod records;
 mod rules;

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::{FileSystem, KeyRing};
 
-/// Enable authentication, recover access after losing a key, or show your identity.
+/// Enable authentication, recover access after losing a key, or review who may do what.
 #[derive(Debug, Args)]
 pub struct AccessArgs {
     #[command(flatten)]
@@ -29,6 +29,8 @@ enum Action {
     Recover(RecoverArgs),
     /// Show your identity and permissions.
     Show,
+    /// List every user's roles, permissions, credentials and last activity, with conflicts of duties.
+    Review,
 }
 
 #[derive(Debug, Args)]
@@ -57,6 +59,9 @@ struct RecoverArgs {
     /// Immediately revoke all of the user's other keys and sessions.
     #[arg(long, alias = "end-others")]
     revoke_others: bool,
+    /// Also turn two-person approval off, because no approver can log in any more.
+    #[arg(long)]
+    disable_approval: bool,
     /// Print the key once instead of saving it for the CLI.
     #[arg(long)]
     print: bool,
@@ -69,6 +74,14 @@ pub fn run(args: &AccessArgs) -> Result<bool> {
             enable_authentication(&connect_for_proof(&args.remote)?, init, args.remote.json)
         }
         Action::Recover(options) => recover(&connect_for_proof(&args.remote)?, options, args.remote.json),
+        Action::Review => {
+            let review = AdminClient::new(&args.remote)?.get("/v1/access/review")?;
+            if review["tracks_activity"] == false {
+                eprintln!("warning: the audit trail is off, so activity is not being recorded");
+            }
+            output::print_with_times(&review["users"], &["last_active"], args.remote.json)?;
+            Ok(true)
+        }
         Action::Show => {
             let client = AdminClient::new(&args.remote)?;
             output::print(&[client.get("/v1/access/me")?], args.remote.json)?;
@@ -108,8 +121,16 @@ fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let time = TimestampNs(u64::try_from(since_1970.as_nanos())?);
     let message = auth::recovery_message(&options.name, time, options.revoke_others);
+    let message = if options.disable_approval {
+        auth::without_approval(&message)
+    } else {
+        message
+    };
     let proofs = storage::recovery_proofs(&keys, &message);
-    let request = json!({ "name": options.name, "time": time.to_string(), "proof": proofs[0], "ends_others": options.revoke_others });
+    let mut request = json!({ "name": options.name, "time": time.to_string(), "proof": proofs[0], "ends_others": options.revoke_others });
+    if options.disable_approval {
+        request["disables_approval"] = true.into();
+    }
     let response = client.post("/v1/access/recover", &request)?;
     if !is_json {
         let other_keys_state = if options.revoke_others {
@@ -125,10 +146,19 @@ fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result
     print_or_save_key(&response, options.print, is_json)
 }
 
-/// Prints a new key, or saves it for the CLI.
+/// Prints a new key, or saves it for the CLI. A key that waits for approval is always printed, and gives `false`.
 pub fn print_or_save_key(response: &serde_json::Value, should_print: bool, is_json: bool) -> Result<bool> {
     let key = response["key"].as_str().context("the node returned no key")?;
-    match (should_print, is_json) {
+    let proposal = response["proposal"].as_str();
+    if let Some(id) = proposal {
+        eprintln!("this works only after a second person has approved proposal {id}");
+    }
+    if response["partial"] == true {
+        eprintln!(
+            "this is only the first part; its owner must append the 32 characters that the approver receives"
+        );
+    }
+    match (should_print || proposal.is_some(), is_json) {
         (true, true) => println!("{response}"),
         (true, false) => println!("{key}"),
         (false, _) => {
@@ -142,5 +172,5 @@ pub fn print_or_save_key(response: &serde_json::Value, should_print: bool, is_js
             }
         }
     }
-    Ok(true)
+    Ok(proposal.is_none())
 }

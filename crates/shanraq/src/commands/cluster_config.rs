@@ -94,6 +94,9 @@ struct ChangeArgs {
     /// Reason for the change, recorded in the history.
     #[arg(long, alias = "why")]
     reason: String,
+    /// Apply the change without two-person approval. While approval is on, this opens a case.
+    #[arg(long)]
+    emergency: bool,
     /// Author of the change, recorded in the history as given. Default: user@host.
     #[arg(long, alias = "who")]
     author: Option<String>,
@@ -294,7 +297,10 @@ async fn commit_version(
     let change = Change {
         author: args.author.clone().unwrap_or_else(whoami),
         timestamp_ms: now_ms()?,
-        reason: args.reason.clone(),
+        reason: match args.emergency {
+            true => format!("{}{}", configuration::EMERGENCY_PREFIX, args.reason),
+            false => args.reason.clone(),
+        },
     };
     let (document, revision) = client
         .store

@@ -115,6 +115,8 @@ fn entry_json(entry: &journal::Entry) -> Value {
         None if matches!(entry.command, Command::Documents(_)) => {
             ("put_documents", entry.results.event_count())
         }
+        None if entry.command.audit_batch().is_some() => ("audit_records", 0),
+        None if matches!(entry.command, Command::Controls(_)) => ("controls", 0),
         None => ("change_access", 1),
         Some(_) if matches!(entry.command, Command::Refund(_)) => ("refund", entry.results.event_count()),
         Some(CommandBody::CreateAccounts(events)) => ("create_accounts", events.events.len()),

@@ -130,7 +130,13 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
             }
             let response = client.post("/v1/access/keys", &request)?;
             // Deliver the new key first, because it cannot be retrieved later.
-            print_or_save_key(&response, !rotate.save, json)?;
+            if !print_or_save_key(&response, !rotate.save, json)? {
+                eprintln!(
+                    "the old key stays valid; after the approval, run `shanraq key revoke {}`",
+                    rotate.id
+                );
+                return Ok(false);
+            }
             revoke(&client, &rotate.id, hours(rotate.overlap_hours.into()))?;
             Ok(true)
         }

@@ -3,11 +3,14 @@
 pub mod access;
 pub mod account;
 pub mod activity;
+pub mod approval;
+pub mod audit;
 pub mod backup;
 mod backup_base;
 mod backup_bundle;
 mod backup_verify;
 pub mod capacity;
+pub mod case;
 pub mod cluster;
 pub mod cluster_activate;
 pub mod cluster_apply;

@@ -4,6 +4,7 @@ mod addresses;
 mod administration;
 mod agreement;
 mod amounts;
+mod auditing;
 mod backups;
 use harness::certificates;
 use harness::user_agent as browser;

@@ -118,6 +118,53 @@ pub fn snapshots() -> Vec<Vec<u8>> {
     [0, 300].map(snapshot).to_vec()
 }
 
+/// A verifier key, a checkpoint, a proof, an audit record, an excerpt and an exported block.
+pub fn evidence_files() -> Vec<Vec<u8>> {
+    let signer = transparency::Signer::new("log", &[1; 32]);
+    let transfers = ledger::Events {
+        events: vec![ledger::Transfer::default(); 70],
+        metadata: Vec::new(),
+    };
+    let (actor, body) = (
+        ledger::ActorId(1),
+        ledger::CommandBody::CreateTransfers(transfers),
+    );
+    let block = journal::PlainBlock::from_block(&journal::Block {
+        shard: Default::default(),
+        height: ledger::Height(1),
+        epoch: 1,
+        writer: Default::default(),
+        timestamp: ledger::TimestampNs(1),
+        rules_version: ledger::RULES_VERSION,
+        previous_hash: Default::default(),
+        entries: vec![journal::Entry {
+            timestamp: ledger::TimestampNs(1),
+            command: ledger::Command { actor, body }.into(),
+            results: journal::Results::Transfers(vec![ledger::CreateTransferResult::Created; 70]),
+        }],
+        hash: Default::default(),
+    });
+    let proof = transparency::ProofFile {
+        extra: evidence::proof::transfer_excerpt(&block, 0, 65),
+        index: 2,
+        path: vec![[3; 32]; 3],
+        checkpoint: signer.sign(5, [2; 32]),
+    };
+    let (mut record, mut exported) = (Vec::new(), Vec::new());
+    evidence::record::Record::default().encode(&mut record);
+    evidence::export::write_block(&block, &mut exported);
+    let texts = [
+        signer.verifier_key().to_string(),
+        proof.checkpoint.to_string(),
+        proof.to_string(),
+    ];
+    texts
+        .map(String::into_bytes)
+        .into_iter()
+        .chain([record, proof.extra, exported])
+        .collect()
+}
+
 /// A request body for each route, prefixed with a byte that selects the route.
 pub fn rest_bodies() -> Vec<Vec<u8>> {
     let bodies: [&str; 7] = [

@@ -113,6 +113,12 @@ pub fn targets() -> Vec<Target> {
             parse: read_rest_body,
         },
         Target {
+            name: "evidence",
+            seeds: seeds::evidence_files,
+            dictionary: &[],
+            parse: evidence::fuzz,
+        },
+        Target {
             name: "pain001",
             seeds: seeds::pain001,
             dictionary: XML_TOKENS,

@@ -1,9 +1,12 @@
 //! Every route is subject to the same authorization.
 
+mod approvals;
+mod audit;
 pub mod bank;
 mod effects;
 mod idempotency;
 mod non_interference;
+mod one_person;
 mod payment_files;
 mod privileges;
 mod providers;

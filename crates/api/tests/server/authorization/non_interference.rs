@@ -680,6 +680,13 @@ impl Transcript<'_> {
                 &format!("{} {}", file.status, file.text().lines().count()),
             );
         }
+        self.record_rest(
+            "issueStatement",
+            "POST",
+            "/v1/accounts/1/statement/receipt",
+            Value::Null,
+        )
+        .await;
         let path = "/v1/payment-mapping";
         bank.put(&bank.root_key, path, mapping.clone()).await.ok();
         self.record_rest("setPaymentMapping", "PUT", path, mapping).await;

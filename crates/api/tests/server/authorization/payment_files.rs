@@ -35,7 +35,7 @@ async fn send_file(server: &Server, key: &str, target: &str, file: &[u8]) -> Htt
     server.send("POST", target, &headers, file).await
 }
 
-async fn upload(bank: &Bank, key: &str, rows: &str) -> HttpResponse {
+pub async fn upload(bank: &Bank, key: &str, rows: &str) -> HttpResponse {
     send_file(&bank.server, key, FILES, &csv(rows)).await
 }
 
@@ -43,7 +43,7 @@ async fn plan(bank: &Bank, key: &str, rows: &str) -> HttpResponse {
     send_file(&bank.server, key, &format!("{FILES}/plan"), &csv(rows)).await
 }
 
-async fn bank_with_mapping() -> Bank {
+pub async fn bank_with_mapping() -> Bank {
     let bank = Bank::empty().await;
     bank.put(
         &bank.root_key,

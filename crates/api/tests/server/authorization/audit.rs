@@ -1,0 +1,289 @@
+//! Audit records, proofs and receipts, and who may read them.
+
+use super::bank::{Bank, transfer, wire_transfer};
+use crate::login::{json_str, log_in};
+use evidence::proof::{Claim, open_excerpt};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use transparency::{ProofFile, VerifierKey};
+
+async fn audited_bank() -> (Bank, VerifierKey) {
+    let bank = Bank::with_accounts().await;
+    let status = bank
+        .put(&bank.root_key, "/v1/audit", json!({ "enabled": true }))
+        .await
+        .ok();
+    (bank, json_str(&status["key"]).parse().unwrap())
+}
+
+/// Polls a list until it has at least `count` items.
+async fn wait_for_items(bank: &Bank, key: &str, path: &str, field: &str, count: usize) -> Vec<Value> {
+    let started = Instant::now();
+    loop {
+        let items = bank.get(key, path).await.ok()[field].as_array().unwrap().clone();
+        if items.len() >= count {
+            return items;
+        }
+        assert!(started.elapsed() < Duration::from_secs(60), "{path}: {items:?}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn records(bank: &Bank, filters: &str, count: usize) -> Vec<Value> {
+    wait_for_items(
+        bank,
+        &bank.root_key,
+        &format!("/v1/audit/records?{filters}"),
+        "records",
+        count,
+    )
+    .await
+}
+
+fn brief(record: &Value) -> String {
+    let subjects = record["subjects"].as_array().unwrap().iter();
+    let subjects: String = subjects
+        .map(|it| format!(" {}:{}", json_str(&it["kind"]), json_str(&it["id"])))
+        .collect();
+    format!(
+        "{} {}{subjects}",
+        json_str(&record["operation"]),
+        json_str(&record["outcome"])
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_reads_and_refusals_are_recorded_with_ids_but_without_search_terms() {
+    let (bank, _) = audited_bank().await;
+    let key = bank.create_service_account("till", &["teller"]).await;
+    bank.put(
+        &bank.root_key,
+        "/v1/accounts/3/label",
+        json!({ "name": "Marked Name" }),
+    )
+    .await
+    .ok();
+    bank.book(&key, &[transfer(7, 1, 2, 5, json!({}))]).await;
+    let mut stream = bank.open_submit_stream(&key).await.unwrap();
+    stream.book(wire_transfer(8, 1, 2, 5)).await;
+    bank.get(&key, "/v1/accounts/2").await.ok();
+    bank.get(&key, "/v1/accounts/99").await.problem(404);
+    bank.post(&key, "/v1/accounts/search", json!({ "query": "Marked" }))
+        .await
+        .ok();
+    bank.get(&key, "/healthz").await.ok();
+    bank.get(&key, "/status").await.problem(403);
+
+    let found = records(&bank, &format!("credential={}", &key[4..16]), 6).await;
+    let expected = [
+        "status API-0019",
+        "searchAccounts ok account:3",
+        "getAccount API-0007 account:99",
+        "getAccount ok account:2",
+        "submit ok transfer:8",
+        "createTransfers ok transfer:7",
+    ];
+    assert_eq!(found.iter().map(brief).collect::<Vec<_>>(), expected);
+    assert!(
+        found
+            .iter()
+            .all(|it| it["user"] == "till" && it["address"] == "127.0.0.1")
+    );
+    assert_eq!(records(&bank, "user=till&refused=true", 2).await.len(), 2);
+    let about_till = records(&bank, "user=till&operation=createActor", 1).await;
+    assert_eq!(
+        (&about_till[0]["user"], brief(&about_till[0])),
+        (&json!("admin"), "createActor ok user:till".into())
+    );
+
+    let (mut paged, mut page) = (Vec::new(), Some(String::new()));
+    while let Some(token) = page {
+        let path = format!(
+            "/v1/audit/records?credential={}&limit=4&page={token}",
+            &key[4..16]
+        );
+        let response = bank.get(&bank.root_key, &path).await.ok();
+        paged.extend(response["records"].as_array().unwrap().clone());
+        page = response["next"].as_str().map(str::to_owned);
+    }
+    assert_eq!(paged, found);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_logins_are_counted_without_their_names_and_open_a_case() {
+    let (bank, _) = audited_bank().await;
+    // A new minute starts a new count, so this may take twice the 20 attempts.
+    for attempt in 0..40 {
+        assert_ne!(
+            log_in(
+                &bank.server,
+                &format!("guess{attempt}"),
+                "wrong password",
+                json!({})
+            )
+            .await
+            .status,
+            200
+        );
+        bank.server.get("/v1/accounts/1").await;
+    }
+    let found = records(&bank, "operation=getAccount", 1).await;
+    assert!(
+        found.len() <= 3 && found[0]["user"].is_null() && found[0]["outcome"] == "API-0018",
+        "{found:?}"
+    );
+    let cases = wait_for_items(&bank, &bank.root_key, "/v1/cases", "cases", 1).await;
+    assert_eq!(
+        [&cases[0]["kind"], &cases[0]["subject"]],
+        ["password_guessing", "127.0.0.1/32"]
+    );
+    assert!(
+        records(&bank, "operation=login", 1)
+            .await
+            .iter()
+            .all(|it| it["subjects"] == json!([]))
+    );
+    let metrics = bank.get(&bank.root_key, "/metrics").await;
+    assert!(
+        metrics
+            .text()
+            .contains("shanraq_open_cases{kind=\"password_guessing\"} 1")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_position_in_a_request_and_an_imported_transfer_can_be_proved() {
+    let bank = Bank::with_accounts().await;
+    let accounts = [21, 22].map(|id| json!({ "id": id, "ledger": 840, "code": 10 }));
+    bank.post(&bank.root_key, "/v1/accounts", json!({ "accounts": accounts }))
+        .await
+        .ok();
+    let imported_at = node::SystemClock::wall_clock_now().0;
+    for id in 1..=6 {
+        bank.put(
+            &bank.root_key,
+            "/v1/ledgers/1",
+            json!({ "name": format!("a block without transfers, {id}") }),
+        )
+        .await
+        .ok();
+        let fields = json!({ "flags": ["imported"], "timestamp": (imported_at + id as u64).to_string() });
+        assert_eq!(
+            bank.book(&bank.root_key, &[transfer(id, 21, 22, id, fields)])
+                .await,
+            "created"
+        );
+    }
+    let status = bank
+        .put(&bank.root_key, "/v1/audit", json!({ "enabled": true }))
+        .await
+        .ok();
+    let key: VerifierKey = json_str(&status["key"]).parse().unwrap();
+    let batch: Vec<Value> = (100..300).map(|id| transfer(id, 1, 2, id, json!({}))).collect();
+    bank.book(&bank.root_key, &batch).await;
+    for id in (1..=6).chain([100, 163, 164, 291, 292, 299]) {
+        let response = bank
+            .get(&bank.root_key, &format!("/v1/transfers/{id}/proof"))
+            .await;
+        let proof: ProofFile = response
+            .text()
+            .parse()
+            .unwrap_or_else(|_| panic!("{id}: {}", response.text()));
+        let (header, Claim::Transfer(booked)) = open_excerpt(&proof.extra).unwrap() else {
+            panic!("the proof of {id} is for a statement");
+        };
+        assert!(
+            proof.includes(&header.hash.0) && proof.checkpoint.is_signed_by(&key),
+            "{id}"
+        );
+        assert_eq!(
+            (booked.transfer.id.0, booked.transfer.amount.0, booked.actor.0),
+            (id, id, 1)
+        );
+        for offset in (0..proof.extra.len()).step_by(7) {
+            let mut changed = proof.extra.clone();
+            changed[offset] ^= 1;
+            let opened = open_excerpt(&changed).filter(|(header, _)| proof.includes(&header.hash.0));
+            // Only the position of the transfer is not hashed.
+            assert!(
+                opened.is_none() || (95..104).contains(&offset),
+                "byte {offset} of {id}"
+            );
+        }
+    }
+    let found = records(&bank, "transfer=250&operation=createTransfers", 1).await;
+    assert_eq!(
+        (brief(&found[0]), &found[0]["more_subjects"]),
+        ("createTransfers ok transfer:100".into(), &json!(199))
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_receipt_is_alone_in_its_block_while_others_book() {
+    let (bank, key) = audited_bank().await;
+    bank.put(
+        &bank.root_key,
+        "/v1/ledgers/978",
+        json!({ "currency": "EUR", "scale": 2 }),
+    )
+    .await
+    .ok();
+    let viewer = bank.create_service_account("viewer", &["viewer"]).await;
+    let bookings = (1..50).map(async |id| {
+        bank.book(&bank.root_key, &[transfer(id, 2, 3, 1, json!({}))])
+            .await
+    });
+    let issue = bank.post(
+        &viewer,
+        "/v1/accounts/1/statement/receipt?format=csv",
+        Value::Null,
+    );
+    let issued = tokio::join!(futures::future::join_all(bookings), issue).1.ok();
+    let proof: ProofFile = json_str(&issued["receipt"]).parse().unwrap();
+    let (header, Claim::Statement { digest, salt }) = open_excerpt(&proof.extra).unwrap() else {
+        panic!("the receipt is for a transfer");
+    };
+    assert!(proof.includes(&header.hash.0) && proof.checkpoint.is_signed_by(&key));
+    assert_eq!(
+        digest,
+        evidence::proof::statement_digest(&salt, json_str(&issued["statement"]).as_bytes())
+    );
+    assert_eq!((header.entry_count, header.event_count), (1, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_cannot_read_all_books_gets_no_blocks_proofs_or_ids() {
+    let (bank, _) = audited_bank().await;
+    bank.book(&bank.root_key, &[transfer(7, 1, 2, 5, json!({}))])
+        .await;
+    bank.set_policies(r#"forbid (principal == User::"partial", action, resource == Ledger::"840");"#)
+        .await;
+    let paths = [
+        "/v1/audit/blocks?first=1&last=2",
+        "/v1/transfers/7/proof",
+        "/v1/audit/records?account=1",
+        "/v1/audit/records?transfer=7",
+    ];
+    for (name, role, status) in [
+        ("auditor", "auditor", 200),
+        ("partial", "auditor", 403),
+        ("officer", "security_officer", 403),
+        ("teller", "teller", 403),
+    ] {
+        let key = bank.create_service_account(name, &[role]).await;
+        for path in paths {
+            assert_eq!(bank.get(&key, path).await.status, status, "{name}: {path}");
+        }
+        if role != "teller" {
+            let found = wait_for_items(
+                &bank,
+                &key,
+                "/v1/audit/records?operation=createTransfers",
+                "records",
+                1,
+            )
+            .await;
+            assert_eq!(brief(&found[0]).contains("transfer:7"), status == 200, "{name}");
+        }
+    }
+}

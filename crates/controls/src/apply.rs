@@ -133,7 +133,7 @@ impl Controls {
                     let approvers: Vec<&str> = approvers.map(|user| user.name.as_str()).collect();
                     let detail = format!(
                         "{who} turned approval on. Confirm that these approvers are different people who alone hold \
-                         their credentials: {}.",
+                         their credentials, and who control no other user: {}.",
                         approvers.join(", ")
                     );
                     self.open_case(now, CaseKind::Setup, who, name, detail);

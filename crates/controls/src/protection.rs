@@ -363,6 +363,11 @@ impl Controls {
     }
 }
 
+/// Whether the key lets its holder set a new password and second factor without presenting the old ones.
+pub(crate) fn can_reset_login(owner: &access::Actor, key: &access::Key) -> bool {
+    is_invitation(key) || key.session.is_none() && !owner.credentials.values().any(|it| it.proves_alone)
+}
+
 /// Everything is protected except revocations and changes to one's own credentials.
 fn is_protected(access: &Access, actor: u64, change: &Change) -> bool {
     let user = change.user_name().and_then(|name| access.actor_by_name(name));
@@ -370,7 +375,9 @@ fn is_protected(access: &Access, actor: u64, change: &Change) -> bool {
     match change {
         Change::EndKey { .. } => false,
         Change::Set { name, value } => value.is_none() || !is_marker_setting(name),
-        Change::AddKey { .. } => !is_own,
+        Change::AddKey { key, .. } => {
+            !is_own || user.is_some_and(|user| user.roles.contains(APPROVER) && can_reset_login(user, key))
+        }
         Change::SetCredential { kind, credential, .. } if access::is_link_kind(kind) => {
             credential.is_some() && (!is_own || user.is_some_and(|user| user.roles.contains(APPROVER)))
         }

@@ -1,12 +1,13 @@
 //! The checks that a command must pass before it is journaled, and again on replay.
 
 use crate::cases::CASES_MAX;
-use crate::content::new_approvers;
+use crate::content::{is_invitation, new_approvers};
+use crate::protection::can_reset_login;
 use crate::{
     APPROVER, Action, CaseKind, Command, Content, Controls, Exception, NewProposal, Permit, Proposal,
     ProposalStatus, SECOND_NS, Setting,
 };
-use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, ChangeResult, SECURITY_OFFICER};
+use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, ChangeResult, Key, SECURITY_OFFICER};
 use ledger::{ActorId, TimestampNs};
 use std::fmt;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ const PRIVILEGED_ROLES: [&str; 3] = [APPROVER, SECURITY_OFFICER, ADMINISTRATOR];
 pub enum Refusal {
     NotAllowed,
     TooFewApprovers,
+    UnusedInvitation,
     ApprovalIsOff,
     TooLarge,
     TooMany,
@@ -67,7 +69,7 @@ impl Controls {
         let actor = command.actor;
         require(!command.is_from_system() || actor == 0, Refusal::NotAllowed)?;
         match &command.action {
-            Action::Set(setting) => self.check_setting(access, actor, setting),
+            Action::Set(setting) => self.check_setting(access, now, actor, setting),
             Action::Propose(proposal) => self.check_proposal(access, now, actor, proposal),
             Action::Approve {
                 proposal,
@@ -79,7 +81,9 @@ impl Controls {
                 check_second_factor(access, now, actor, session)?;
                 require(proposal.request.hash == *hash, Refusal::WrongHash)?;
                 match (&proposal.request.content, proposal.permit(access)) {
-                    (Content::Setting(setting), _) => self.check_setting(access, proposal.maker, setting),
+                    (Content::Setting(setting), _) => {
+                        self.check_setting(access, now, proposal.maker, setting)
+                    }
                     (_, Some(Permit::Access { command, .. })) => check_succeeds(access, now, &command),
                     _ => Ok(()),
                 }
@@ -125,7 +129,13 @@ impl Controls {
         }
     }
 
-    fn check_setting(&self, access: &Access, actor: u64, setting: &Setting) -> Result<(), Refusal> {
+    fn check_setting(
+        &self,
+        access: &Access,
+        now: TimestampNs,
+        actor: u64,
+        setting: &Setting,
+    ) -> Result<(), Refusal> {
         let is_initial =
             actor == 0 && matches!(setting, Setting::Audit { .. }) && !self.is_audit_configured();
         require(
@@ -135,13 +145,21 @@ impl Controls {
         if !matches!(setting, Setting::Approval(Some(_))) || self.approval.is_some() {
             return Ok(());
         }
-        // An approver who has not set up a login yet could be enrolled by whoever holds the invitation.
         let is_enrolled = |user: &&Arc<Actor>| is_approver(user) && !user.credentials.is_empty();
         let has_approvers = access.actors().filter(is_enrolled).count() >= 2;
         require(
             has_approvers && access.requires_authentication(),
             Refusal::TooFewApprovers,
-        )
+        )?;
+        // One person issued these, and could use them later to take over the owner's login.
+        let can_set_up_login = |key: &Arc<Key>| {
+            let approver = access
+                .actor(ActorId(key.actor.into()))
+                .filter(|owner| is_approver(owner));
+            access.is_key_valid(key, now)
+                && (is_invitation(key) || approver.is_some_and(|owner| can_reset_login(owner, key)))
+        };
+        require(!access.keys().any(can_set_up_login), Refusal::UnusedInvitation)
     }
 
     fn check_proposal(
@@ -291,6 +309,10 @@ impl fmt::Display for Refusal {
         formatter.write_str(match self {
             Self::NotAllowed => "only an administrator or a security officer may do this",
             Self::TooFewApprovers => "approval needs two people who have the role approver and have set up their login",
+            Self::UnusedInvitation => {
+                "an invitation is unused, or an approver without a password or a passkey has an API key; wait until it \
+                 is used, or revoke it (see `shanraq key list`)"
+            }
             Self::ApprovalIsOff => "approval is off, so nothing needs a proposal",
             Self::TooLarge => "a proposal may hold at most 16 MiB; split the request or the file",
             Self::TooMany => "too many proposals are pending; the limits are 100 per maker, 1,000 and 64 MiB in total",

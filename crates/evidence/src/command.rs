@@ -75,9 +75,7 @@ fn read_text(path: &Path) -> Result<String, VerifyError> {
         .map_err(|error| VerifyError::file(path, error))?
         .len()
     {
-        ..=TEXT_FILE_BYTES_MAX => {
-            toml_file::read_to_string(path).map_err(|error| VerifyError::file(path, error))
-        }
+        ..=TEXT_FILE_BYTES_MAX => toml_file::read_text(path).map_err(|error| VerifyError::file(path, error)),
         _ => Err(VerifyError::file(
             path,
             "is too large for a key, a checkpoint or a proof; for an export, name its directory",

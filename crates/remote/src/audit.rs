@@ -109,7 +109,7 @@ pub fn export(client: &AdminClient, directory: &Path, mut progress: impl FnMut(u
 /// The proof of a transfer. With a checkpoint's file, the proof leads to a checkpoint of that size.
 pub fn prove(client: &AdminClient, id: u128, checkpoint: Option<&Path>) -> Result<Vec<u8>> {
     let read_size = |path: &Path| -> Result<String> {
-        Ok(toml_file::read_to_string(path)?
+        Ok(toml_file::read_text(path)?
             .parse::<SignedCheckpoint>()?
             .checkpoint
             .size

@@ -35,6 +35,14 @@ pub fn read_source(path: &Path, comment_marker: &str) -> Result<String> {
     }
 }
 
+/// Decodes a file as [`read_to_string`] does, but allows any character.
+///
+/// # Errors
+/// Fails if the file cannot be read, or is in an unsupported encoding.
+pub fn read_text(path: &Path) -> Result<String> {
+    Ok(decode(&std::fs::read(path)?).map_err(invalid_data)?.0)
+}
+
 fn invalid_data(reason: impl ToString) -> Error {
     Error::new(ErrorKind::InvalidData, reason.to_string())
 }

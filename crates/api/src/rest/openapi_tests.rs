@@ -134,7 +134,7 @@ fn operations_declare_their_permission_and_audit_flag() {
     let document = document();
     for (path, method, permission, is_audited) in [
         ("/v1/transfers", "post", "post", true),
-        ("/v1/accounts/{id}", "get", "read_books", false),
+        ("/v1/accounts/{id}", "get", "read_books", true),
         ("/cluster/handover", "post", "operate", true),
         ("/healthz", "get", "nothing", false),
     ] {

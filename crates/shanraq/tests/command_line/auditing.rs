@@ -18,7 +18,7 @@ impl Fixture {
         let fixture = Self(tempfile::tempdir().unwrap());
         fs::create_dir(fixture.file("")).unwrap();
         let node = fixture.serve("data");
-        node.run_ok("ledger describe 1 --currency EUR --scale 2");
+        node.run_ok("ledger describe --ledger 1 --currency EUR --scale 2");
         let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 1, "code": 1 }));
         node.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
         pay(&node, 1001);

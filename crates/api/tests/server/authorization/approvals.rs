@@ -110,7 +110,7 @@ async fn every_way_to_commit_money_counts_and_splitting_hits_the_daily_total() {
         "created"
     );
     enable_approval(&bank).await;
-    let scheduled = json!({ "flags": ["scheduled"], "timestamp": FAR_FUTURE });
+    let scheduled = json!({ "not_before": FAR_FUTURE });
     for fields in [
         json!({}),
         json!({ "flags": ["pending"] }),
@@ -288,6 +288,15 @@ async fn setup_and_recovery_open_cases_and_a_recovered_approver_waits_for_the_ot
         "two people",
     );
     let chief = enrol(&bank, "chief", &["administrator", "approver"]).await;
+    enrol(&bank, "deputy", &["approver"]).await;
+    let invitation = create_invited_user(&bank.server, &bank.root_key, "late", &["teller"]).await;
+    assert_refused(
+        &bank
+            .put(&bank.root_key, "/v1/approval-rules", json!({ "enabled": true }))
+            .await,
+        "invitation",
+    );
+    set_up_login(&bank.server, &invitation).await;
     let [first, second] = enable_approval(&bank).await;
     let time = node::SystemClock::wall_clock_now();
     let proofs = storage::recovery_proofs(

@@ -93,7 +93,7 @@ async fn writes_reads_and_refusals_are_recorded_with_ids_but_without_search_term
     let about_till = records(&bank, "user=till&operation=createActor", 1).await;
     assert_eq!(
         (&about_till[0]["user"], brief(&about_till[0])),
-        (&json!("admin"), "createActor ok user:till".into())
+        (&json!("root"), "createActor ok user:till".into())
     );
 
     let (mut paged, mut page) = (Vec::new(), Some(String::new()));
@@ -163,7 +163,7 @@ async fn every_position_in_a_request_and_an_imported_transfer_can_be_proved() {
         bank.put(
             &bank.root_key,
             "/v1/ledgers/1",
-            json!({ "name": format!("a block without transfers, {id}") }),
+            json!({ "scale": 0, "name": format!("a block without transfers, {id}") }),
         )
         .await
         .ok();

@@ -732,6 +732,7 @@ impl Transcript<'_> {
                 let is_compared = ![
                     "listKeys",
                     "listOwnKeys",
+                    "getDataKeys",
                     "beginPasskeyLogin",
                     "metrics",
                     "getActivity",

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const SEEDS: u64 = 4;
 const STEPS: usize = 300;
 const NAMES: [&str; 8] = [
-    "admin", "chief", "first", "second", "clerk", "service", "officer", "puppet",
+    "root", "chief", "first", "second", "clerk", "service", "officer", "puppet",
 ];
 const ROLES: [&str; 5] = [
     "approver",
@@ -69,7 +69,7 @@ fn random_request(random: &mut StdRng, step: usize, proposals: &[Value]) -> (&'s
     let fields = [
         json!({}),
         json!({ "flags": ["pending"] }),
-        json!({ "flags": ["scheduled"], "timestamp": FAR_FUTURE }),
+        json!({ "not_before": FAR_FUTURE }),
     ];
     let payment = transfer(id, 1, 2, amount, fields.choose(random).unwrap().clone());
     let proposal = proposals

@@ -183,7 +183,7 @@ pub fn publish_durable_block(
     shared.queue_block_summary(|| crate::BlockSummary {
         height: head.height,
         hash: head.hash,
-        timestamp: batch.draft.first_timestamp(),
+        timestamp: batch.first_timestamp,
         has_audit_records: batch.has_audit_records,
     });
     shared.durable_height.send_replace(head.height);

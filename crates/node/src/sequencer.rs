@@ -67,6 +67,8 @@ pub struct Batch {
     pub controls: Option<Controls>,
     /// Whether an entry commits audit records.
     pub has_audit_records: bool,
+    /// The timestamp of the first entry. The draft loses it when it is appended.
+    pub first_timestamp: TimestampNs,
     /// Commit timings, set once the block is durable.
     pub times: Option<BlockTimes>,
 }
@@ -578,6 +580,7 @@ impl<A: Archive> Sequencer<A> {
         outcome.clear();
         self.state.apply(&self.history, now, &command, &mut outcome)?;
         self.open_block.draft.push(outcome.timestamp, &command, &outcome);
+        self.open_block.first_timestamp = self.open_block.draft.first_timestamp();
         self.open_block.has_audit_records |= command.audit_batch().is_some();
         self.track_changes(&outcome);
         let reply = match command.ledger_body() {
@@ -675,6 +678,7 @@ impl Batch {
             records: None,
             controls: None,
             has_audit_records: false,
+            first_timestamp: TimestampNs(0),
             times: None,
         }
     }

@@ -145,6 +145,7 @@ pub(super) async fn set_rules(State(state): State<ApiState>, call: Call, request
         .gateway
         .set_control(call.auth_request(), Setting::Approval(rules))
         .await?;
+    state.report_external_values().await;
     rules_response(&state, &call)
 }
 

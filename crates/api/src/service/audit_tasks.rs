@@ -90,11 +90,25 @@ impl ApiState {
         tokio::task::spawn_blocking(move || call(&trail)).await.ok()
     }
 
+    /// Reports the settings and the data key in use. Until the state knows them, it allows any change to them.
+    pub(crate) async fn report_external_values(&self) {
+        let state = self.clone();
+        self.with_trail(move |trail| state.observe_values_in_use(trail))
+            .await;
+    }
+
+    fn observe_values_in_use(&self, trail: &Trail) {
+        let applied = self.config.settings.approval().applied.clone();
+        if let Some(applied) = applied {
+            trail.observe_first(ExternalSubject::LiveSettings, &applied);
+        }
+        if let Some(key) = trail.describe_data_key(storage::KeyState::Current) {
+            trail.observe(ExternalSubject::DataKey, &key);
+        }
+    }
+
     fn maintain(&self, trail: &Trail) {
-        let (applied, unreported) = {
-            let mut approval = self.config.settings.approval();
-            (approval.applied.clone(), std::mem::take(&mut approval.unreported))
-        };
+        let unreported = std::mem::take(&mut self.config.settings.approval().unreported);
         let is_writer = self.gateway.status().writable;
         let is_reported = |value: &String| is_writer && trail.observe(ExternalSubject::LiveSettings, value);
         // A follower keeps only the last value, which it must report if it becomes the writer.
@@ -105,12 +119,7 @@ impl ApiState {
             .unreported
             .splice(..0, last.cloned());
         if is_writer {
-            if let Some(applied) = applied {
-                trail.observe_first(ExternalSubject::LiveSettings, &applied);
-            }
-            if let Some(key) = trail.describe_data_key(storage::KeyState::Current) {
-                trail.observe(ExternalSubject::DataKey, &key);
-            }
+            self.observe_values_in_use(trail);
             if self.config.enables_audit {
                 trail.enable_by_default();
             }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary::{self, BuildScope};
 use tooling::process::{apt_install, cargo, find_program, run, workspace_root};
-use tooling::{conda, installed, python};
+use tooling::{conda, go, installed, python};
 
 /// Debian packages for the integration tier, each with a program or file that shows that it is installed.
 const PACKAGES: &[(&str, &str)] = &[
@@ -46,8 +46,17 @@ pub fn install(tiers: &[Tier]) -> Result<()> {
     install_npm_project("identity-provider", &["provider.mjs"])?;
     // The accessibility checker that the console's pages are tested with.
     install_npm_project("axe-core", &[])?;
+    go::LOG_CHECKER.install()?;
     conda::VAULT.bin_directory()?;
     install_object_store().map(drop)
+}
+
+/// Installs a transparency log witness, and the `ssh-agent` that holds its key. It takes too long to build for CI.
+pub fn install_witness() -> Result<()> {
+    if find_program("ssh-agent").is_none() {
+        apt_install(&["openssh-client"])?;
+    }
+    go::WITNESS.install()
 }
 
 /// The path of `cargo-nextest`. It comes from conda-forge if `micromamba` is installed, and is built from

@@ -63,6 +63,7 @@ pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
 /// Runs the cluster tests that do not fit into the merge gate's time.
 pub fn test_clusters(filter: Option<&str>) -> Result<()> {
     setup::install(&[Tier::System])?;
+    setup::install_witness()?;
     let mut command = nextest_command("clusters", "all")?;
     run(command.args(filter.iter().flat_map(|filter| ["--filterset", filter])))
 }

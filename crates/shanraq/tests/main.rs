@@ -1,6 +1,7 @@
 //! The integration tests of `shanraq`, in one binary so that they are linked once.
 
 mod acme;
+mod audit_trail;
 mod command_line;
 mod currencies;
 mod logs;

@@ -5,6 +5,7 @@
 pub mod binary;
 pub mod chroot;
 pub mod conda;
+pub mod go;
 pub mod installed;
 pub mod kernel;
 pub mod machine;

@@ -28,6 +28,11 @@ pub const CLIENTS: Tools = Tools {
     folder: "python-clients",
     requirements: "testing/tooling/python/clients.txt",
 };
+/// The Go toolchain, for machines that have none or only an old one.
+pub const GO: Tools = Tools {
+    folder: "python-go",
+    requirements: "testing/tooling/python/go.txt",
+};
 /// Audits the binary's dependencies.
 pub const DEPENDENCY_AUDIT: Tools = Tools {
     folder: "crates",

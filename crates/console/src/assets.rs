@@ -12,6 +12,7 @@ const STYLE: &str = concat!(
     include_str!("../assets/overview.css"),
     include_str!("../assets/payment-files.css"),
     include_str!("../assets/security.css"),
+    include_str!("../assets/controls.css"),
     include_str!("../assets/operations.css"),
     include_str!("../assets/reference.css"),
 );

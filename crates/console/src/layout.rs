@@ -4,7 +4,7 @@ use crate::i18n::Language;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
-use crate::{assets, money, operations, overview, payment_files, reference, security};
+use crate::{assets, controls, money, operations, overview, payment_files, reference, security};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -28,12 +28,13 @@ pub(crate) struct NavItem {
 }
 
 /// The sidebar's groups, each with the key of its heading.
-const GROUPS: [(Option<&str>, &[&[NavItem]]); 5] = [
+const GROUPS: [(Option<&str>, &[&[NavItem]]); 6] = [
     (None, &[overview::NAVIGATION]),
     (
         Some("group-money"),
         &[money::NAVIGATION, payment_files::NAVIGATION],
     ),
+    (Some("group-controls"), &[controls::NAVIGATION]),
     (Some("group-security"), &[security::NAVIGATION]),
     (Some("group-operations"), &[operations::NAVIGATION]),
     (Some("group-developers"), &[reference::NAVIGATION]),
@@ -124,6 +125,7 @@ impl Visitor {
 
     pub(crate) fn problem_page(&self, problem: &Problem) -> Response {
         let title = match problem.status {
+            StatusCode::ACCEPTED => t!(self, "proposal-status-pending"),
             StatusCode::FORBIDDEN => t!(self, "title-forbidden"),
             StatusCode::NOT_FOUND => t!(self, "title-not-found"),
             _ => t!(self, "title-failed"),

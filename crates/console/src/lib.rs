@@ -18,6 +18,7 @@ mod i18n;
 
 mod amount;
 mod assets;
+mod controls;
 mod dates;
 mod json;
 mod layout;
@@ -53,6 +54,7 @@ pub fn router() -> Router {
         .merge(money::routes())
         .merge(payment_files::routes())
         .merge(security::routes())
+        .merge(controls::routes())
         .merge(operations::routes())
         .merge(reference::routes())
         .merge(session::routes())

@@ -22,6 +22,22 @@ impl Problem {
         }
     }
 
+    /// An error response. A request that became a proposal has not failed, so its page gets the status 202.
+    pub(crate) fn from_response(status: StatusCode, document: Value) -> Self {
+        let mut problem = Self { status, document };
+        if problem.proposal().is_some() {
+            problem.status = StatusCode::ACCEPTED;
+        }
+        problem
+    }
+
+    /// The number of the proposal that the request became, if it waits for approval.
+    pub(crate) fn proposal(&self) -> Option<&str> {
+        self.document["proposal"]
+            .as_str()
+            .filter(|_| self.code() == "API-0060")
+    }
+
     /// The stable code, such as `API-0019`.
     pub(crate) fn code(&self) -> &str {
         self.document.text("code")

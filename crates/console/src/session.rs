@@ -2,7 +2,7 @@
 
 use crate::i18n::Language;
 use crate::layout::{HOME, PageResult, Theme, redirect};
-use crate::params::Params;
+use crate::params::{Params, url};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::body::Body;
@@ -30,10 +30,14 @@ pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
         .find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
+/// The page that a form asks to return to, if it is one of the console's.
+fn next_page(form: &Params) -> Option<&str> {
+    Some(form.get("next"))
+        .filter(|next| next.starts_with(HOME) && next.bytes().all(|byte| byte.is_ascii_graphic()))
+}
+
 async fn set_preferences(form: Params) -> Response {
-    let next = form.get("next");
-    let is_own_page = next.starts_with(HOME) && next.bytes().all(|byte| byte.is_ascii_graphic());
-    let mut response = redirect(if is_own_page { next } else { HOME });
+    let mut response = redirect(next_page(&form).unwrap_or(HOME));
     let choices = [
         (
             LANGUAGE_COOKIE,
@@ -51,7 +55,7 @@ async fn set_preferences(form: Params) -> Response {
     response
 }
 
-async fn log_out(v: Visitor, headers: HeaderMap) -> PageResult {
+async fn log_out(v: Visitor, headers: HeaderMap, form: Params) -> PageResult {
     let mut request = Request::post("/v1/access/me/logout");
     // The API deletes the cookie that suits the origin, which a form omits under `no-referrer`.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
@@ -61,7 +65,7 @@ async fn log_out(v: Visitor, headers: HeaderMap) -> PageResult {
         request = request.header(header::ORIGIN, format!("http://{host}"));
     }
     let logged_out = v.raw(request, Body::empty()).await?;
-    let mut response = redirect("/login");
+    let mut response = redirect(&url("/login", &[("next", next_page(&form).unwrap_or_default())]));
     for cookie in logged_out.headers().get_all(header::SET_COOKIE) {
         response.headers_mut().append(header::SET_COOKIE, cookie.clone());
     }

@@ -90,7 +90,7 @@ impl Visitor {
         let status = response.status();
         if status.is_client_error() || status.is_server_error() {
             let document = json_body(response).await.unwrap_or_default();
-            return Err(Problem { status, document });
+            return Err(Problem::from_response(status, document));
         }
         Ok(response)
     }

@@ -58,7 +58,7 @@ pub(crate) fn routes() -> Router {
 }
 
 /// Parses an id from a URL or a form, so that no other text reaches the path of an API call.
-fn parse_id(text: &str) -> Result<u128, Problem> {
+pub(crate) fn parse_id(text: &str) -> Result<u128, Problem> {
     text.parse()
         .map_err(|_| Problem::from_status(StatusCode::NOT_FOUND))
 }

@@ -3,6 +3,7 @@
 use super::directory::{Directory, short_id};
 use super::transfers::{self, Effect, description, metadata_details};
 use super::{done_notice, parse_id, schedule};
+use crate::controls::proof;
 use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::params::Params;
@@ -23,6 +24,7 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
     };
     let refunds = refunds(&v, &transfer).await?;
     let directory = Directory::load(&v, std::slice::from_ref(&transfer)).await?;
+    let proof = proof::card(&v, id).await;
     let title = match Effect::of(&transfer) {
         Effect::Held => t!(v, "hold"),
         _ if transfer["refund_of"].is_string() => t!(v, "refund"),
@@ -41,6 +43,7 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
             @if !refunds.is_empty() {
                 (ui::card(&t!(v, "refunds"), transfers::table(&v, &directory, &t!(v, "refunds"), &refunds)))
             }
+            (proof)
         }
     };
     Ok(v.page(&title, content))

@@ -121,6 +121,7 @@ async fn failure(v: &Visitor, problem: Problem) -> PageResult {
     }
     let notice = html! {
         (ui::problem_notice(v, &problem))
+        @if problem.proposal().is_some() { (ui::notice(Tone::Neutral, t!(v, "proposal-upload-again"))) }
         @if problem.is_outcome_unknown() { (ui::notice(Tone::Neutral, t!(v, "files-retry-is-safe"))) }
     };
     Ok((

@@ -5,6 +5,7 @@ mod policies;
 mod roles;
 mod users;
 
+use crate::controls;
 use crate::json::Json as _;
 use crate::layout::NavItem;
 use crate::params::{Params, url};
@@ -79,6 +80,13 @@ fn secret_page(v: &Visitor, title: &str, usage: &str, issued: &Value, back: &str
         section.card.narrow {
             (ui::notice(Tone::Warn, t!(v, "security-shown-once")))
             pre.secret { (issued.text("key")) }
+            @if let Some(proposal) = issued["proposal"].as_str() {
+                (ui::notice(Tone::Neutral, html! {
+                    (controls::waiting(v, proposal))
+                    p { (t!(v, "approval-secret-waits")) }
+                    @if issued["partial"] == true { p { (t!(v, "approval-secret-is-partial")) } }
+                }))
+            }
             p { (usage) }
             @if !issued["ends"].is_null() { p.muted { (t!(v, "security-expires")) ": " (v.time(issued.number("ends"))) } }
             p.actions { a.button href=(back) { (t!(v, "security-done")) } }
@@ -88,7 +96,7 @@ fn secret_page(v: &Visitor, title: &str, usage: &str, issued: &Value, back: &str
 }
 
 /// The items that the query's `parameter` selects, and the links to the other pages.
-fn paginate<'a, T>(
+pub(crate) fn paginate<'a, T>(
     v: &Visitor,
     path: &str,
     parameter: &str,
@@ -105,7 +113,7 @@ fn paginate<'a, T>(
 }
 
 /// The items of an array of strings.
-fn strings<'a>(object: &'a Value, field: &str) -> Vec<&'a str> {
+pub(crate) fn strings<'a>(object: &'a Value, field: &str) -> Vec<&'a str> {
     object.list(field).iter().filter_map(Value::as_str).collect()
 }
 

@@ -13,6 +13,7 @@ mod form;
 pub(crate) use chart::{Chart, sparkline};
 pub(crate) use form::{Field, form, hidden};
 
+use crate::controls;
 use crate::json::Json as _;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
@@ -107,12 +108,20 @@ pub(crate) fn failed(v: &Visitor, problem: &Problem) -> Markup {
     html! { div.state { (explanation(v, problem)) } }
 }
 
-/// A banner for a form whose request failed.
+/// A banner for a form whose request failed, or waits for approval.
 pub(crate) fn problem_notice(v: &Visitor, problem: &Problem) -> Markup {
-    notice(Tone::Bad, explanation(v, problem))
+    let tone = if problem.proposal().is_some() {
+        Tone::Neutral
+    } else {
+        Tone::Bad
+    };
+    notice(tone, explanation(v, problem))
 }
 
 fn explanation(v: &Visitor, problem: &Problem) -> Markup {
+    if let Some(proposal) = problem.proposal() {
+        return controls::waiting(v, proposal);
+    }
     let has_detail = !problem.code().is_empty() && problem.document["result"].is_null();
     html! {
         p { strong { (problem.message(v.language)) } }

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::SeqCst;
 const CONFIRMED: (&str, &str) = ("confirmed", "yes");
 
 #[track_caller]
-fn assert_shows(page: &HttpResponse, text: &str) {
+pub fn assert_shows(page: &HttpResponse, text: &str) {
     assert!(page.text().contains(text), "{text:?} is not in {}", page.text());
     assert!(
         !page.text().contains('⟦'),
@@ -23,7 +23,7 @@ fn assert_shows(page: &HttpResponse, text: &str) {
 }
 
 /// Submits a form as the administrator, and then the confirmation that it leads to.
-async fn confirm(console: &Console, path: &str, fields: &[(&str, &str)]) -> HttpResponse {
+pub async fn confirm(console: &Console, path: &str, fields: &[(&str, &str)]) -> HttpResponse {
     let question = console.post(&console.root_key, path, fields).await;
     assert_shows(&question, "name=\"confirmed\"");
     console
@@ -31,7 +31,7 @@ async fn confirm(console: &Console, path: &str, fields: &[(&str, &str)]) -> Http
         .await
 }
 
-fn secret(page: &HttpResponse) -> String {
+pub fn secret(page: &HttpResponse) -> String {
     let pattern = Regex::new(r#"<pre class="secret">([^<]+)"#).unwrap();
     let found = pattern.captures(page.text());
     found.unwrap_or_else(|| panic!("no secret in {}", page.text()))[1].to_owned()

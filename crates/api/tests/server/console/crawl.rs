@@ -1,7 +1,9 @@
 //! Follows the console's links as each built-in role, so that a new page is checked without a test of its own.
 
 use super::browser::{Tab, strings};
+use super::controls::{enable_approval, propose_payment, propose_role};
 use super::support::{Console, HOLD, TRANSACTION};
+use serde_json::json;
 use std::collections::{HashSet, VecDeque};
 
 const ROLES: [&str; 8] = [
@@ -87,6 +89,13 @@ async fn every_linked_page_is_accessible_and_free_of_errors_for_every_role() {
     for role in ROLES {
         keys.push((role, console.key_of(role).await));
     }
+    console.rest("PUT", "/v1/audit", json!({ "enabled": true })).await;
+    // Only a person is offered the approval.
+    keys.push(("approver in person", enable_approval(&console).await));
+    let proposals = [
+        propose_payment(&console, &console.root_key).await,
+        propose_role(&console).await,
+    ];
     Tab::run(&console, move |tab| {
         let mut crawl = Crawl::default();
         // Russian has the longest words, so it is the first to overflow.
@@ -97,6 +106,9 @@ async fn every_linked_page_is_accessible_and_free_of_errors_for_every_role() {
                 // Only the search box leads to a transaction, and a hold shares its pattern with other transfers.
                 entrances.push(format!("/console/transactions/{TRANSACTION}"));
                 entrances.push(format!("/console/transfers/{HOLD}"));
+            }
+            if role == "approver in person" {
+                entrances.extend(proposals.clone());
             }
             tab.log_in(&key);
             tab.open("/console/");

@@ -2,6 +2,7 @@
 
 mod administration;
 mod browser;
+mod controls;
 mod crawl;
 mod diagnostics;
 mod failures;

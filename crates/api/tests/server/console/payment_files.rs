@@ -5,11 +5,16 @@ use super::support::Console;
 use crate::support::HttpResponse;
 use regex::Regex;
 
-const FILES: &str = "/console/payment-files";
+pub const FILES: &str = "/console/payment-files";
 const PLAN: &str = "/console/payment-files/plan";
 const MAPPING: &str = "/console/payment-files/mapping";
 
-async fn post_multipart(console: &Console, key: &str, path: &str, fields: &[(&str, &str)]) -> HttpResponse {
+pub async fn post_multipart(
+    console: &Console,
+    key: &str,
+    path: &str,
+    fields: &[(&str, &str)],
+) -> HttpResponse {
     let part = |(name, value): &(&str, &str)| {
         format!("--cut\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
     };
@@ -23,7 +28,7 @@ async fn post_multipart(console: &Console, key: &str, path: &str, fields: &[(&st
     console.server.send("POST", path, &headers, body.as_bytes()).await
 }
 
-async fn console_with_sample() -> (Console, String) {
+pub async fn console_with_sample() -> (Console, String) {
     let console = Console::start().await;
     let key = &console.root_key;
     // Without the demo's opening balances, the sample's payer needs an overdraft.

@@ -185,6 +185,13 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
         let Err(problem) = response.and_then(|response| check_result(&response)) else {
             continue;
         };
+        if problem.proposal().is_some() {
+            return (
+                problem.status,
+                summary_page::<F>(&v, plan, ui::problem_notice(&v, &problem)),
+            )
+                .into_response();
+        }
         // "Nothing was done" is true only of this attempt. Only the ledger's refusal settles an earlier one.
         let is_still_unknown = draft.get("outcome") == "unknown" && problem.document["result"].is_null();
         if problem.is_outcome_unknown() || is_still_unknown {
@@ -199,13 +206,17 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
         // The result may be cancelled, or hidden by a policy. Neither must look like a failure.
         Err(problem) if problem.document["state"] != "scheduled" => {
             let notice = ui::notice(Tone::Good, t!(v, &format!("money-done-{}", plan.done)));
-            v.page(
-                &F::title(&v),
-                html! { div.stack.narrow { (notice) section.card { (plan.summary) } } },
-            )
+            summary_page::<F>(&v, plan, notice)
         }
         _ => redirect(&format!("/console/{}?done={}", plan.result, plan.done)),
     }
+}
+
+fn summary_page<F: MoneyForm>(v: &Visitor, plan: &Plan, notice: Markup) -> Response {
+    v.page(
+        &F::title(v),
+        html! { div.stack.narrow { (notice) section.card { (plan.summary) } } },
+    )
 }
 
 /// Batch operations answer 200 and put the outcome in the body.

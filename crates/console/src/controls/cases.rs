@@ -1,0 +1,95 @@
+//! Cases: the open ones with a form that closes each, and the closed ones.
+
+use super::label;
+use crate::json::Json as _;
+use crate::layout::{PageResult, redirect};
+use crate::params::{Params, encode};
+use crate::security::paginate;
+use crate::ui::{self, Field, Tone};
+use crate::visitor::Visitor;
+use axum::extract::Path;
+use axum::response::IntoResponse as _;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+pub(super) const PATH: &str = "/console/cases";
+
+/// The name of a case's note field. It is also the field's id, so each case needs its own.
+fn note_field(id: &str) -> String {
+    format!("note-{id}")
+}
+
+pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
+    page(&v, &query, html! {}).await
+}
+
+pub(super) async fn close(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
+    let body = json!({ "note": form.get(&note_field(&id)) });
+    match v.post(&format!("/v1/cases/{}/closure", encode(&id)), &body).await {
+        Ok(_) => Ok(redirect(PATH)),
+        Err(problem) => {
+            let page = page(&v, &form, ui::problem_notice(&v, &problem)).await?;
+            Ok((problem.status, page).into_response())
+        }
+    }
+}
+
+async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+    let list = v.get("/v1/cases").await?;
+    let mut cases: Vec<_> = list.list("cases").iter().collect();
+    cases.sort_by_key(|case| !case["closed"].is_null());
+    let (shown, pagination) = paginate(v, PATH, "from", form, &cases);
+    let content = html! {
+        (notice)
+        div.stack.narrow {
+            p.muted { (t!(v, "cases-hint")) }
+            @if shown.is_empty() { section.card { (ui::empty(&t!(v, "cases-none"), html! {})) } }
+            @for case in shown { (card(v, case, form)) }
+            (pagination)
+        }
+    };
+    Ok(v.page(&t!(v, "cases"), content))
+}
+
+fn card(v: &Visitor, case: &Value, form: &Params) -> Markup {
+    let (id, is_open) = (case.text("id"), case["closed"].is_null());
+    let text = |field: &str| html! { @if !case.text(field).is_empty() { bdi { (case.text(field)) } } };
+    let facts = ui::facts(&[
+        (t!(v, "case-subject"), text("subject")),
+        (
+            t!(v, "case-detail"),
+            html! { span lang="en" { (text("detail")) } },
+        ),
+        (t!(v, "case-opened"), v.time(case.number("opened"))),
+        (
+            t!(v, "case-closed"),
+            html! { @if !is_open { (v.time(case.number("closed"))) } },
+        ),
+        (t!(v, "case-closed-by"), text("closed_by")),
+        (t!(v, "controls-note"), text("note")),
+    ]);
+    let field = note_field(id);
+    let fields = html! {
+        (Field::new(&field, t!(v, "case-finding"), form.get(&field)).hint(t!(v, "controls-note-hint")).required())
+        p.actions { button { (t!(v, "case-close", id = id)) } }
+    };
+    let needs_approver = is_open && case["needs_approver"] == true;
+    let body = html! {
+        (facts)
+        @if needs_approver { p.muted { (t!(v, "case-needs-approver")) } }
+        @if is_open && v.can("closeCase") && (!needs_approver || v.can("approveProposal")) {
+            (ui::form(v, &format!("{PATH}/{id}/close"), fields))
+        }
+    };
+    let badge = match is_open {
+        true => ui::badge(Tone::Warn, &t!(v, "case-open")),
+        false => ui::badge(Tone::Neutral, &t!(v, "case-closed")),
+    };
+    let title = t!(
+        v,
+        "case-title",
+        id = id,
+        kind = label(v, "case-kind", case.text("kind"))
+    );
+    ui::card_with(&title, badge, body)
+}

@@ -1,0 +1,104 @@
+//! The lists of proposals, and the approval rules in force.
+
+use super::{label, proposal};
+use crate::json::Json as _;
+use crate::layout::PageResult;
+use crate::money::directory::Directory;
+use crate::params::Params;
+use crate::security::{paginate, strings};
+use crate::ui::{self, Tone};
+use crate::visitor::Visitor;
+use maud::{Markup, html};
+use serde_json::Value;
+
+pub(super) const PATH: &str = "/console/approvals";
+
+pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
+    let list = v.get("/v1/proposals").await?;
+    let directory = Directory::load(&v, &[]).await?;
+    let rules = match v.can("getApprovalRules") {
+        true => Some(v.get("/v1/approval-rules").await),
+        false => None,
+    };
+    let proposals = list.list("proposals").iter();
+    let (pending, finished): (Vec<_>, Vec<_>) = proposals.partition(|it| it["status"] == "pending");
+    let card = |parameter: &str, all: &[&Value]| {
+        let title = t!(v, &format!("approvals-{parameter}"));
+        let (shown, pagination) = paginate(&v, PATH, parameter, &query, all);
+        ui::card(
+            &title,
+            html! { (table(&v, &directory, &title, shown)) (pagination) },
+        )
+    };
+    let content = html! {
+        (card("pending", &pending))
+        @match rules {
+            Some(Ok(rules)) => { (rules_card(&v, &directory, &rules)) }
+            Some(Err(problem)) => { (ui::card(&t!(v, "approvals-rules"), ui::failed(&v, &problem))) }
+            None => {}
+        }
+        @if !finished.is_empty() { (card("finished", &finished)) }
+    };
+    Ok(v.page(&t!(v, "approvals"), content))
+}
+
+fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&Value]) -> Markup {
+    if proposals.is_empty() {
+        return ui::empty(&t!(v, "approvals-none"), html! {});
+    }
+    let head = html! {
+        th { (t!(v, "proposal")) }
+        th { (t!(v, "proposal-content")) }
+        th.secondary { (t!(v, "proposal-maker")) }
+        th.secondary { (t!(v, "security-created")) }
+        th.number { (t!(v, "security-state")) }
+    };
+    let rows = html! {
+        @for item in proposals {
+            tr {
+                td { a href=(proposal::path_of(item.text("id"))) { (t!(v, "proposal-number", id = item.text("id"))) } }
+                td {
+                    (label(v, "proposal-kind", item.text("kind")))
+                    (proposal::totals(v, directory, item))
+                    @for change in item.list("changes") { p.muted lang="en" { bdi { (change.text("item")) } } }
+                }
+                td.secondary { bdi { (item.text("maker")) } }
+                td.secondary { (v.time(item.number("created"))) }
+                td.number { (proposal::status(v, item)) }
+            }
+        }
+    };
+    ui::table(title, head, rows)
+}
+
+fn rules_card(v: &Visitor, directory: &Directory, rules: &Value) -> Markup {
+    let title = t!(v, "approvals-rules");
+    let head = html! {
+        th { (t!(v, "approvals-ledger")) }
+        th.number { (t!(v, "approvals-amount-max")) }
+        th.number { (t!(v, "approvals-daily-total-max")) }
+        th { (t!(v, "approvals-exempt")) }
+    };
+    let rows = html! {
+        @for rule in rules.list("rules") {
+            tr {
+                td { (rule.number("ledger")) }
+                @for limit in ["amount_max", "daily_total_max"] {
+                    td.number { @if let Some(amount) = rule[limit].as_str() { (directory.money(v, rule, amount)) } @else { "—" } }
+                }
+                td { bdi { (strings(rule, "exempt").join(", ")) } }
+            }
+        }
+    };
+    let is_enabled = rules["enabled"] == true;
+    let body = html! {
+        p { (t!(v, if is_enabled { "approvals-on-hint" } else { "approvals-off-hint" })) }
+        @if !rows.0.is_empty() { (ui::table(&title, head, rows)) }
+        (ui::facts(&[(t!(v, "approvals-approvers"), html! { (strings(rules, "approvers").join(", ")) })]))
+    };
+    let badge = match is_enabled {
+        true => ui::badge(Tone::Good, &t!(v, "controls-on")),
+        false => ui::badge(Tone::Neutral, &t!(v, "controls-off")),
+    };
+    ui::card_with(&title, badge, body)
+}

@@ -1,0 +1,228 @@
+//! One proposal: what it would do, its approval or rejection, and its outcome.
+
+use super::{diff, inbox, label};
+use crate::json::Json as _;
+use crate::layout::{PageResult, redirect};
+use crate::money::directory::Directory;
+use crate::params::{Params, encode, url};
+use crate::problem::refusal;
+use crate::security::strings;
+use crate::ui::{self, Field, Tone};
+use crate::visitor::Visitor;
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+/// The size of the API's pages.
+const TRANSFERS_PER_PAGE: usize = 100;
+const SECOND_FACTOR_TOO_OLD: &str = "API-0062";
+
+pub(super) fn path_of(id: &str) -> String {
+    format!("{}/{}", inbox::PATH, encode(id))
+}
+
+pub(super) fn status(v: &Visitor, proposal: &Value) -> Markup {
+    let tone = match proposal.text("status") {
+        "pending" => Tone::Warn,
+        "approved" => Tone::Good,
+        "rejected" => Tone::Bad,
+        _ => Tone::Neutral,
+    };
+    ui::badge(tone, &label(v, "proposal-status", proposal.text("status")))
+}
+
+pub(super) fn totals(v: &Visitor, directory: &Directory, proposal: &Value) -> Markup {
+    html! { @for total in proposal.list("totals") { p { (directory.money(v, total, total.text("amount"))) } } }
+}
+
+pub(super) async fn show(v: Visitor, Path(id): Path<String>, query: Params) -> PageResult {
+    page(&v, &id, &query, html! {}).await
+}
+
+pub(super) async fn approve(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
+    decide(v, &id, "approval", json!({ "hash": form.get("hash") }), &form).await
+}
+
+pub(super) async fn reject(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
+    decide(
+        v,
+        &id,
+        "rejection",
+        json!({ "reason": form.get("reason") }),
+        &form,
+    )
+    .await
+}
+
+async fn decide(mut v: Visitor, id: &str, decision: &str, body: Value, form: &Params) -> PageResult {
+    v.location = path_of(id);
+    let problem = match v
+        .post(&format!("/v1/proposals/{}/{decision}", encode(id)), &body)
+        .await
+    {
+        Ok(_) => return Ok(redirect(&v.location)),
+        Err(problem) if problem.status == StatusCode::UNAUTHORIZED => return Err(problem),
+        Err(problem) => problem,
+    };
+    let notice = match problem.code() {
+        SECOND_FACTOR_TOO_OLD => log_in_again(&v),
+        _ => ui::problem_notice(&v, &problem),
+    };
+    Ok((problem.status, page(&v, id, form, notice).await?).into_response())
+}
+
+/// The login page sends a logged-in user straight back, so the session must end first.
+fn log_in_again(v: &Visitor) -> Markup {
+    let fields = html! {
+        p { strong { (t!(v, "problem-API-0062")) } }
+        (ui::hidden("next", &v.location))
+        p.actions { button { (t!(v, "proposal-log-in-again")) } }
+    };
+    ui::notice(Tone::Bad, ui::form(v, "/console/logout", fields))
+}
+
+async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
+    let offset = form.get("offset");
+    let proposal = v
+        .get(&url(
+            &format!("/v1/proposals/{}", encode(id)),
+            &[("offset", offset)],
+        ))
+        .await?;
+    let directory = Directory::load(v, proposal.list("transfers")).await?;
+    let content = html! {
+        (notice)
+        (outcome(v, &proposal))
+        (ui::card_with(&t!(v, "money-details"), status(v, &proposal), facts(v, &directory, &proposal)))
+        @if !proposal.list("changes").is_empty() {
+            (ui::card(&t!(v, "proposal-changes"), html! {
+                @for change in proposal.list("changes") {
+                    h3 lang="en" { bdi { (change.text("item")) } }
+                    (diff::render(change.text("before"), change.text("after")))
+                }
+            }))
+        }
+        @if proposal.number("transfer_count") > 0 { (transfers(v, &directory, &proposal, offset.parse().unwrap_or(0))) }
+        @if proposal["status"] == "pending" { div.narrow { (decision(v, &proposal, form)) } }
+    };
+    Ok(v.page(&t!(v, "proposal-title", id = proposal.text("id")), content))
+}
+
+/// What the reader must know or do, beyond the status.
+fn outcome(v: &Visitor, proposal: &Value) -> Markup {
+    let refused = proposal["refused"]
+        .as_object()
+        .filter(|results| !results.is_empty());
+    html! {
+        @if proposal["hash"].is_null() { (ui::notice(Tone::Neutral, t!(v, "proposal-hidden"))) }
+        @if proposal["kind"] == "payment_file" && matches!(proposal.text("status"), "pending" | "approved") {
+            (ui::notice(Tone::Neutral, t!(v, "proposal-upload-again")))
+        }
+        @if let Some(results) = refused {
+            (ui::notice(Tone::Warn, html! {
+                p { strong { (t!(v, "proposal-refused")) } }
+                @for (result, count) in results { p { (v.count(count)) " × " (refusal(v.language, result)) } }
+            }))
+        }
+        @if let Some(part) = proposal["key_part"].as_str() {
+            (ui::notice(Tone::Warn, html! { p { (t!(v, "proposal-key-part")) } pre.secret { (part) } }))
+        }
+    }
+}
+
+fn facts(v: &Visitor, directory: &Directory, proposal: &Value) -> Markup {
+    let text = |field: &str| html! { @if let Some(text) = proposal[field].as_str() { bdi { (text) } } };
+    let hash = |field: &str| html! { @if let Some(hash) = proposal[field].as_str() { span.id { (hash) } } };
+    let time = |field: &str| html! { @if proposal[field].is_string() { (v.time(proposal.number(field))) } };
+    let name = |field: &str| html! { (label(v, &format!("proposal-{field}"), proposal.text(field))) };
+    let can_expire = proposal["status"] == "pending"
+        || (proposal["status"] == "approved" && proposal["kind"] == "payment_file");
+    ui::facts(&[
+        (t!(v, "proposal-content"), name("kind")),
+        (t!(v, "proposal-totals"), totals(v, directory, proposal)),
+        (t!(v, "proposal-reason"), name("reason")),
+        (t!(v, "proposal-maker"), text("maker")),
+        (t!(v, "security-created"), time("created")),
+        (
+            t!(v, "security-expires"),
+            html! { @if can_expire { (time("expires")) } },
+        ),
+        (t!(v, "proposal-decided-by"), text("decided_by")),
+        (t!(v, "proposal-decided"), time("decided")),
+        (t!(v, "controls-note"), text("note")),
+        (t!(v, "proposal-file-hash"), hash("file_sha256")),
+        (t!(v, "proposal-hash"), hash("hash")),
+    ])
+}
+
+fn transfers(v: &Visitor, directory: &Directory, proposal: &Value, offset: usize) -> Markup {
+    let (title, shown) = (t!(v, "transfers"), proposal.list("transfers"));
+    let head = html! {
+        th { (t!(v, "transfer-from")) }
+        th { (t!(v, "transfer-to")) }
+        th.number { (t!(v, "proposal-amount")) }
+        th { (t!(v, "money-details")) }
+    };
+    let rows = html! {
+        @for transfer in shown {
+            tr {
+                td { (directory.link_with_number(v, transfer.text("debit_account_id"))) }
+                td { (directory.link_with_number(v, transfer.text("credit_account_id"))) }
+                td.number { (directory.money(v, transfer, transfer.text("amount"))) }
+                td.proposed { (transfer_details(v, transfer)) }
+            }
+        }
+    };
+    let (path, total) = (path_of(proposal.text("id")), proposal.number("transfer_count"));
+    let end = offset.saturating_add(shown.len());
+    let has_more = shown.len() == TRANSFERS_PER_PAGE && (end as u128) < total;
+    let next = has_more.then(|| url(&path, &[("offset", &end.to_string())]));
+    let extent = t!(
+        v,
+        "files-shown",
+        shown = v.count(shown.len()),
+        total = v.count(total)
+    );
+    let body = html! {
+        (ui::table(&title, head, rows))
+        (ui::pagination(v, (offset > 0).then_some(&path), next.as_deref()))
+    };
+    ui::card_with(&title, html! { span.muted { (extent) } }, body)
+}
+
+/// Everything else that an approval covers. None of it is collapsed, because metadata can name the real payee.
+fn transfer_details(v: &Visitor, transfer: &Value) -> Markup {
+    html! {
+        p.muted { (t!(v, "money-id")) " " span.id { (transfer.text("id")) } ", " (t!(v, "money-code")) " " (transfer.number("code")) }
+        @if !transfer.list("flags").is_empty() { p { code { (strings(transfer, "flags").join(", ")) } } }
+        @if let Some(id) = transfer["pending_id"].as_str() {
+            p { (t!(v, "hold")) " " a.id href={ "/console/transfers/" (id) } { (id) } }
+        }
+        @if transfer["timestamp"].is_string() { p { (v.time(transfer.number("timestamp"))) } }
+        @if let Some(metadata) = transfer["metadata"].as_str() { pre { (metadata) } }
+    }
+}
+
+fn decision(v: &Visitor, proposal: &Value, form: &Params) -> Markup {
+    let (path, is_own) = (path_of(proposal.text("id")), proposal["maker"] == v.me["name"]);
+    let approval = html! {
+        (ui::hidden("hash", proposal.text("hash")))
+        p { (t!(v, "proposal-approve-hint")) }
+        p.actions { button.primary { (t!(v, "proposal-approve")) } }
+    };
+    let rejection = html! {
+        (Field::new("reason", t!(v, "proposal-rejection-reason"), form.get("reason")).hint(t!(v, "controls-note-hint")).required())
+        p.actions { button.danger { (t!(v, if is_own { "proposal-withdraw" } else { "proposal-reject" })) } }
+    };
+    let body = html! {
+        @if let Some(obstacle) = proposal["obstacle"].as_str() {
+            (ui::notice(Tone::Neutral, html! { p { strong { (t!(v, "proposal-obstacle")) } } p lang="en" { (obstacle) } }))
+        } @else {
+            (ui::form(v, &format!("{path}/approve"), approval))
+        }
+        @if is_own || v.can("approveProposal") { (ui::form(v, &format!("{path}/reject"), rejection)) }
+    };
+    ui::card(&t!(v, "proposal-decision"), body)
+}

@@ -170,9 +170,7 @@ async fn access_changes_show_a_diff_and_an_invitation_needs_both_parts() {
     .await;
     assert_eq!(enrolment.status, 200, "{}", enrolment.text());
 
-    let logged_out = console
-        .post(&approver, "/console/logout", &[("next", &path)])
-        .await;
+    let logged_out = console.submit(&approver, "/console/logout", &stale, &[]).await;
     let login = format!("/login?next={}", path.replace('/', "%2F"));
     assert_eq!(logged_out.header("location"), Some(&*login));
 }

@@ -91,7 +91,11 @@ mod tests {
 
     #[test]
     fn texts_that_are_too_long_to_align_lose_no_line() {
-        let lines = compare(&"a\n".repeat(2_000), &"b\n".repeat(2_000));
-        assert_eq!(lines, [[Removed("a"); 2_000], [Added("b"); 2_000]].concat());
+        let (before, after) = ("a\n".repeat(2_000), "b\n".repeat(2_000));
+        let lines = compare(&before, &after);
+        assert_eq!(
+            lines,
+            [vec![Removed("a"); 2_000], vec![Added("b"); 2_000]].concat()
+        );
     }
 }

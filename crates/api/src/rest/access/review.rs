@@ -178,7 +178,7 @@ pub(in crate::rest) struct DataKeys {
 struct DataKeyStatus {
     /// The number that encrypted data refers to.
     id: u32,
-    /// `staged`, `current`, `previous` or `decrypt_only`.
+    /// `staged`, `current`, `previous` or `decrypt-only`.
     state: &'static str,
     /// Identifies the key without revealing it.
     fingerprint: String,

@@ -321,6 +321,89 @@ groups:
           summary: No SQL projection is active, or more than one reports being active.
           runbook_url: docs/runbooks/projection.md
           cause_url: http://192.0.2.1:7482/alerts/NobodyMovesTheTables?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+  - name: audit
+    interval: 15s
+    rules:
+      - alert: CriticalCaseIsOpen
+        expr: |-
+          (max by (kind) (shanraq_open_cases{kind=~"fork|recovery|audit_disabled|unapproved_data_key"}) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="CriticalCaseIsOpen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: page
+        annotations:
+          summary: A case of the kind {{ $labels.kind }} is open. Somebody may have bypassed the controls or changed the ledger's history.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/CriticalCaseIsOpen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: CaseIsOpen
+        expr: |-
+          (max by (kind) (shanraq_open_cases{kind!~"fork|recovery|audit_disabled|unapproved_data_key"}) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="CaseIsOpen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: A case of the kind {{ $labels.kind }} is open and needs a review.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/CaseIsOpen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: WitnessFails
+        expr: |-
+          (max(shanraq_audit_failing_witnesses) > 0)
+          unless on () ALERTS{alertname="CriticalCaseIsOpen", kind="fork"}
+          or (max(shanraq_audit_failing_witnesses) > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="WitnessFails", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WitnessFails", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 10m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: A witness is not cosigning checkpoints, so it does not protect the newest blocks.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/WitnessFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: AuditRecordsWait
+        expr: |-
+          (shanraq_audit_backlog_seconds > 120)
+          unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          unless on (host) last_over_time(ALERTS{alertname=~"NodeBehind|DiskNearlyFull", alertstate="firing"}[90s])
+          or (shanraq_audit_backlog_seconds > 120) and ignoring (alertname, alertstate, severity) ALERTS{alertname="AuditRecordsWait", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AuditRecordsWait", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 1m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The node on {{ $labels.host }} cannot commit its audit records. It rejects reads once 1 GiB of them is waiting.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/AuditRecordsWait?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: AuditRecordsAreMissing
+        expr: |-
+          (increase(shanraq_audit_lost_records_total[1h]) > 0)
+          unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
+          or (increase(shanraq_audit_lost_records_total[1h]) > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="AuditRecordsAreMissing", alertstate="firing"}
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AuditRecordsAreMissing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: page
+        annotations:
+          summary: The node on {{ $labels.host }} has lost audit records, so the audit trail has a gap.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/AuditRecordsAreMissing?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: KeyFileWasRejected
+        expr: |-
+          (shanraq_data_key_reload_failed > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="KeyFileWasRejected", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 5m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: Service {{ $labels.job }} on {{ $labels.host }} cannot load its key file. It is running with the previous keys and may be unable to restart.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/KeyFileWasRejected?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
   - name: copies
     interval: 15s
     rules:

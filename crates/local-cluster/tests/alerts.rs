@@ -189,6 +189,15 @@ const CASES: &[Case] = &[
     case("AlertsAreNotDelivered", 5, &["alertmanager_notifications_failed_total{host=\"h1\"} 0+1x40"], &["alertmanager_notifications_failed_total{host=\"h1\"} 3+0x40"]),
     case("FullWithin30Days", 370, &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 20+0x1500"], &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 40+0x1500"]),
     case("UnusualActivity", 20, &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90", "shanraq_baseline_unusual{host=\"h2\", figure=\"bookings\"} 1+0x90"], &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90"]),
+    case("CriticalCaseIsOpen", 1, &["shanraq_open_cases{host=\"h1\", kind=\"fork\"} 1+0x20", "shanraq_open_cases{host=\"h2\", kind=\"fork\"} 1+0x20"], &["shanraq_open_cases{host=\"h1\", kind=\"fork\"} 0+0x20", "shanraq_open_cases{host=\"h1\", kind=\"restore\"} 1+0x20"]),
+    case("CaseIsOpen", 1, &["shanraq_open_cases{host=\"h1\", kind=\"bulk_read\"} 2+0x20", "shanraq_open_cases{host=\"h2\", kind=\"bulk_read\"} 2+0x20"], &["shanraq_open_cases{host=\"h1\", kind=\"bulk_read\"} 0+0x20", "shanraq_open_cases{host=\"h1\", kind=\"fork\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"recovery\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"audit_disabled\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"unapproved_data_key\"} 1+0x20"]),
+    case("WitnessFails", 12, &["shanraq_audit_failing_witnesses{host=\"h1\"} 1+0x20 0+0x40", "shanraq_audit_failing_witnesses{host=\"h2\"} 0+0x20 1+0x40"], &["shanraq_audit_failing_witnesses{host=\"h1\"} 1+0x30 0+0x30"]),
+    case("WitnessFails", 12, &["shanraq_audit_failing_witnesses{host=\"h1\"} 1+0x60"], &["shanraq_audit_failing_witnesses{host=\"h1\"} 1+0x60", "ALERTS{alertname=\"CriticalCaseIsOpen\", alertstate=\"firing\", kind=\"fork\"} 1+0x60"]),
+    case("AuditRecordsWait", 5, &["shanraq_audit_backlog_seconds{host=\"h1\"} 0+15x40"], &["shanraq_audit_backlog_seconds{host=\"h1\"} 5+0x40"]),
+    case("AuditRecordsWait", 5, &["shanraq_audit_backlog_seconds{host=\"h1\"} 0+15x40"], &["shanraq_audit_backlog_seconds{host=\"h1\"} 0+15x40", "ALERTS{alertname=\"NobodyWrites\", alertstate=\"firing\"} 1+0x40"]),
+    case("AuditRecordsAreMissing", 3, &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x5 9+0x20"], &["shanraq_audit_lost_records_total{host=\"h1\"} 9+0x20"]),
+    case("AuditRecordsAreMissing", 5, &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x2 9+0x20", "ALERTS{alertname=\"NobodyWrites\", alertstate=\"firing\"} 1+0x5 stale"], &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x2 9+0x20", "ALERTS{alertname=\"NobodyWrites\", alertstate=\"firing\"} 1+0x40"]),
+    case("KeyFileWasRejected", 6, &["shanraq_data_key_reload_failed{host=\"h1\", job=\"node\"} 1+0x40"], &["shanraq_data_key_reload_failed{host=\"h1\", job=\"node\"} 1+0x10 0+0x30"]),
     case("ConfigurationWasRejected", 3, &["alertmanager_config_last_reload_successful{host=\"h1\"} 0+0x90"], &["alertmanager_config_last_reload_successful{host=\"h1\"} 1+0x90"]),
     case("RulesFail", 12, &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 0+1x90"], &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 3+0x90"]),
 ];
@@ -234,8 +243,13 @@ fn every_alert_fires_when_it_should_and_not_otherwise() {
     }
     // Test each rule in its own file, because Prometheus evaluates every rule of a file at every step.
     let mut tests = Vec::new();
-    for case in CASES {
-        let path_for = |what: &str| monitor.0.path().join(format!("{}-{what}.yml", case.alert));
+    for (index, case) in CASES.iter().enumerate() {
+        let path_for = |what: &str| {
+            monitor
+                .0
+                .path()
+                .join(format!("{}-{index}-{what}.yml", case.alert))
+        };
         let rule_file = path_for("alone");
         fs::write(
             &rule_file,

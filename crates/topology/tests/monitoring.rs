@@ -50,11 +50,19 @@ fn alerts_table() -> String {
         let severity = field("severity: ");
         let page = field("runbook_url: ").replace("docs/", "../");
         let summary = field("summary: ");
-        let summary = ["host", "job", "mountpoint", "operations", "resource", "figure"]
-            .iter()
-            .fold(summary, |text, label| {
-                text.replace(&format!("{{{{ $labels.{label} }}}}"), &label.to_uppercase())
-            });
+        let summary = [
+            "host",
+            "job",
+            "mountpoint",
+            "operations",
+            "resource",
+            "figure",
+            "kind",
+        ]
+        .iter()
+        .fold(summary, |text, label| {
+            text.replace(&format!("{{{{ $labels.{label} }}}}"), &label.to_uppercase())
+        });
         let condition_text = match name.strip_prefix("Requests") {
             Some(rest) if !rest.contains("Refused") => {
                 "its [budget](#burn-rate-alerts) is spent too fast".to_owned()

@@ -278,6 +278,35 @@ fn cluster_starts_with_authentication_and_tls_after_a_failed_first_attempt() {
 }
 
 #[test]
+fn only_a_new_cluster_starts_with_the_audit_trail_on() {
+    let enables_audit = |directory: &std::path::Path| {
+        let mut topology = three_hosts();
+        let (secrets, _) = Secrets::open_for(&mut topology, directory, SystemTime::now()).unwrap();
+        let machine = topology::Machine {
+            memory_bytes: 32 << 30,
+            disk_bytes: 512 << 30,
+        };
+        let files = topology::render(&topology, &topology.hosts[0], machine, &secrets);
+        let node = files
+            .iter()
+            .find(|file| file.path.ends_with("node.toml"))
+            .unwrap();
+        let config: toml::Table = toml::from_str(&node.text).unwrap();
+        config
+            .get("access")
+            .and_then(|access| access.get("enable_audit")?.as_bool())
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let (new, existing) = (folder.path().join("new"), folder.path().join("existing"));
+    assert_eq!(enables_audit(&new), Some(true));
+    assert!(new.join("audit").exists());
+    assert_eq!(enables_audit(&new), Some(true), "a second rendering is the same");
+    // The previous binary of an existing cluster would reject the key, whatever its value.
+    Secrets::open(&existing).unwrap();
+    assert_eq!(enables_audit(&existing), None);
+}
+
+#[test]
 fn public_certificate_is_accepted_only_with_its_own_key() {
     let folder = tempfile::tempdir().unwrap();
     let public = folder.path().join("public");

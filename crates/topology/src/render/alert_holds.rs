@@ -120,6 +120,16 @@ fn holds_for(name: &str) -> Vec<String> {
             cluster_wide(&recently_lost(UNREACHABLE_HOSTS)),
         ],
         "RequestsAreRefused" | "TablesAreOld" | "NobodyMovesTheTables" => vec![starting(), outage()],
+        "AuditRecordsWait" => vec![
+            starting(),
+            outage(),
+            same_host(&fired_within("NodeBehind|DiskNearlyFull", HOLD_LINGER)),
+        ],
+        // Its condition holds for an hour, so the loss is reported once the outage is over.
+        "AuditRecordsAreMissing" => vec![outage()],
+        "WitnessFails" => vec![cluster_wide(
+            "ALERTS{alertname=\"CriticalCaseIsOpen\", kind=\"fork\"}",
+        )],
         "NetworkIsSlow" | "NetworkLosesPackets" => vec![starting(), cluster_wide(&host_lost())],
         "PrimaryChanged"
         | "HostInterrupted"

@@ -1,8 +1,11 @@
 //! Defines every alert: its condition, severity, summary and runbook.
 //!
-//! An alert is a `page` only if users are affected or will be within hours. A loss of redundancy is a
-//! `ticket`. `docs/reference/alerts.md` lists all alerts, and a test keeps that list in sync.
+//! An alert is a `page` only if users are affected or will be within hours, or if the audit trail may no longer be
+//! trustworthy. A loss of redundancy is a `ticket`.
+//! `docs/reference/alerts.md` lists all alerts, and a test keeps that list in sync.
 //! `alert_holds.rs` defines which alert suppresses which.
+
+mod audit;
 
 use super::recording_rules::OBJECTIVES;
 use super::{alert_budgets, alert_holds, log_reader, rule_file};
@@ -64,6 +67,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("users", "5s", availability_alerts(topology)),
         ("budgets", "30s", budget_alerts(topology)),
         ("ledger", "5s", ledger_alerts(topology)),
+        ("audit", "15s", audit::alerts(topology)),
         ("copies", "15s", backup_alerts(topology)),
         ("programs", "5s", service_alerts(topology)),
         ("interruptions", "5s", interruption_alerts()),

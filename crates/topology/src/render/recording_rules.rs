@@ -114,10 +114,17 @@ pub const READ_OPERATIONS: [&str; 30] = [
     "TrialBalance",
 ];
 
-/// Operations outside the SLOs: statements and payment files, whose duration depends on their size, health
-/// checks and metrics, the endless feed, and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 18] = [
+/// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
+/// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
+/// the endless feed; and unknown paths.
+const EXCLUDED_OPERATIONS: [&str; 24] = [
     "GET /v1/accounts/{id}/statement",
+    "POST /v1/accounts/{id}/statement/receipt",
+    "POST /v1/proposals/{id}/approval",
+    "GET /v1/audit/records",
+    "GET /v1/audit/blocks",
+    "GET /v1/audit/log/checkpoint",
+    "GET /v1/transfers/{id}/proof",
     "POST /v1/payment-files/plan",
     "POST /v1/payment-files",
     "GET /readyz",

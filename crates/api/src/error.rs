@@ -220,8 +220,8 @@ fn approval_detail(reason: controls::Reason, proposal: Option<u64>) -> String {
              was done; see `shanraq approval show {id}`"
         ),
         None => format!(
-            "a second person must approve this request, because {reason}; nothing was done. To propose it, send it \
-             with the header `Shanraq-Propose: true`, or send a payment file with `shanraq payment-file upload`"
+            "a second person must approve this request, because {reason}; nothing was done. A service account proposes a \
+             request with the header `Shanraq-Propose: true`. An import must use `shanraq payment-file upload` instead"
         ),
     }
 }

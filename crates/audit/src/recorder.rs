@@ -1,18 +1,17 @@
 //! Collects records in memory, and counts anonymous refusals so that strangers cannot fill the journal.
 
 use crate::{SECOND_NS, Trail, lock};
-use evidence::record::{NODE_STOPPED, OK, Record, Subject};
+use evidence::record::{NODE_STARTED, NODE_STOPPED, OK, Record, Subject};
 use ipnet::IpNet;
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
-const MINUTE_NS: u64 = 60 * SECOND_NS;
 /// Further networks of a minute are counted together, without an address.
 const COUNTERS_MAX: usize = 1_000;
 const SUBJECTS_PER_COUNTER_MAX: usize = 16;
-/// A counter is written once before its minute ends when it gets this far, so that an attack shows at once.
-const EARLY_COUNT: u32 = 20;
+/// Counters are written every second, until a minute has this many such records. The rest waits for its end.
+const EARLY_RECORDS_MAX: usize = 300;
 /// A chunk ends at the first record that takes it beyond this size.
 const CHUNK_BYTES: usize = 1 << 20;
 /// If the spool cannot be written, further records are lost.
@@ -23,7 +22,9 @@ pub(crate) struct Recorder {
     /// Encoded records that are not in the spool yet.
     pub chunks: Vec<Vec<u8>>,
     has_recorded: bool,
-    minute: u64,
+    /// When the counters were last looked at, in seconds since the epoch.
+    second: u64,
+    early_records: usize,
     counters: HashMap<CounterKey, Counter>,
 }
 
@@ -32,7 +33,6 @@ type CounterKey = (Option<IpAddr>, String, String);
 
 #[derive(Default)]
 struct Counter {
-    total: u32,
     unwritten: u32,
     last_time: u64,
     subjects: BTreeSet<Subject>,
@@ -59,35 +59,41 @@ impl Recorder {
     }
 
     fn count(&mut self, record: &Record<'_>) -> u64 {
-        let bytes = self.end_minute(record.time);
+        let bytes = self.write_counters(record.time);
         // Whoever has an IPv6 address can choose any other one in its /64.
         let network = record.address.map(|address| network_of(address, (32, 64)).addr());
         let mut key = (network, record.operation.to_owned(), record.outcome.to_owned());
         if self.counters.len() >= COUNTERS_MAX && !self.counters.contains_key(&key) {
             key.0 = None;
         }
-        let counter = self.counters.entry(key.clone()).or_default();
-        counter.total = counter.total.saturating_add(1);
+        let counter = self.counters.entry(key).or_default();
         counter.unwritten = counter.unwritten.saturating_add(1);
         counter.last_time = record.time;
         let room = SUBJECTS_PER_COUNTER_MAX - counter.subjects.len();
         counter.subjects.extend(record.subjects.iter().take(room));
-        let early = (counter.total == EARLY_COUNT).then(|| counter.take(&key));
-        bytes + early.map_or(0, |record| self.push(&record))
+        bytes
     }
 
-    /// Writes the counters if `now` is in a later minute than they are.
-    pub(crate) fn end_minute(&mut self, now: u64) -> u64 {
-        if now / MINUTE_NS <= self.minute {
+    /// Writes the counters that are due at `now`, and returns the number of bytes that were added.
+    pub(crate) fn write_counters(&mut self, now: u64) -> u64 {
+        let second = now / SECOND_NS;
+        if second <= self.second {
             return 0;
         }
-        self.minute = now / MINUTE_NS;
-        let unwritten = std::mem::take(&mut self.counters)
-            .into_iter()
-            .filter(|(_, it)| it.unwritten > 0);
-        unwritten
-            .map(|(key, mut counter)| self.push(&counter.take(&key)))
-            .sum()
+        let is_new_minute = second / 60 > std::mem::replace(&mut self.second, second) / 60;
+        let mut counters = std::mem::take(&mut self.counters);
+        let mut bytes = 0;
+        for (key, counter) in counters.iter_mut().filter(|(_, it)| it.unwritten > 0) {
+            if is_new_minute || self.early_records < EARLY_RECORDS_MAX {
+                self.early_records += 1;
+                bytes += self.push(&counter.take(key));
+            }
+        }
+        match is_new_minute {
+            true => self.early_records = 0,
+            false => self.counters = counters,
+        }
+        bytes
     }
 }
 
@@ -105,7 +111,24 @@ impl Counter {
     }
 }
 
+fn node_record(operation: &str) -> Record<'_> {
+    Record {
+        time: node::SystemClock::wall_clock_now().0,
+        operation,
+        outcome: OK,
+        count: 1,
+        ..Record::default()
+    }
+}
+
 impl Trail {
+    /// Writes the opening record, so that even a run without requests shows in the trail. Does not block.
+    pub fn record_startup(&self) {
+        if self.is_enabled() {
+            self.record(&node_record(NODE_STARTED));
+        }
+    }
+
     /// Records a request. Does not block.
     pub fn record(&self, record: &Record<'_>) {
         self.add(|recorder| recorder.push(record));
@@ -118,15 +141,9 @@ impl Trail {
 
     /// Writes the counters and the closing record, whose absence shows a crash. Does not block.
     pub fn record_shutdown(&self) {
-        let closing = Record {
-            time: node::SystemClock::wall_clock_now().0,
-            operation: NODE_STOPPED,
-            outcome: OK,
-            count: 1,
-            ..Record::default()
-        };
+        let closing = node_record(NODE_STOPPED);
         self.add(|recorder| {
-            let bytes = recorder.end_minute(u64::MAX);
+            let bytes = recorder.write_counters(u64::MAX);
             bytes
                 + if recorder.has_recorded {
                     recorder.push(&closing)
@@ -159,17 +176,17 @@ mod tests {
         for index in 0..50_000_u32 {
             let address = if index % 2 == 0 { 1 } else { index };
             recorder.count(&Record {
-                time: MINUTE_NS + u64::from(index),
+                time: 60 * SECOND_NS + u64::from(index) * 1_000_000,
                 operation: "login",
                 outcome: "API-0024",
                 address: Some(IpAddr::V4((0x7f00_0000 + address).into())),
                 ..Record::default()
             });
         }
-        recorder.end_minute(2 * MINUTE_NS);
+        recorder.write_counters(120 * SECOND_NS);
         let bytes = recorder.chunks.concat();
         let records = decode_all(&bytes).unwrap();
-        assert_eq!(records.len(), COUNTERS_MAX + 3);
+        assert!(records.len() <= COUNTERS_MAX + 1 + EARLY_RECORDS_MAX);
         assert_eq!(records.iter().map(|it| it.count).sum::<u32>(), 50_000);
     }
 }

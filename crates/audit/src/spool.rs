@@ -178,7 +178,7 @@ impl Trail {
     /// Whether [`Trail::sync_records`] has anything to do. Does not block.
     #[must_use]
     pub fn has_unsynced_records(&self) -> bool {
-        let bytes = lock(&self.recorder).end_minute(SystemClock::wall_clock_now().0);
+        let bytes = lock(&self.recorder).write_counters(SystemClock::wall_clock_now().0);
         self.backlog.memory_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > 0
     }
 

@@ -10,7 +10,6 @@ use controls::{
     Setting,
 };
 use data_encoding::BASE64;
-use evidence::record::SubjectKind;
 use http::HeaderMap;
 use ledger::{CONTROLS_SINCE, Events, Height, Transfer};
 use node::{Preconditions, Proposer, Reply, RequestBody, SystemClock};
@@ -112,9 +111,18 @@ impl Gateway {
         sha256: String,
         events: Events<Transfer>,
     ) -> Result<(), AuthError> {
-        self.submit_to_controls(request, RequestBody::CheckPaymentFile { sha256, events })
-            .await
-            .map(drop)
+        // The approval books nothing by itself, so this is safe for a program that did not ask for it.
+        let mut caller = request.caller.clone();
+        caller.wants_proposal = true;
+        self.submit_to_controls(
+            Request {
+                caller: &caller,
+                ..request
+            },
+            RequestBody::CheckPaymentFile { sha256, events },
+        )
+        .await
+        .map(drop)
     }
 
     /// Proposes a new value of something outside the replicated state.
@@ -309,14 +317,12 @@ impl Gateway {
             .proposal(request, id)
             .await
             .map_err(|_| AuthError::ResponseLost)?;
-        let transfers = approved
-            .proposal
-            .request
-            .content
-            .transfers()
-            .into_iter()
-            .flat_map(|it| &it.events);
-        request.note(SubjectKind::Transfer, transfers.map(|transfer| transfer.id.0));
+        if let (Some(notes), Some(events)) = (
+            &request.caller.audit_notes,
+            approved.proposal.request.content.transfers(),
+        ) {
+            notes.add_transfers(&events.events);
+        }
         Ok(approved)
     }
 

@@ -47,6 +47,16 @@ impl AuditNotes {
         }
     }
 
+    pub(crate) fn add_transfers(&self, transfers: &[Transfer]) {
+        self.add_written(SubjectKind::Transfer, transfers.iter().map(|it| it.id.0));
+        if transfers.len() <= WRITE_IDS_MAX {
+            let accounts = transfers
+                .iter()
+                .flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0]);
+            self.add(SubjectKind::Account, accounts.filter(|id| *id != 0));
+        }
+    }
+
     fn add_written(&self, kind: SubjectKind, ids: impl ExactSizeIterator<Item = u128>) {
         let (count, named) = (ids.len(), if ids.len() <= WRITE_IDS_MAX { ids.len() } else { 1 });
         self.add(kind, ids.take(named));
@@ -74,9 +84,7 @@ impl Request<'_> {
                 notes.add_written(SubjectKind::Account, it.events.iter().map(|it| it.id.0))
             }
             (Some(notes), Write::Ledger(it)) => notes.add(SubjectKind::Ledger, [it.ledger.0.into()]),
-            (Some(notes), _) => {
-                notes.add_written(SubjectKind::Transfer, write.transfers().iter().map(|it| it.id.0))
-            }
+            (Some(notes), _) => notes.add_transfers(write.transfers()),
         }
     }
 

@@ -143,7 +143,7 @@ impl Gateway {
         }
         let Some((id, secret)) = split_access_key(token) else {
             return Err(AuthError::Unauthenticated(
-                "the token is not a ledger key; keys begin with shq_",
+                "the token is not a complete ledger key; keys begin with shq_ and have 81 characters",
             ));
         };
         match access

@@ -74,10 +74,10 @@ impl CaseKind {
         }
     }
 
-    /// Whether the case records an exception to the controls, as opposed to a suspicion.
+    /// Whether the case records that the controls were bypassed, as opposed to a suspicion.
     #[must_use]
     pub fn is_exception(self) -> bool {
-        self <= Self::AuditDisabled
+        self <= Self::Fork
     }
 }
 

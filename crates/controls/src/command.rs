@@ -36,7 +36,7 @@ pub enum Action {
         /// The id of the approver's session.
         session: String,
     },
-    /// Rejects a proposal, or withdraws one's own.
+    /// Rejects a proposal, or withdraws one's own. It also stops an approved payment file.
     Reject {
         /// The proposal's number.
         proposal: u64,

@@ -139,10 +139,14 @@ impl Content {
     pub(crate) fn differences(&self, controls: &Controls, access: &Access) -> Vec<Difference> {
         match self {
             Self::Transfers { .. } | Self::PaymentFile { .. } => Vec::new(),
-            Self::Access(changes) => changes
-                .iter()
-                .filter_map(|it| access_difference(access, it))
-                .collect(),
+            Self::Access(changes) => {
+                let describe = |change| {
+                    let mut difference = access_difference(access, change)?;
+                    difference.after.extend(key_warnings(controls, access, change));
+                    Some(difference)
+                };
+                changes.iter().filter_map(describe).collect()
+            }
             Self::Setting(setting @ Setting::Approval(rules)) => {
                 let describe =
                     |rules: Option<&ApprovalRules>| rules.map_or("off".to_owned(), ToString::to_string);
@@ -214,6 +218,22 @@ pub(crate) fn new_approvers<'a>(access: &'a Access, changes: &'a [Change]) -> im
         }
         _ => None,
     })
+}
+
+/// Further lines about a new key of a service account, whose whole secret its maker holds.
+fn key_warnings(controls: &Controls, access: &Access, change: &Change) -> Vec<String> {
+    let owner = change.user_name().and_then(|name| access.actor_by_name(name));
+    let (Change::AddKey { name, .. }, Some(ActorKind::Program)) = (change, owner.map(|owner| owner.kind))
+    else {
+        return Vec::new();
+    };
+    let rules = controls.approval().into_iter().flat_map(|rules| &rules.amounts);
+    let exemptions = rules.filter(|(_, rule)| rule.exempt.contains(name));
+    let warnings = exemptions
+        .map(|(ledger, _)| format!("\nWARNING: it moves any amount in ledger {ledger} without approval"));
+    std::iter::once("\nthe maker holds the whole key".to_owned())
+        .chain(warnings)
+        .collect()
 }
 
 fn difference(item: impl Into<String>, before: impl Into<String>, after: impl Into<String>) -> Difference {

@@ -52,6 +52,8 @@ pub struct Proposal {
     pub decision: Option<Decision>,
     /// The results of the approved transfers that the ledger refused: the number of each, by name.
     pub refused: BTreeMap<String, u32>,
+    /// When an approved payment file was stopped before it expired.
+    stopped_at: Option<u64>,
     /// The size of the encoded content.
     pub(crate) bytes: usize,
     /// The items whose change makes the proposal outdated.
@@ -112,9 +114,8 @@ impl Proposal {
             .decision
             .as_ref()
             .filter(|it| it.status == ProposalStatus::Approved);
-        approval
-            .map_or(self.created_at, |it| it.at)
-            .saturating_add(LIFETIME_NS)
+        let starts_at = approval.map_or(self.created_at, |it| it.at);
+        self.stopped_at.unwrap_or(starts_at.saturating_add(LIFETIME_NS))
     }
 
     /// The status at this time.
@@ -193,6 +194,7 @@ impl Controls {
             transfer_count: transfers.len(),
             totals,
             decision: None,
+            stopped_at: None,
             refused: BTreeMap::new(),
             bytes: request.content.encode().len(),
             dependencies,
@@ -207,16 +209,21 @@ impl Controls {
         }
     }
 
+    /// Ends a proposal. A payment file that is already approved keeps that status, but can no longer be paid.
     pub(crate) fn decide(&mut self, id: u64, status: ProposalStatus, by: u64, now: TimestampNs, note: &str) {
         let (at, note) = (now.0, note.to_owned());
-        self.edit_proposal(id, |it| it.decision = Some(Decision { status, by, at, note }));
+        self.edit_proposal(id, |proposal| match &mut proposal.decision {
+            Some(approval) => {
+                (proposal.stopped_at, approval.note) = (Some(at), format!("no longer payable: {note}"))
+            }
+            undecided => *undecided = Some(Decision { status, by, at, note }),
+        });
     }
 
-    /// Ends the pending proposals that depend on an item, so that an approver never sees a stale difference and a
+    /// Ends the open proposals that depend on an item, so that an approver never sees a stale difference and a
     /// maker never acts on rights that they have lost.
     pub(crate) fn outdate_proposals(&mut self, now: TimestampNs, item: &str) {
-        let is_affected =
-            |it: &&Arc<Proposal>| it.status(now) == ProposalStatus::Pending && it.dependencies.contains(item);
+        let is_affected = |it: &&Arc<Proposal>| it.is_open(now) && it.dependencies.contains(item);
         let ids: Vec<u64> = self.proposals().filter(is_affected).map(|it| it.id).collect();
         for id in ids {
             self.decide(

@@ -22,7 +22,8 @@ pub struct ApprovalRules {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AmountRule {
-    /// A single transfer of more than this needs approval.
+    /// A transfer of more than this needs approval, and so does a linked chain in which one account pays or receives
+    /// more.
     pub amount_max: Option<u128>,
     /// A transfer needs approval if it would take its maker's total for the UTC day above this.
     pub daily_total_max: Option<u128>,
@@ -133,6 +134,42 @@ impl GuardedCommand<'_> {
     }
 }
 
+/// What each account pays and receives within one chain of linked transfers, which is one payment.
+#[derive(Default)]
+struct ChainSums {
+    /// The index of the last transfer that was added.
+    last: usize,
+    /// By account, and by whether it is debited.
+    sums: BTreeMap<(ledger::AccountId, bool), u128>,
+}
+
+impl ChainSums {
+    /// Adds the transfer at `index`, and returns the larger of its two accounts' sums. Indexes must ascend.
+    fn add(&mut self, transfers: &[Transfer], index: usize) -> u128 {
+        let is_linked = |transfer: &Transfer| transfer.flags.contains(TransferFlags::LINKED);
+        if !transfers[std::mem::replace(&mut self.last, index)..index]
+            .iter()
+            .all(is_linked)
+        {
+            self.sums.clear();
+        }
+        let transfer = &transfers[index];
+        if self.sums.is_empty() && !is_linked(transfer) {
+            return transfer.amount.0;
+        }
+        let [paid, received] = [
+            (transfer.debit_account_id, true),
+            (transfer.credit_account_id, false),
+        ]
+        .map(|side| {
+            let sum = self.sums.entry(side).or_default();
+            *sum = sum.saturating_add(transfer.amount.0);
+            *sum
+        });
+        paid.max(received)
+    }
+}
+
 /// The most that a transfer can newly commit. Posting or voiding commits nothing, because the hold was judged.
 pub(crate) fn new_amount(transfer: &Transfer) -> u128 {
     let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
@@ -201,13 +238,16 @@ impl Controls {
         events: &Events<Transfer>,
         mut is_new: impl FnMut(usize) -> Result<bool, E>,
     ) -> Result<Option<Reason>, E> {
-        let (mut totals, mut reason) = (BTreeMap::new(), None);
+        let (mut totals, mut reason, mut chain) = (BTreeMap::new(), None, ChainSums::default());
         for (index, rule) in self.limited_transfers(access, now, actor, events) {
             if !is_new(index)? {
                 continue;
             }
             let Transfer { amount, ledger, .. } = events.events[index];
-            if rule.amount_max.is_some_and(|limit| amount.0 > limit) {
+            if rule
+                .amount_max
+                .is_some_and(|limit| chain.add(&events.events, index) > limit)
+            {
                 return Ok(Some(Reason::Amount));
             }
             let total = totals

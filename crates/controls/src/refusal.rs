@@ -88,10 +88,17 @@ impl Controls {
                     _ => Ok(()),
                 }
             }
-            Action::Reject { proposal, .. } => match self.require_pending(*proposal, now)?.maker == actor {
-                true => Ok(()),
-                false => self.require_approver(access, actor).map(drop),
-            },
+            Action::Reject { proposal: id, .. } => {
+                let payable = self.proposal(*id).filter(|it| it.is_payable(now));
+                match payable
+                    .map_or_else(|| self.require_pending(*id, now), |it| Ok(&**it))?
+                    .maker
+                    == actor
+                {
+                    true => Ok(()),
+                    false => self.require_approver(access, actor).map(drop),
+                }
+            }
             Action::Exempt {
                 exception: Exception::SignOn,
                 command,

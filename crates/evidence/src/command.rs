@@ -6,6 +6,7 @@ use crate::{HistoryReport, Trust, VerifyError, format_time, verify_history};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use transparency::{FormatError, ProofFile, SignedCheckpoint, VerifierKey};
@@ -41,11 +42,22 @@ pub struct Arguments {
     json: bool,
 }
 
-/// Verifies the evidence, and writes the result to `out`.
+/// Verifies the evidence and prints the result. Returns whether it passed; if not, the reason is printed as an error.
 ///
 /// # Errors
-/// [`VerifyError`].
-pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<(), VerifyError> {
+/// [`VerifyError::Input`], if the evidence could not be checked at all.
+pub fn run(arguments: &Arguments) -> Result<bool, VerifyError> {
+    match verify(arguments, &mut std::io::stdout()) {
+        Ok(()) => Ok(true),
+        Err(error @ VerifyError::Input(_)) => Err(error),
+        Err(finding) => {
+            eprintln!("verification failed: {finding}");
+            Ok(false)
+        }
+    }
+}
+
+fn verify(arguments: &Arguments, out: &mut dyn Write) -> Result<(), VerifyError> {
     let trust = arguments.trust()?;
     let independent: Option<SignedCheckpoint> =
         arguments.checkpoint.as_deref().map(read_parsed).transpose()?;
@@ -142,6 +154,16 @@ impl Arguments {
         let independent = independent.ok_or_else(|| {
             input_error("--checkpoint: is required for an export, because the operator can sign any history")
         })?;
+        let real_path = |path: &Path| fs::canonicalize(path).ok();
+        if let (Some(checkpoint), Some(export)) = (
+            self.checkpoint.as_deref().and_then(real_path),
+            real_path(&self.evidence),
+        ) && checkpoint == export.join(CHECKPOINT_FILE)
+        {
+            return Err(input_error(
+                "--checkpoint: is the export's own; use one that you kept earlier or got from a witness",
+            ));
+        }
         if self.statement.is_some() {
             return Err(input_error("--statement: is only for a receipt"));
         }
@@ -154,8 +176,14 @@ impl Arguments {
         let Some(path) = &self.records else {
             return verify_history(blocks, &own, &independent, trust, None);
         };
-        let mut records =
-            BufWriter::new(File::create_new(path).map_err(|error| VerifyError::file(path, error))?);
+        let mut records = BufWriter::new(
+            File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(path)
+                .map_err(|error| VerifyError::file(path, error))?,
+        );
         let verified = verify_history(blocks, &own, &independent, trust, Some(&mut records));
         let flushed = verified.and_then(|report| {
             records

@@ -12,8 +12,9 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
-    match evidence::command::run(&Cli::parse().arguments, &mut std::io::stdout()) {
-        Ok(()) => ExitCode::SUCCESS,
+    match evidence::command::run(&Cli::parse().arguments) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::from(2),
         Err(error) => {
             eprintln!("error: {error}");
             ExitCode::FAILURE

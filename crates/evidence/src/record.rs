@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 /// The outcome of a request that succeeded. Any other outcome is an error code.
 pub const OK: &str = "ok";
+/// The operation of the first record that a node makes after its start.
+pub const NODE_STARTED: &str = "nodeStarted";
 /// The operation of the last record that a node makes before a clean shutdown.
 pub const NODE_STOPPED: &str = "nodeStopped";
 
@@ -41,7 +43,7 @@ impl SubjectKind {
 /// Something that a request named or returned.
 pub type Subject = (SubjectKind, u128);
 
-/// One request, or all equal anonymous refusals from one network in one minute.
+/// One request, or equal anonymous refusals from one network within one minute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record<'a> {
     /// When the request ended, in nanoseconds since the epoch.

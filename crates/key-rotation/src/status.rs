@@ -48,17 +48,26 @@ impl DeploymentStatus {
 /// The key file or the operator's certificate cannot be read.
 pub fn status(deployment: &dyn Deployment) -> Result<DeploymentStatus, RotationError> {
     let file = KeyFile::read(&FileSystem, &deployment.key_file())?;
+    let provider_error = KeyRing::unlock(&file).err();
+    let has_keys = provider_error.is_none();
     let holders = deployment.holders()?.into_iter();
     Ok(DeploymentStatus {
-        provider_error: KeyRing::unlock(&file).err(),
-        processes: holders.map(|holder| process_status(holder, &file)).collect(),
+        provider_error,
+        processes: holders
+            .map(|holder| process_status(holder, &file, has_keys))
+            .collect(),
         file,
     })
 }
 
-fn process_status(holder: KeyHolder, file: &KeyFile) -> ProcessStatus {
+fn process_status(holder: KeyHolder, file: &KeyFile, has_keys: bool) -> ProcessStatus {
     let (problem, report) = match holder.report() {
         Ok(report) => (report.problem(file).map(str::to_owned), report),
+        // Asking needs a proof that is made with the keys.
+        Err(_) if !has_keys => (
+            Some("cannot be asked while the provider is unusable".to_owned()),
+            Default::default(),
+        ),
         Err(error) => (Some(error.to_string()), Default::default()),
     };
     let current = report.keys.iter().find(|key| key.state == KeyState::Current);

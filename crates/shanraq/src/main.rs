@@ -155,7 +155,7 @@ fn main() -> ExitCode {
         Command::Login(args) => commands::login::run(&args),
         Command::Logout(args) => commands::logout::run(&args),
         Command::Session(args) => commands::session::run(&args),
-        Command::Audit(args) => commands::audit::run(&args).map(|()| true),
+        Command::Audit(args) => commands::audit::run(&args),
         Command::Approval(args) => commands::approval::run(&args),
         Command::Case(args) => commands::case::run(&args).map(|()| true),
         Command::Issuer(args) => commands::issuer::run(&args),

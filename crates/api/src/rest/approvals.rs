@@ -49,7 +49,7 @@ pub(super) struct ApprovalRulesInForce {
     /// The limits for transfers, by ledger.
     rules: Vec<StoredAmountRule>,
     /// The names of the enabled people with the role approver.
-    approvers: Vec<String>,
+    approvers: std::collections::BTreeSet<String>,
 }
 
 /// The limits in one ledger, in minor units.

@@ -14,7 +14,7 @@ use access::Access;
 use audit::{FoundRecord, SearchCursor, SearchQuery, Trail};
 use axum::extract::{RawQuery, Request, State};
 use controls::{AuditSettings, Setting, Witness};
-use evidence::record::SubjectKind;
+use evidence::record::{NODE_STARTED, NODE_STOPPED, SubjectKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -183,7 +183,7 @@ pub(super) struct AuditPage {
     next: Option<String>,
 }
 
-/// One request, or the equal anonymous refusals from one network in one minute.
+/// One request, or the equal anonymous refusals from one network, counted for a second or at most a minute.
 #[derive(Serialize, JsonSchema)]
 struct AuditRecord {
     /// When the request ended, in nanoseconds since 1970.
@@ -305,7 +305,7 @@ fn parse_search(access: &Access, query: Option<&str>) -> Result<SearchQuery, Api
         page,
     ] = params::present(&values);
     let is_operation = |name: &str| {
-        name == evidence::record::NODE_STOPPED
+        [NODE_STARTED, NODE_STOPPED].contains(&name)
             || crate::operations::actions().iter().any(|it| it.name == name)
     };
     let limit = parse("limit", limit, "must be from 1 to 1000", |text| {

@@ -45,6 +45,7 @@ impl ApiState {
         if self.config.is_read_only {
             return std::future::pending().await;
         }
+        self.gateway.trail().record_startup();
         let sync = async {
             loop {
                 sleep(SYNC_INTERVAL).await;

@@ -406,10 +406,16 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 8] = [
     ("viewer", &["read_books"]),
     ("teller", &["read_books", "post"]),
     ("accountant", &["read_books", "post", "manage_accounts"]),
-    ("approver", &["read_books"]),
+    ("approver", &["read_books", "review", "approve"]),
     ("operator", &["watch", "operate"]),
-    ("security_officer", &["watch", "read_access", "manage_access"]),
-    ("auditor", &["read_books", "watch", "read_access"]),
+    (
+        "security_officer",
+        &["watch", "read_access", "manage_access", "review", "read_audit"],
+    ),
+    (
+        "auditor",
+        &["read_books", "watch", "read_access", "review", "read_audit"],
+    ),
     (
         "administrator",
         &[
@@ -420,6 +426,9 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 8] = [
             "operate",
             "read_access",
             "manage_access",
+            "review",
+            "approve",
+            "read_audit",
         ],
     ),
 ];
@@ -451,8 +460,10 @@ async fn each_role_can_call_exactly_its_rest_operations() {
                     json!({ "unknown": 1 }),
                 )
                 .await;
-                let is_allowed =
-                    matches!(permission, "nothing" | "own_access") || permissions.contains(&permission);
+                let is_allowed = matches!(permission, "nothing" | "own_access")
+                    || permissions.contains(&permission)
+                        && (operation["operationId"] != "proveTransfer"
+                            || permissions.contains(&"read_books"));
                 assert_eq!(
                     response.status != 403,
                     is_allowed,

@@ -187,14 +187,11 @@ impl Detector {
     }
 
     fn refusal_burst(&mut self, user: &Actor, record: &Record<'_>) -> Option<Action> {
-        // Every write has new transfer ids, even if a client merely keeps sending the same kind of request.
-        let target = || {
-            record
-                .subjects
-                .iter()
-                .copied()
-                .find(|(kind, _)| *kind != SubjectKind::Transfer || is_read(record))
+        // A client that merely keeps sending the same kind of write names other accounts and transfers each time.
+        let is_target = |(kind, _): &Subject| {
+            is_read(record) || !matches!(kind, SubjectKind::Account | SubjectKind::Transfer)
         };
+        let target = || record.subjects.iter().copied().find(is_target);
         let request = || std::iter::once((record.operation.to_owned(), target()));
         let is_burst = record.outcome == PERMISSION_DENIED
             && self

@@ -196,6 +196,7 @@ fn transfers(v: &Visitor, directory: &Directory, proposal: &Value, offset: usize
 fn transfer_details(v: &Visitor, transfer: &Value) -> Markup {
     html! {
         p.muted { (t!(v, "money-id")) " " span.id { (transfer.text("id")) } ", " (t!(v, "money-code")) " " (transfer.number("code")) }
+        @if let Some(id) = transfer["refund_of"].as_str() { p { code { "refund_of " (id) } } }
         @if !transfer.list("flags").is_empty() { p { code { (strings(transfer, "flags").join(", ")) } } }
         @if let Some(id) = transfer["pending_id"].as_str() {
             p { (t!(v, "hold")) " " a.id href={ "/console/transfers/" (id) } { (id) } }

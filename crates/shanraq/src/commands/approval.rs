@@ -46,7 +46,7 @@ enum Action {
         #[arg(long)]
         hash: Option<String>,
     },
-    /// Reject a proposal, or withdraw your own.
+    /// Reject a proposal, withdraw your own, or stop an approved payment file.
     Reject {
         /// The proposal's number.
         id: u64,
@@ -281,7 +281,14 @@ fn print_proposal(proposal: &Value, descriptions: &Descriptions) {
             ["id", "debit_account_id", "credit_account_id"].map(|field| text(&transfer[field]));
         let flags = items(&transfer["flags"]).iter().map(|flag| text(flag).to_owned());
         let details = flags.chain([
-            text(&transfer["pending_id"]).to_owned(),
+            transfer["pending_id"]
+                .as_str()
+                .map(|id| format!("of hold {id}"))
+                .unwrap_or_default(),
+            transfer["refund_of"]
+                .as_str()
+                .map(|id| format!("refund of {id}"))
+                .unwrap_or_default(),
             time_text(&transfer["timestamp"]),
             text(&transfer["metadata"]).to_owned(),
         ]);
@@ -296,7 +303,7 @@ fn print_proposal(proposal: &Value, descriptions: &Descriptions) {
             "the ledger refused {count} of the transfers with {result}"
         ));
     }
-    if proposal["status"] == "approved" && proposal["kind"] == "payment_file" {
+    if proposal["status"] == "approved" && proposal["kind"] == "payment_file" && proposal["note"].is_null() {
         print_line("the maker pays the file by uploading it again before it expires");
     }
     if let Some(part) = proposal["key_part"].as_str() {

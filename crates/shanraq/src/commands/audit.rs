@@ -144,11 +144,15 @@ struct ReceiptArgs {
     out: PathBuf,
 }
 
-/// Runs the command.
-pub fn run(args: &AuditArgs) -> Result<()> {
-    if let Action::Verify(arguments) = &args.action {
-        return Ok(evidence::command::run(arguments, &mut std::io::stdout())?);
+/// Runs the command. Returns `false` if a verification failed.
+pub fn run(args: &AuditArgs) -> Result<bool> {
+    match &args.action {
+        Action::Verify(arguments) => Ok(evidence::command::run(arguments)?),
+        _ => run_against_node(args).map(|()| true),
     }
+}
+
+fn run_against_node(args: &AuditArgs) -> Result<()> {
     let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
     let change = |body: Value| output::print(&[client.put("/v1/audit", &body)?], json);
     match &args.action {

@@ -185,7 +185,7 @@ fn the_auditors_guide_works_word_for_word_without_the_ledger() {
             None,
             "audit verify statement.csv.tlog-proof --statement statement.csv --key log.key",
         )
-        .assert_fails(1, &["AUD-0009"]);
+        .assert_fails(2, &["AUD-0009"]);
 }
 
 #[test]
@@ -195,6 +195,12 @@ fn each_kind_of_tampering_is_detected_and_named() {
     fixture.keep_checkpoint(&node);
     fixture.export(&node, "export");
     assert_eq!(fixture.verify("export").json()["transfers"], 2);
+    fixture
+        .run(
+            None,
+            "audit verify export --key log.key --checkpoint export/checkpoint",
+        )
+        .assert_fails(1, &["export's own"]);
     let path = fixture.file("export/blocks");
     let (intact, blocks) = (fs::read(&path).unwrap(), read_blocks(&path));
     type Tampering = fn(&mut Vec<Block>);
@@ -229,7 +235,7 @@ fn each_kind_of_tampering_is_detected_and_named() {
         let mut tampered = blocks.clone();
         tamper(&mut tampered);
         write_blocks(&path, &tampered);
-        fixture.verify("export").assert_fails(1, &[expected]);
+        fixture.verify("export").assert_fails(2, &[expected]);
     }
 
     let read = |name: &str| fs::read_to_string(fixture.file(name)).unwrap();
@@ -272,12 +278,12 @@ fn a_history_that_the_operator_signed_again_fails_against_the_kept_checkpoint() 
     fixture.export(&node, "shorter");
     fixture
         .verify("shorter")
-        .assert_fails(1, &["AUD-0005", "independent checkpoint"]);
+        .assert_fails(2, &["AUD-0005", "independent checkpoint"]);
     (101..=160).for_each(|id| pay(&node, id));
     fixture.export(&node, "longer");
     fixture
         .verify("longer")
-        .assert_fails(1, &["AUD-0006", "independent checkpoint"]);
+        .assert_fails(2, &["AUD-0006", "independent checkpoint"]);
 }
 
 #[test]
@@ -294,8 +300,7 @@ fn records_and_the_log_survive_a_kill_and_the_loss_of_the_logs_files() {
     fs::write(tree, bytes).unwrap();
 
     let node = fixture.serve("data");
-    node.get("/v1/ledgers");
-    wait_for_record(&node, "--operation listLedgers");
+    wait_for_record(&node, "--operation nodeStarted");
     fixture.export(&node, "export");
     let report = fixture.verify("export").json();
     assert!(

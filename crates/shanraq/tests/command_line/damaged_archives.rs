@@ -47,7 +47,13 @@ impl TestLedger {
             (parse_u64(&node.get("/status")["height"]), time.to_string())
         };
         let transfers = (0..TRANSFERS).map(book).collect();
-        eventually(|| !list_files(&fixture.path("data/snapshots")).is_empty());
+        // A snapshot that is still being written has another extension.
+        let is_snapshot = |file: &std::path::PathBuf| file.extension().is_some_and(|it| it == "bin");
+        eventually(|| {
+            list_files(&fixture.path("data/snapshots"))
+                .iter()
+                .any(is_snapshot)
+        });
         drop(node);
         fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("the key file is copied");
         let ledger = Self {

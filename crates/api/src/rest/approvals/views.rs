@@ -51,7 +51,7 @@ pub(in crate::rest) struct StoredProposal {
     /// When it ended, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     decided: Option<Uint64>,
-    /// The reason for a rejection, or what made it outdated.
+    /// The reason for a rejection, what made it outdated, or why an approved file can no longer be paid.
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
     /// The last 32 characters of a new key or invitation. Only its approver sees them, for 24 hours.
@@ -112,6 +112,9 @@ struct ProposedTransfer {
     /// The hold that it posts or voids.
     #[serde(skip_serializing_if = "Option::is_none")]
     pending_id: Option<String>,
+    /// The transfer that it refunds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refund_of: Option<String>,
     /// When a scheduled transfer is due, or the time of an imported one, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     timestamp: Option<Uint64>,
@@ -192,7 +195,14 @@ impl StoredProposal {
         let transfers = state
             .gateway
             .proposed_transfers(visible, offset..offset + TRANSFERS_PER_PAGE)?;
-        view.transfers = transfers.into_iter().map(proposed_transfer).collect();
+        let are_refunds = matches!(
+            visible.proposal.request.content,
+            Content::Transfers { is_refund: true, .. }
+        );
+        view.transfers = transfers
+            .into_iter()
+            .map(|it| proposed_transfer(it, are_refunds))
+            .collect();
         Ok(view)
     }
 }
@@ -212,7 +222,7 @@ fn readable(text: &str) -> String {
     format!("{value:#}")
 }
 
-fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>)) -> ProposedTransfer {
+fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>), is_refund: bool) -> ProposedTransfer {
     ProposedTransfer {
         id: transfer.id.to_string(),
         debit_account_id: transfer.debit_account_id.to_string(),
@@ -225,6 +235,7 @@ fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>)) -> Propo
             .iter_names()
             .map(|(name, _)| name.to_lowercase())
             .collect(),
+        refund_of: is_refund.then(|| transfer.user_data_128.to_string()),
         pending_id: Some(transfer.pending_id)
             .filter(|id| id.0 != 0)
             .map(|id| id.to_string()),

@@ -126,7 +126,9 @@ pub(in crate::rest) async fn prove_transfer(
         .gateway
         .stored_transfer(call.auth_request(), TransferId(params::path_id(&id)?))
         .await?;
-    let stored = stored.ok_or(ApiError::NotFound("transfer"))?;
+    let stored = stored.ok_or(ApiError::NotFound(
+        "proof of an unknown, scheduled or refused transfer",
+    ))?;
     let proof = state
         .gateway
         .with_trail(call.auth_request(), move |trail| {

@@ -123,6 +123,14 @@ async fn every_way_to_commit_money_counts_and_splitting_hits_the_daily_total() {
             "{problem}"
         );
     }
+    for accounts in [[(1, 2), (1, 3)], [(1, 3), (2, 3)]] {
+        let [(debit, credit), (other_debit, other_credit)] = accounts;
+        let chain = [
+            transfer(2, debit, credit, 600, json!({ "flags": ["linked"] })),
+            transfer(3, other_debit, other_credit, 600, json!({})),
+        ];
+        assert_eq!(bank.book(&service, &chain).await, "403", "{accounts:?}");
+    }
     let refund = bank
         .post(&service, "/v1/transfers/1/reversal", json!({ "id": "2" }))
         .await;
@@ -277,6 +285,64 @@ async fn a_payment_file_is_approved_once_and_only_that_plan_can_be_paid() {
         let outcome = upload(&bank, &bank.root_key, rows).await.ok();
         assert_eq!(outcome["payments"][1]["outcome"], expected, "{outcome}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_approved_payment_file_is_stopped_by_a_rejection_or_a_change_of_its_maker() {
+    let bank = bank_with_mapping().await;
+    let service = bank.create_service_account("service", &["accountant"]).await;
+    let [first, _] = enable_approval(&bank).await;
+    let rows = "A,CFUND,C1,20.00,EUR\n";
+    let id = proposal_of(&upload(&bank, &service, rows).await);
+    approve(&bank, &first, &id).await.ok();
+    bank.post(
+        &first,
+        &format!("/v1/proposals/{id}/rejection"),
+        json!({ "reason": "a mistake" }),
+    )
+    .await
+    .ok();
+    approve(&bank, &first, &proposal_of(&upload(&bank, &service, rows).await))
+        .await
+        .ok();
+    let change = bank
+        .put(
+            &bank.root_key,
+            "/v1/access/actors/service",
+            json!({ "roles": ["accountant", "auditor"] }),
+        )
+        .await;
+    approve(&bank, &first, &proposal_of(&change)).await.ok();
+    proposal_of(&upload(&bank, &service, rows).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_approver_is_warned_about_a_key_of_an_exempt_service_account() {
+    let bank = Bank::with_accounts().await;
+    bank.create_service_account("core", &["teller"]).await;
+    let [first, _] = enable_approval(&bank).await;
+    let rules =
+        json!({ "enabled": true, "rules": [{ "ledger": 978, "amount_max": "1", "exempt": ["core"] }] });
+    approve(
+        &bank,
+        &first,
+        &proposal_of(&bank.put(&bank.root_key, "/v1/approval-rules", rules).await),
+    )
+    .await
+    .ok();
+    let key = bank
+        .post(&bank.root_key, "/v1/access/keys", json!({ "name": "core" }))
+        .await
+        .ok();
+    let approved = approve(&bank, &first, json_str(&key["proposal"])).await.ok();
+    assert!(
+        json_str(&approved["changes"][0]["after"]).contains("any amount in ledger 978"),
+        "{approved}"
+    );
+    assert_eq!(
+        result_names(&pay(&bank, json_str(&key["key"]), 1, 9_999, json!({})).await),
+        "created"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -80,8 +80,8 @@ async fn writes_reads_and_refusals_are_recorded_with_ids_but_without_search_term
         "searchAccounts ok account:3",
         "getAccount API-0007 account:99",
         "getAccount ok account:2",
-        "submit ok transfer:8",
-        "createTransfers ok transfer:7",
+        "submit ok transfer:8 account:1 account:2",
+        "createTransfers ok transfer:7 account:1 account:2",
     ];
     assert_eq!(found.iter().map(brief).collect::<Vec<_>>(), expected);
     assert!(
@@ -112,8 +112,7 @@ async fn writes_reads_and_refusals_are_recorded_with_ids_but_without_search_term
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_logins_are_counted_without_their_names_and_open_a_case() {
     let (bank, _) = audited_bank().await;
-    // A new minute starts a new count, so this may take twice the 20 attempts.
-    for attempt in 0..40 {
+    for attempt in 0..20 {
         assert_ne!(
             log_in(
                 &bank.server,
@@ -129,7 +128,7 @@ async fn failed_logins_are_counted_without_their_names_and_open_a_case() {
     }
     let found = records(&bank, "operation=getAccount", 1).await;
     assert!(
-        found.len() <= 3 && found[0]["user"].is_null() && found[0]["outcome"] == "API-0018",
+        found[0]["user"].is_null() && found[0]["outcome"] == "API-0018",
         "{found:?}"
     );
     let cases = wait_for_items(&bank, &bank.root_key, "/v1/cases", "cases", 1).await;

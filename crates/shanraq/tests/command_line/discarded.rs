@@ -235,6 +235,7 @@ fn a_served_restore_answers_queries_and_rejects_writes() {
     let write_attempt =
         node.run("transfer create --id 20 --debit 1 --credit 2 --ledger 1 --code 1 --amount 1");
     write_attempt.assert_fails(1, &["read-only"]);
+    node.run("audit checkpoint").assert_fails(1, &["read-only"]);
     let status = node.get("/status");
     assert!(
         status["reason"]

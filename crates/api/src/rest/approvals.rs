@@ -17,6 +17,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use views::{ProposalList, StoredProposal};
 
+const OFFSET_MAX: u32 = 1_000_000;
+
 /// The new approval rules.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -165,7 +167,7 @@ pub(super) async fn get(
     call: Call,
 ) -> RestResult {
     let [offset] = params::parse_query(query.as_deref(), &["offset"])?;
-    let offset = params::uint64("offset", offset.as_deref().or(Some("0")))?.min(u32::MAX.into());
+    let offset = params::small_integer("offset", offset.as_deref().unwrap_or("0"), OFFSET_MAX)?;
     let proposal = state
         .gateway
         .proposal(call.auth_request(), params::uint64("id", Some(&id))?)

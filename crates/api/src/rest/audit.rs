@@ -303,7 +303,9 @@ fn parse_search(access: &Access, query: Option<&str>) -> Result<SearchQuery, Api
         transfer,
         limit,
         page,
-    ] = params::present(&values);
+    ] = values.each_ref().map(Option::as_deref);
+    // An empty token asks for the first page. An empty filter is not ignored, because that would list unrelated records.
+    let page = page.filter(|token| !token.is_empty());
     let is_operation = |name: &str| {
         [NODE_STARTED, NODE_STOPPED].contains(&name)
             || crate::operations::actions().iter().any(|it| it.name == name)

@@ -107,6 +107,12 @@ async fn writes_reads_and_refusals_are_recorded_with_ids_but_without_search_term
         page = response["next"].as_str().map(str::to_owned);
     }
     assert_eq!(paged, found);
+
+    for filter in ["transfer", "account", "user", "operation", "from", "refused"] {
+        let path = format!("/v1/audit/records?{filter}=");
+        let response = bank.get(&bank.root_key, &path).await;
+        assert_eq!(response.status, 400, "an empty `{filter}` is refused");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

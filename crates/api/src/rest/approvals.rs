@@ -17,7 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use views::{ProposalList, StoredProposal};
 
-const OFFSET_MAX: u32 = 1_000_000;
+pub(super) const OFFSET_MAX: u32 = 1_000_000;
 
 /// The new approval rules.
 #[derive(Deserialize, JsonSchema)]

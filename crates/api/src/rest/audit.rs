@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 const WITNESSES_MAX: usize = 16;
-const PAGE_RECORDS_MAX: u32 = 1_000;
+pub(super) const PAGE_RECORDS_MAX: u32 = 1_000;
 /// Bounds the size of a page. The records themselves, and exports, have all ids.
 const LISTED_IDS_MAX: usize = 100;
 

@@ -2,6 +2,8 @@
 
 use super::fields::{id, int32, text, timestamp, uint64};
 use super::{into_members, parameter};
+use crate::rest::approvals::OFFSET_MAX;
+use crate::rest::audit::PAGE_RECORDS_MAX;
 use serde_json::{Map, Value, json};
 
 pub(super) fn all() -> Map<String, Value> {
@@ -17,7 +19,7 @@ pub(super) fn all() -> Map<String, Value> {
         "CaseId": parameter("path", "id", uint64("A case's number.")),
         "OnlyPending": query("pending", boolean("Whether to list only the proposals that wait for a decision.")),
         "OnlyOpen": query("open", boolean("Whether to list only the cases that are open.")),
-        "TransferOffset": query("offset", int32(0, 1_000_000, "How many transfers to skip. A page has 100. Default: 0.")),
+        "TransferOffset": query("offset", int32(0, OFFSET_MAX, "How many transfers to skip. A page has 100. Default: 0.")),
         "AuditFrom": query("from", timestamp("The earliest time.")),
         "AuditTo": query("to", timestamp("Only records before this time.")),
         "AuditUser": query("user", text("The name of the caller, or of the user whom the request was about.")),
@@ -28,7 +30,7 @@ pub(super) fn all() -> Map<String, Value> {
         "AuditTrace": query("trace_id", text("A trace id of 32 hexadecimal digits.")),
         "AuditAccount": query("account", id("An account that the request named or returned.")),
         "AuditTransfer": query("transfer", id("A transfer that the request named or returned.")),
-        "AuditLimit": query("limit", int32(1, 1_000, "The page size. Default: 100.")),
+        "AuditLimit": query("limit", int32(1, PAGE_RECORDS_MAX, "The page size. Default: 100.")),
         "AuditPageToken": query("page", text("The `next` value of the previous page.")),
         "TilePath": parameter("path", "path", text("The level and the index, such as `0/x001/234.p/5` or `entries/000`.")),
         "LogIndex": required("index", "The entry's position, which is the block's height minus 1."),

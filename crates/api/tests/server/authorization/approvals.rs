@@ -210,6 +210,10 @@ async fn a_new_approver_gets_a_login_that_neither_person_could_use_alone() {
             .ok()["key_part"]
             .is_null()
     );
+    for (offset, status) in [(1_000_000, 200), (1_000_001, 400)] {
+        let path = format!("/v1/proposals/{id}?offset={offset}");
+        assert_eq!(bank.get(&bank.root_key, &path).await.status, status, "{path}");
+    }
     assert!(!approved.to_string().contains(&first_part[20..]));
     assert_eq!(bank.get(first_part, "/v1/access/me/factor").await.status, 401);
     let (_, session) = set_up_login(

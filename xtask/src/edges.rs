@@ -59,6 +59,11 @@ const RULES: &[Rule] = &[
         forbidden: IMPURE_CRATES,
     },
     Rule {
+        package: "regions",
+        allowed: &[],
+        forbidden: IMPURE_CRATES,
+    },
+    Rule {
         package: "controls",
         allowed: &["access", "ledger"],
         forbidden: IMPURE_CRATES,
@@ -221,6 +226,7 @@ const RULES: &[Rule] = &[
         package: "node",
         allowed: &[
             "access", "ledger", "records", "controls", "state", "storage", "journal", "history", "metrics",
+            "regions",
         ],
         forbidden: &["axum", "tonic", "hyper"],
     },
@@ -250,6 +256,7 @@ const RULES: &[Rule] = &[
             "history",
             "metrics",
             "node",
+            "regions",
             "connect",
             "identity",
             "audit",
@@ -278,6 +285,7 @@ const RULES: &[Rule] = &[
             "history",
             "metrics",
             "node",
+            "regions",
             "connect",
             "identity",
             "traces",
@@ -304,6 +312,7 @@ const RULES: &[Rule] = &[
             "history",
             "metrics",
             "node",
+            "regions",
             "wire",
             "journal-postgres",
             "etcd",

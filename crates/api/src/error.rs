@@ -102,6 +102,14 @@ pub enum ApiError {
     /// The node cannot serve the request right now, for example because there is no writer.
     #[error("the node cannot accept this kind of request right now; nothing was done")]
     Unavailable { retry_after: Duration },
+    /// The request needs both regions, and the partner is gone.
+    #[error(
+        "the request must be stored in both regions, but the partner region is unavailable; nothing was done"
+    )]
+    PartnerUnavailable,
+    /// The request concerns durability across regions, and there are none.
+    #[error("this ledger does not run in several regions; nothing was done")]
+    NoRegions,
     /// The disk is full. Reads still work.
     #[error("storage is full; nothing was done, reads still work")]
     StorageFull { retry_after: Duration },
@@ -309,6 +317,8 @@ impl ApiError {
             Self::InvalidTransaction(_) => problem_type("API-0008", "invalid-transaction", "The postings do not form a valid transaction", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
             Self::Overloaded { .. } => problem_type("API-0009", "overloaded", "Overloaded", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
             Self::Unavailable { .. } => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::PartnerUnavailable => problem_type("API-0065", "partner-unavailable", "The partner region is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::NoRegions => problem_type("API-0066", "no-regions", "The cluster has no regions", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StorageFull { .. } => problem_type("API-0011", "storage-full", "Storage is full", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::DeadlineExceeded => problem_type("API-0012", "deadline-exceeded", "The deadline passed", S::GATEWAY_TIMEOUT, Code::DeadlineExceeded),
             Self::OutcomeUnknown | Self::ResponseLost => problem_type("API-0013", "outcome-unknown", "The outcome is unknown", S::GATEWAY_TIMEOUT, Code::DeadlineExceeded),
@@ -378,7 +388,9 @@ impl ApiError {
             | Self::Unavailable { retry_after }
             | Self::StorageFull { retry_after }
             | Self::TooManyLogins { retry_after } => Some(*retry_after),
-            Self::Unhealthy(_) | Self::AuditUnavailable(_) => Some(UNHEALTHY_RETRY_AFTER),
+            Self::Unhealthy(_) | Self::AuditUnavailable(_) | Self::PartnerUnavailable => {
+                Some(UNHEALTHY_RETRY_AFTER)
+            }
             _ => None,
         }
     }
@@ -585,6 +597,8 @@ mod tests {
             ApiError::Overloaded { retry_after },
             ApiError::Unavailable { retry_after },
             ApiError::StorageFull { retry_after },
+            ApiError::PartnerUnavailable,
+            ApiError::NoRegions,
             ApiError::DeadlineExceeded,
             ApiError::OutcomeUnknown,
             ApiError::ResponseLost,

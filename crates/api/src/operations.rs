@@ -47,7 +47,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 110] = [
+pub(crate) static OPERATIONS: [Operation; 113] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -231,6 +231,14 @@ pub(crate) static OPERATIONS: [Operation; 110] = [
         .rest(RestBinding::new("GET", "/v1/activity", Schema("Activity"))),
     Operation::new(AnyNode, Watch, "getClusterMap", "List the nodes and PostgreSQL servers with their roles and state.")
         .rest(RestBinding::new("GET", "/cluster/map", Schema("ClusterMap")).error_statuses(&[400])),
+    Operation::new(AnyNode, Watch, "getRegionMap", "List the regions with their roles, the replication lag, and the failovers with their gaps.")
+        .rest(RestBinding::new("GET", "/cluster/regions", Schema("RegionMap")).error_statuses(&[400])),
+    Operation::new(Reader, Watch, "listDurability", "List the ledgers whose durability across regions has been set.")
+        .rest(RestBinding::new("GET", "/v1/durability", Schema("DurabilityList"))),
+    Operation::new(Writer, Operate, "setDurability", "Choose whether a ledger's writes wait for the partner region.")
+        .changes_state()
+        .rest(RestBinding::new("PUT", "/v1/ledgers/{ledger}/durability", Schema("DurabilityInForce"))
+            .request_body("SetDurability").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["LedgerId"]).error_statuses(&[422])),
     Operation::new(AnyNode, Watch, "getSettingsHistory", "List the versions of the live settings, newest first.")
         .rest(RestBinding::new("GET", "/cluster/settings", Schema("SettingsHistory")).error_statuses(&[400, 503])),
     Operation::new(AnyNode, Watch, "listAlerts", "List the alerts of the last day.")

@@ -20,6 +20,9 @@ use transparency::{SignedCheckpoint, Signer, VerifierKey};
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long one call reads the journal to catch up.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+/// How long a checkpoint waits for its blocks to reach the partner region.
+const PUBLISHABLE_TIMEOUT: Duration = Duration::from_secs(3);
+const PUBLISHABLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Bounds the summaries that wait while the log catches up.
 const QUEUED_SUMMARIES_MAX: usize = 1 << 18;
 
@@ -246,6 +249,14 @@ impl Trail {
             return Ok(signed);
         }
         let size = self.extend_log()?;
+        // A signed checkpoint over blocks that a region failover then loses would prove a fork.
+        let give_up_at = Instant::now() + PUBLISHABLE_TIMEOUT;
+        while self.node.publishable_height().0 < size {
+            if Instant::now() > give_up_at {
+                return Err(AuditError::NotReady);
+            }
+            std::thread::sleep(PUBLISHABLE_POLL_INTERVAL);
+        }
         let mut signed = signer.sign(size, self.with_store(|store| store.root(0..size))?);
         let problems = self.collect_cosignatures(&mut signed, witnesses, &mut publisher.witness_sizes);
         *lock(&self.status) = LogStatus {

@@ -108,6 +108,7 @@ impl Gateway {
             _ => Caller::new(self.identify(&access, certificate, headers).await?, network),
         };
         caller.wants_proposal = crate::approvals::wants_proposal(headers)?;
+        caller.durability = self.durability_notes(headers)?;
         if access.requires_authentication() && listener == ListenerKind::Api {
             self.abuse.check_credentials(&caller, headers)?;
         }

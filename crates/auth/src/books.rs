@@ -23,6 +23,7 @@ mod writes;
 
 pub(crate) use accounts::AccountCache;
 pub use details::{HoldState, RefundState, TransferDetails};
+pub(crate) use documents::decrypt;
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
 pub use idempotency::RequestKey;
 pub use labels::{AccountLabel, LabeledAccount};

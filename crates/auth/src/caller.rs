@@ -22,6 +22,8 @@ pub struct Caller {
     pub wants_proposal: bool,
     /// What the request's audit record will say. `None` while the audit trail is off.
     pub audit_notes: Option<Arc<crate::AuditNotes>>,
+    /// The durability that the request asked for and got. `None` without regions.
+    pub durability: Option<Arc<crate::DurabilityNotes>>,
 }
 
 /// Who the sender is.
@@ -77,6 +79,7 @@ impl Caller {
             is_forwarded: false,
             wants_proposal: false,
             audit_notes: None,
+            durability: None,
         }
     }
 

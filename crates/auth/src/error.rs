@@ -43,6 +43,9 @@ pub enum AuthError {
     /// The cluster has not activated the rules version that the request needs.
     #[error("the rules version is not active")]
     RulesNotActive,
+    /// The request concerns durability across regions, and the cluster has none.
+    #[error("the cluster has no regions")]
+    NoRegions,
     /// The deadline passed before the request was submitted.
     #[error("the deadline passed")]
     DeadlineExceeded,

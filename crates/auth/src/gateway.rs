@@ -5,15 +5,16 @@ use crate::abuse::AbuseGuard;
 use crate::authenticator::Authenticator;
 use crate::authorizer::Authorizer;
 use crate::books::{AccountCache, SearchIndex};
+use crate::durability::{DurabilityCache, PendingRelease};
 use crate::login::{LoginService, PastSignOns};
 use crate::{Action, AuthError, Caller, Identity, Request};
 use access::Access;
 use identity::local::RelyingParty;
-use ledger::{ActorId, Height, TimestampNs};
+use ledger::{ActorId, Height, LedgerId, TimestampNs};
 use metrics::Exposition;
 use node::{
     EncryptedFeed, HealthFailure, Node, NodeStatus, PendingReply, Preconditions, Reply, RequestBody,
-    WriteTimes,
+    SubmitError, WriteTimes,
 };
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -29,6 +30,12 @@ pub struct Observer {
     pub on_write_timeout: fn(),
 }
 
+/// A write that the node has accepted.
+pub(crate) struct QueuedWrite {
+    reply: PendingReply,
+    release: Option<PendingRelease>,
+}
+
 /// The only path from a client's request to the node.
 pub struct Gateway {
     pub(crate) node: Node,
@@ -39,6 +46,7 @@ pub struct Gateway {
     pub(crate) account_cache: AccountCache,
     pub(crate) search_index: Arc<Mutex<SearchIndex>>,
     pub(crate) past_sign_ons: PastSignOns,
+    pub(crate) durability_cache: DurabilityCache,
     pub(crate) trail: Arc<audit::Trail>,
     is_in_cluster: bool,
     observer: Observer,
@@ -64,6 +72,7 @@ impl Gateway {
             account_cache: AccountCache::default(),
             search_index: Arc::default(),
             past_sign_ons: PastSignOns::default(),
+            durability_cache: DurabilityCache::default(),
             trail: Arc::new(audit::Trail::new(node.clone(), member_name)),
             node,
             is_in_cluster: member_name.is_some(),
@@ -106,6 +115,13 @@ impl Gateway {
     #[must_use]
     pub fn failed_health_checks(&self) -> Vec<HealthFailure> {
         self.node.health_failures()
+    }
+
+    /// The writer's last block, and the last one that may be published.
+    #[must_use]
+    pub fn written_head(&self) -> (journal::Head, Height) {
+        let head = self.node.written_head();
+        (head, self.node.publishable_height().min(head.height))
     }
 
     /// Encrypted blocks for other nodes of the cluster. They are useless without the data keys.
@@ -196,8 +212,21 @@ impl Gateway {
         request: Request<'_>,
         actor: ActorId,
         body: RequestBody,
+        preconditions: Preconditions,
+    ) -> Result<QueuedWrite, AuthError> {
+        self.enqueue_in(None, request, actor, body, preconditions)
+    }
+
+    /// Like [`Self::enqueue`], with the ledgers that the request affects, if its body does not name them all.
+    pub(crate) fn enqueue_in(
+        &self,
+        ledgers: Option<Vec<LedgerId>>,
+        request: Request<'_>,
+        actor: ActorId,
+        body: RequestBody,
         mut preconditions: Preconditions,
-    ) -> Result<PendingReply, AuthError> {
+    ) -> Result<QueuedWrite, AuthError> {
+        let release = self.admit_write(request.caller, &body, ledgers)?;
         // One batch of an import is not a useful proposal, because the rest of its file would not follow.
         if preconditions.proposer.is_none() && preconditions.import_lock_holder.is_none() {
             preconditions.proposer = self.proposer(request.caller);
@@ -209,24 +238,39 @@ impl Gateway {
             deadline: Some(request.deadline),
         };
         let has_preconditions = preconditions != Preconditions::default();
-        Ok(self
+        let reply = self
             .node
-            .submit_for(share, node_request, has_preconditions.then_some(preconditions))?)
+            .submit_for(share, node_request, has_preconditions.then_some(preconditions))?;
+        Ok(QueuedWrite { reply, release })
     }
 
     /// Waits for the unfiltered result of a write.
     pub(crate) async fn await_reply(
         &self,
-        pending: PendingReply,
+        pending: QueuedWrite,
         deadline: Instant,
     ) -> Result<Reply, AuthError> {
         // If the node goes away or time runs out, the request may still have been applied.
-        let Ok(reply) = tokio::time::timeout_at(deadline.into(), pending.recv_with_times()).await else {
+        let Ok(reply) = tokio::time::timeout_at(deadline.into(), pending.reply.recv_with_times()).await
+        else {
             (self.observer.on_write_timeout)();
             return Err(AuthError::OutcomeUnknown);
         };
         let (reply, times) = reply.map_err(|_| AuthError::ResponseLost)?;
         (self.observer.on_write)(&times);
+        // Other rejections reflect no state.
+        let reflects_state = matches!(
+            reply,
+            Ok(_)
+                | Err(SubmitError::IdempotencyKeyConflict
+                    | SubmitError::RefundRefused(_)
+                    | SubmitError::ApprovalRequired { .. }
+                    | SubmitError::ControlsRefused(_))
+        );
+        if let Some(release) = pending.release.filter(|_| reflects_state) {
+            self.release_write(release, times.block.map(|block| block.height), deadline)
+                .await?;
+        }
         Ok(reply?)
     }
 

@@ -46,6 +46,8 @@ pub struct PostgresJournal {
     term: Option<Term>,
     /// The id under which an unfinished import holds the claim, even during a term of its own.
     importer: Option<WriterId>,
+    /// The next term's epoch will be higher than this one.
+    epoch_floor: u64,
     head: Head,
     final_head: Arc<FinalHead>,
     reader: Arc<PostgresReader>,
@@ -130,6 +132,7 @@ impl PostgresJournal {
             session: Some(session),
             term: None,
             importer: None,
+            epoch_floor: 0,
             head,
             final_head,
             reader: Arc::new(reader),
@@ -141,6 +144,12 @@ impl PostgresJournal {
             options,
             keys,
         })
+    }
+
+    /// Makes the next term's epoch higher than `epoch`, which another region may have used for blocks that never
+    /// arrived here.
+    pub fn skip_epochs_through(&mut self, epoch: u64) {
+        self.epoch_floor = epoch;
     }
 
     /// The server of the current session.
@@ -285,7 +294,7 @@ impl PostgresJournal {
             Some(importer) => (importer, ReplaceableClaim::Only(Some(importer))),
             None => (writer, ReplaceableClaim::AnyWriter),
         };
-        let highest_epoch = highest.map_or(0, |mark| mark.epoch);
+        let highest_epoch = highest.map_or(0, |mark| mark.epoch).max(self.epoch_floor);
         let epoch = claim_next_term(
             &mut session.connection,
             shard,

@@ -4,12 +4,13 @@
 //! outcomes. It must not know the ledger's rules, elect a writer, or treat a successful COMMIT as proof of
 //! replication. The design is explained in `docs/development/journal-postgres.md`.
 //!
-//! Every call blocks the calling thread and must not be made from within an async runtime.
+//! Except for [`CopyWatch`] and [`holds_height`], every call blocks the calling thread and must not be made from within an async runtime.
 
 mod append;
 mod chunks;
 mod claim;
 mod connection;
+mod copies;
 mod discovery;
 mod error;
 mod finality;
@@ -28,6 +29,7 @@ pub use chunks::{CHUNK_BYTES, DRAFT_BYTES_MAX};
 pub use connect::postgres::{ConnectOptions, Durability, Session};
 pub use connect::{Secret as Password, Tls};
 pub use connection::AbortHandle;
+pub use copies::{CopyWatch, holds_height};
 pub use discovery::{OTHER_PRIMARIES_WAIT, latest_primary};
 pub use error::{PostgresError, server_message};
 pub use options::{PostgresOptions, connect_options};

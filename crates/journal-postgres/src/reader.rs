@@ -145,6 +145,16 @@ impl PostgresReader {
                 .is_none())
     }
 
+    /// The highest block that the current server shows, final or not.
+    ///
+    /// # Errors
+    /// [`JournalError::Io`] and `Damaged`.
+    pub fn visible_height(&self) -> Result<Height, JournalError> {
+        let highest = self.with_connection(|connection| highest_visible_marker(connection, self.shard));
+        let highest = highest.map_err(|error| error.into_journal_error(&self.location()))?;
+        Ok(highest.map_or(Height(0), |marker| marker.height))
+    }
+
     /// Switches to the next server. Use this when the current one shows no progress, since it may be stalled.
     pub fn switch_server(&self) {
         self.server_switches.fetch_add(1, Ordering::Relaxed);

@@ -44,7 +44,7 @@ pub(crate) struct BlockMarker {
 }
 
 impl BlockMarker {
-    fn from_row(row: &Row) -> Result<Self, tokio_postgres::Error> {
+    pub(crate) fn from_row(row: &Row) -> Result<Self, tokio_postgres::Error> {
         let Uuid(writer) = row.try_get(2)?;
         Ok(Self {
             height: Height(row.try_get::<_, i64>(0)? as u64),

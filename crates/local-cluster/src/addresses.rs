@@ -81,17 +81,21 @@ pub fn addresses(cluster: &LocalCluster) -> Vec<(String, &'static str, String)> 
             add(name, format!("{web_scheme}{}{path}", socket_address(host, port)));
         }
     }
-    if let Some(virtual_ip) = topology.shared_address {
+    for site in topology.sites() {
+        let Some(virtual_ip) = site.shared_address else {
+            continue;
+        };
+        let owner = site.own_region().map_or("shared", |region| &region.name);
         let virtual_ip_address = |port| SocketAddr::new(virtual_ip.address, port);
         if topology.nodes {
             entries.push((
-                "shared".to_owned(),
+                owner.to_owned(),
                 "API",
                 format!("{api_scheme}{}", virtual_ip_address(ports.balancer_api)),
             ));
         }
         entries.push((
-            "shared".to_owned(),
+            owner.to_owned(),
             "primary",
             virtual_ip_address(ports.balancer_primary).to_string(),
         ));

@@ -11,7 +11,7 @@ use topology::{HostName, Role};
 /// The host is unknown, its member does not respond or is a learner, there is no leader, or the leader
 /// rejects the transfer.
 pub fn move_etcd_leader(cluster: &LocalCluster, to: &HostName) -> Result<(), ClusterError> {
-    let topology = cluster.topology();
+    let topology = &*cluster.topology().site_of(cluster.topology().host(to)?);
     let port = topology.ports.etcd_client;
     let target = member_status(&cluster.endpoint(topology.host(to)?, port), REQUEST_TIMEOUT)?;
     if target.is_leader() {

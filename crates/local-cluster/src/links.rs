@@ -3,7 +3,7 @@
 //! Names begin with `shq` and a tag derived from the cluster's directory, so clusters do not collide and
 //! nothing else is ever removed. A partition drops packets silently, like a lost host or a broken switch.
 
-use crate::impair;
+use crate::{impair, wan};
 use aws_lc_rs::digest;
 use rollout::ClusterError;
 use rollout::system::run;
@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use topology::{Host, HostName, Role, Topology};
+
+/// The MTU of a veth.
+pub(crate) const MTU_BYTES: usize = 1500;
 
 /// A one-way network partition between two hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -38,10 +41,11 @@ pub fn namespace(directory: &Path, host: &HostName) -> String {
     format!("shq-{}-{host}", directory_tag(directory))
 }
 
-/// Finds a /24 that no route on this machine mentions. Hosts get `.1`, `.2` and so on, this machine `.254`,
+/// Finds a /24 that neither a route on this machine nor one of `other_hosts` uses. Hosts get `.1`, `.2` and so on, this machine `.254`,
 /// and the virtual IP `.100`.
-pub fn find_free_network() -> Result<[u8; 3], ClusterError> {
-    let routes = run("ip", &["-4", "route", "show", "table", "all"])?;
+pub fn find_free_network(other_hosts: &[Host]) -> Result<[u8; 3], ClusterError> {
+    let mut routes = run("ip", &["-4", "route", "show", "table", "all"])?;
+    routes.extend(other_hosts.iter().map(|host| format!(" {}", host.address)));
     let mut seed = [0_u8; 2];
     for _ in 0..64 {
         aws_lc_rs::rand::fill(&mut seed)
@@ -56,39 +60,113 @@ pub fn find_free_network() -> Result<[u8; 3], ClusterError> {
     ))
 }
 
-/// Creates the bridge, the namespaces and their links, replacing any that exist.
-pub fn create(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
-    remove(directory, topology)?;
-    let tag = directory_tag(directory);
-    let bridge = format!("shq{tag}br");
-    let Some(IpAddr::V4(first_address)) = topology.hosts[0].address.ip() else {
+/// An address in a site's /24.
+pub(crate) fn address_in(site: &Topology, number: u8) -> Ipv4Addr {
+    let Some(IpAddr::V4(first_address)) = site.hosts[0].address.ip() else {
         unreachable!("`LocalCluster::open` checked that hosts in namespaces have IPv4 addresses");
     };
     let [a, b, c, _] = first_address.octets();
-    let gateway = Ipv4Addr::new(a, b, c, 254);
-    run("ip", &["link", "add", &bridge, "type", "bridge"])?;
+    Ipv4Addr::new(a, b, c, number)
+}
+
+/// The names of a site's bridge, and of one link to it.
+pub(crate) struct LinkNames {
+    bridge: String,
+    veth: String,
+}
+
+impl LinkNames {
+    pub(crate) fn new(directory: &Path, site_index: usize, link: &str) -> Self {
+        let tag = directory_tag(directory);
+        let bridge = match site_index {
+            0 => format!("shq{tag}br"),
+            index => format!("shq{tag}b{index}"),
+        };
+        let veth = format!("shq{tag}{link}");
+        Self { bridge, veth }
+    }
+}
+
+fn link_exists(name: &str) -> bool {
+    Path::new("/sys/class/net").join(name).exists()
+}
+
+fn namespace_exists(name: &str) -> Result<bool, ClusterError> {
+    Ok(run("ip", &["netns", "list"])?
+        .split_whitespace()
+        .any(|word| word == name))
+}
+
+pub(crate) fn add_namespace(name: &str) -> Result<(), ClusterError> {
+    if !namespace_exists(name)? {
+        run("ip", &["netns", "add", name])?;
+    }
+    run("ip", &["-n", name, "link", "set", "lo", "up"]).map(drop)
+}
+
+/// Changes settings, given as `name=value`, in one namespace.
+pub(crate) fn set_kernel_settings<'a>(
+    namespace: &str,
+    settings: impl IntoIterator<Item = &'a str>,
+) -> Result<(), ClusterError> {
+    let script = r#"set -e; for it; do echo "${it#*=}" > "/proc/sys/$(echo "${it%%=*}" | tr . /)"; done"#;
+    let mut args = vec!["netns", "exec", namespace, "sh", "-c", script, "sh"];
+    settings.into_iter().for_each(|setting| args.push(setting));
+    run("ip", &args).map(drop)
+}
+
+/// Connects a namespace to a bridge. Returns false if it was connected already.
+pub(crate) fn attach(
+    names: &LinkNames,
+    namespace: &str,
+    interface: &str,
+    address: &str,
+) -> Result<bool, ClusterError> {
+    let LinkNames { bridge, veth } = names;
+    if link_exists(veth) {
+        return Ok(false);
+    }
     run(
         "ip",
-        &["address", "add", &format!("{gateway}/24"), "dev", &bridge],
+        &[
+            "link", "add", veth, "type", "veth", "peer", "name", interface, "netns", namespace,
+        ],
     )?;
-    run("ip", &["link", "set", &bridge, "up"])?;
+    run("ip", &["link", "set", veth, "master", bridge, "up"])?;
+    run(
+        "ip",
+        &[
+            "-n",
+            namespace,
+            "address",
+            "add",
+            &format!("{address}/24"),
+            "dev",
+            interface,
+        ],
+    )?;
+    run("ip", &["-n", namespace, "link", "set", interface, "up"])?;
+    Ok(true)
+}
+
+/// Creates the bridges, namespaces and links that do not exist yet. Each site has its own bridge.
+pub fn extend(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
+    let sites = topology.sites();
     for (index, host) in topology.hosts.iter().enumerate() {
+        let site_index = sites
+            .iter()
+            .position(|site| site.hosts.contains(host))
+            .unwrap_or(0);
+        let names = LinkNames::new(directory, site_index, &format!("v{index}"));
+        if !link_exists(&names.bridge) {
+            let own_address = format!("{}/24", address_in(&sites[site_index], 254));
+            run("ip", &["link", "add", &names.bridge, "type", "bridge"])?;
+            run("ip", &["address", "add", &own_address, "dev", &names.bridge])?;
+            run("ip", &["link", "set", &names.bridge, "up"])?;
+        }
         let namespace = namespace(directory, &host.name);
-        let veth = format!("shq{tag}v{index}");
-        run("ip", &["netns", "add", &namespace])?;
-        let interface = host.interface.as_str();
-        let link = [
-            "link", "add", &veth, "type", "veth", "peer", "name", interface, "netns",
-        ];
-        run("ip", &[&link[..], &[&namespace]].concat())?;
-        run("ip", &["link", "set", &veth, "master", &bridge, "up"])?;
-        let address = format!("{}/24", host.address);
-        run(
-            "ip",
-            &["-n", &namespace, "address", "add", &address, "dev", interface],
-        )?;
-        run("ip", &["-n", &namespace, "link", "set", interface, "up"])?;
-        run("ip", &["-n", &namespace, "link", "set", "lo", "up"])?;
+        add_namespace(&namespace)?;
+        attach(&names, &namespace, &host.interface, &host.address.to_string())?;
     }
     Ok(())
 }
@@ -96,6 +174,7 @@ pub fn create(directory: &Path, topology: &Topology) -> Result<(), ClusterError>
 /// Whether a host holds the virtual IP; `None` if the host is not a candidate for it.
 pub fn holds_virtual_ip(directory: &Path, topology: &Topology, host: &Host) -> Option<bool> {
     let virtual_ip = topology
+        .site_of(host)
         .shared_address
         .filter(|_| host.has(Role::Balancer) && !topology.is_loopback())?;
     let namespace = namespace(directory, &host.name);
@@ -105,26 +184,31 @@ pub fn holds_virtual_ip(directory: &Path, topology: &Topology, host: &Host) -> O
     Some(output.is_ok_and(|text| !text.trim().is_empty()))
 }
 
-/// Removes everything that `create` made, including all partitions and impairments.
+/// Removes everything that `extend` made, including all partitions and impairments.
 pub fn remove(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
     impair::clear_impairments(directory)?;
-    let existing = run("ip", &["netns", "list"])?;
-    let tag = directory_tag(directory);
-    for (index, host) in topology.hosts.iter().enumerate() {
-        // The kernel removes a namespace's veth asynchronously, and its name stays in use until then.
-        remove_link(&format!("shq{tag}v{index}"))?;
-        let namespace = namespace(directory, &host.name);
-        if existing.split_whitespace().any(|word| word == namespace) {
+    wan::stop_relay(directory);
+    let site_count = topology.sites().len();
+    // The kernel removes a namespace's veth asynchronously, and its name stays in use until then.
+    for index in 0..topology.hosts.len() {
+        remove_link(&LinkNames::new(directory, 0, &format!("v{index}")).veth)?;
+    }
+    for index in 0..site_count {
+        let names = LinkNames::new(directory, index, &format!("r{index}"));
+        remove_link(&names.veth).and(remove_link(&names.bridge))?;
+    }
+    let namespaces = topology.hosts.iter().map(|host| namespace(directory, &host.name));
+    for namespace in namespaces.chain([wan::namespace(directory)]) {
+        if namespace_exists(&namespace)? {
             run("ip", &["netns", "delete", &namespace])?;
         }
     }
-    remove_link(&format!("shq{tag}br"))?;
     write_partitions(directory, &[])
 }
 
 /// Removes a network device if it exists. Removing a veth removes both ends.
 fn remove_link(name: &str) -> Result<(), ClusterError> {
-    let exists = || Path::new("/sys/class/net").join(name).exists();
+    let exists = || link_exists(name);
     if !exists() {
         return Ok(());
     }

@@ -1,8 +1,8 @@
 //! A local cluster: all hosts on this machine, in one directory. Creates its topology and files, and builds
 //! the commands that start its processes.
 
-use crate::links;
 use crate::process_table::ProcessTable;
+use crate::{RegionLayout, links, regions, wan};
 use connect::tls::{Credentials, FileFault};
 use connect::{Tls, Token};
 use rollout::ClusterError;
@@ -10,6 +10,7 @@ use rollout::credentials::{gateway_credentials, operator_credentials, operator_t
 use rollout::http::Endpoint;
 use rollout::schema::socket_address;
 use rollout::system::require_root;
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, TcpListener};
@@ -17,11 +18,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, OnceLock};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use topology::processes::{ProcessSpec, ServiceManager, process_spec, required_directories};
 use topology::{
-    Balance, Directories, Durability, Host, HostName, Limits, Machine, OPERATOR_CERT_DIR, Ports, ProcessKind,
-    Programs, Role, Secrets, TlsMode, Topology, VirtualIp, host, render,
+    Balance, Durability, Host, HostName, Limits, Machine, OPERATOR_CERT_DIR, Ports, ProcessKind, Programs,
+    Role, Secrets, TlsMode, Topology, View, VirtualIp, host, render,
 };
 
 /// How the hosts of a local cluster are separated.
@@ -100,6 +101,38 @@ pub fn prepare(
         copy_program(program, &binary_path(directory))?;
     }
     Ok(cluster)
+}
+
+/// Like [`prepare`], but adds the regions that the cluster lacks. If that changes a running cluster, its supervisor
+/// is ended and all other processes keep running, for the next supervisor to adopt.
+///
+/// # Errors
+/// As [`prepare`], and the hosts must be in network namespaces.
+pub fn prepare_regions(
+    directory: &Path,
+    layout: RegionLayout,
+    program: &Path,
+) -> Result<LocalCluster, ClusterError> {
+    let file = directory.join("cluster.toml");
+    if !file.exists() {
+        prepare(directory, Some(HostMode::Netns), program)?;
+    }
+    require_root("changes file owners and creates networks")?;
+    let LocalCluster {
+        directory,
+        mut topology,
+        ..
+    } = LocalCluster::open(directory)?;
+    if regions::extend(&mut topology, &directory, layout)? {
+        topology.check()?;
+        if let Some(supervisor) = ProcessTable::read(&directory)?.supervisor {
+            while supervisor.signal(Signal::KILL) {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        }
+        write_topology(&file, &topology)?;
+    }
+    prepare(&directory, Some(HostMode::Netns), program)
 }
 
 /// Hosts of a local cluster are distinguished by IP address, and their namespaces use IPv4.
@@ -202,7 +235,12 @@ impl LocalCluster {
     /// The endpoint for a port on a host, with the operator's credentials.
     pub(crate) fn endpoint(&self, host: &Host, port: u16) -> Endpoint {
         let address = socket_address(host, port).into();
-        let (cache, read): (_, fn(&Path, &Topology) -> _) = match port == self.topology.ports.etcd_client {
+        let (cache, read): (_, fn(&Path, &Topology) -> _) = match [
+            self.topology.ports.etcd_client,
+            self.topology.ports.global_etcd_client,
+        ]
+        .contains(&port)
+        {
             true => (&self.gateway_credentials, gateway_credentials),
             false => (&self.credentials, operator_credentials),
         };
@@ -254,6 +292,27 @@ impl LocalCluster {
     /// # Errors
     /// An I/O operation fails, or a user from Debian's packages is missing.
     pub fn write_files(&self) -> Result<(), ClusterError> {
+        self.write_files_for(|_| true)
+    }
+
+    /// Sets up the hosts that were added to the topology of a running cluster, and returns whether there are any.
+    /// The other hosts keep their files until a rollout replaces them.
+    ///
+    /// # Errors
+    /// As [`LocalCluster::write_files`] and [`LocalCluster::set_up_network`].
+    pub fn add_new_hosts(&self) -> Result<bool, ClusterError> {
+        let hosts = self.topology.hosts.iter();
+        let new_hosts: Vec<&Host> = hosts.filter(|host| !host.directories.config.exists()).collect();
+        if self.topology.has_regions() {
+            self.write_files_for(|host| new_hosts.contains(&host))?;
+            links::extend(&self.directory, &self.topology)?;
+            wan::create(self)?;
+        }
+        Ok(self.topology.has_regions() && !new_hosts.is_empty())
+    }
+
+    /// Creates the directories of all hosts, and the files of the selected ones.
+    fn write_files_for(&self, is_selected: impl Fn(&Host) -> bool) -> Result<(), ClusterError> {
         let (secrets, _) = Secrets::open_for(
             &mut self.topology.clone(),
             &self.directory.join("secrets"),
@@ -268,8 +327,9 @@ impl LocalCluster {
                     .map_err(|e| ClusterError::io("change the mode of", path, e))?;
                 host::set_owner(path, &host::lookup_user(required_dir.user)?)?;
             }
-            let rendered = render(&self.topology, host, machine, &secrets);
-            topology::install_host_files(host, &rendered)?;
+            if is_selected(host) {
+                topology::install_host_files(host, &render(&self.topology, host, machine, &secrets))?;
+            }
         }
         Ok(())
     }
@@ -280,7 +340,15 @@ impl LocalCluster {
     /// A port is in use, or the namespaces cannot be created.
     pub fn set_up_network(&self) -> Result<(), ClusterError> {
         match self.mode() {
-            HostMode::Netns => links::create(&self.directory, &self.topology),
+            HostMode::Netns => {
+                links::remove(&self.directory, &self.topology)?;
+                links::extend(&self.directory, &self.topology)?;
+                if self.topology.has_regions() {
+                    wan::create(self)
+                } else {
+                    Ok(())
+                }
+            }
             HostMode::Loopback => match find_used_port(&self.topology) {
                 Some((host, port)) => {
                     let problem = format!("port {port} of {host} is already in use by another process");
@@ -423,10 +491,13 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         limits: Limits::default(),
         network: None,
         shared_address: None,
+        link: None,
+        regions: Vec::new(),
         hosts: Vec::new(),
+        view: View::Whole,
     };
     let network = match mode {
-        HostMode::Netns => links::find_free_network()?,
+        HostMode::Netns => links::find_free_network(&[])?,
         HostMode::Loopback => [127, 0, 0],
     };
     let [a, b, c] = network;
@@ -443,6 +514,8 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
             name: HostName(format!("h{number}")),
             address: Ipv4Addr::new(a, b, c, number).into(),
             interface: "eth0".to_owned(),
+            region: None,
+            zone: None,
             roles,
             memory_mb: Some((machine.memory_bytes >> 20).div_euclid(6).clamp(512, 4096)),
             disk_gb: Some(
@@ -450,13 +523,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
                     .div_euclid(3)
                     .clamp(4, LOCAL_DISK_GIB_MAX),
             ),
-            directories: Directories {
-                config: base.join("etc"),
-                data: base.join("data"),
-                wal: None,
-                run: base.join("run"),
-                log: base.join("log"),
-            },
+            directories: regions::directories_in(&base),
         });
     }
     match mode {

@@ -11,20 +11,17 @@ use rollout::ClusterError;
 use rollout::etcd_access;
 use rollout::etcd_leader;
 use rollout::http::{Endpoint, get, post, speaks_postgres};
-use rollout::remote_status::LAG_BYTES_MAX;
 use rollout::schema::socket_address;
 use serde::Serialize;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
-use topology::{DurabilityMode, Host, HostAddress, HostName, ProcessKind, Role, measure_disk};
+use topology::{Host, HostAddress, HostName, ProcessKind, Role, measure_disk};
 
-/// A few seconds of blocks. A node that lags further would have to catch up before it could write.
-const LAG_BLOCKS_MAX: u64 = 2_000;
 /// A service that does not respond within this time counts as down. All hosts share one machine, on which a
 /// healthy service can take more than a second.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A snapshot of a local cluster's status.
 #[derive(Clone, Debug, Serialize)]
@@ -39,6 +36,10 @@ pub struct Status {
     pub writer: Option<HostName>,
     /// The writer's epoch.
     pub epoch: Option<u64>,
+    /// The writer's region, if the cluster has regions. The primary, etcd leader, projection and virtual IP below
+    /// are then those of that region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home_region: Option<String>,
     /// The host of the PostgreSQL primary; `None` unless there is exactly one.
     pub primary: Option<HostName>,
     /// The host of the etcd leader.
@@ -63,6 +64,8 @@ pub struct Status {
 pub struct HostStatus {
     pub name: HostName,
     pub address: HostAddress,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
     pub processes: Vec<ProcessStatus>,
     /// The host's etcd member, if it responds.
     pub etcd: Option<EtcdStatus>,
@@ -187,17 +190,18 @@ pub fn observe(cluster: &LocalCluster) -> Result<Status, ClusterError> {
         joined.collect()
     });
     let mut hosts = hosts?;
-    let primary = only_host(&hosts, |host| {
-        host.postgres
-            .as_ref()
-            .is_some_and(|p| p.role == "primary" && p.state == "running")
-    });
     set_wal_lag(&mut hosts);
     let writer = only_host(&hosts, |host| {
         host.node.as_ref().is_some_and(|n| n.role == "writer")
     });
     set_block_lag(&mut hosts, writer.as_ref());
     let writer_host = hosts.iter().find(|host| Some(&host.name) == writer.as_ref());
+    let home_region = writer_host.and_then(|host| host.region.clone());
+    let only_at_home = |predicate: &dyn Fn(&HostStatus) -> bool| {
+        only_host(&hosts, |host| {
+            (home_region.is_none() || host.region == home_region) && predicate(host)
+        })
+    };
     let mut status = Status {
         name: topology.name.clone(),
         healthy: false,
@@ -206,10 +210,14 @@ pub fn observe(cluster: &LocalCluster) -> Result<Status, ClusterError> {
             .and_then(|host| host.node.as_ref())
             .map(|node| node.epoch),
         writer,
-        primary,
-        projection: only_host(&hosts, |host| host.projection.as_ref().is_some_and(|p| p.active)),
-        etcd_leader: only_host(&hosts, |host| host.etcd.as_ref().is_some_and(|e| e.leads)),
-        address_holder: only_host(&hosts, |host| host.holds_address == Some(true)),
+        primary: only_at_home(&|host| {
+            host.postgres
+                .as_ref()
+                .is_some_and(|p| p.role == "primary" && p.state == "running")
+        }),
+        projection: only_at_home(&|host| host.projection.as_ref().is_some_and(|p| p.active)),
+        etcd_leader: only_at_home(&|host| host.etcd.as_ref().is_some_and(|e| e.leads)),
+        address_holder: only_at_home(&|host| host.holds_address == Some(true)),
         sentinel_rests: hosts
             .iter()
             .filter_map(|host| host.etcd.as_ref())
@@ -217,9 +225,10 @@ pub fn observe(cluster: &LocalCluster) -> Result<Status, ClusterError> {
         supervised: table.has_supervisor(),
         cuts: read_partitions(cluster.directory())?,
         bad_lines: impaired_links(cluster.directory())?,
+        home_region: home_region.clone(),
         hosts,
     };
-    status.problems = cluster_problems(cluster, &status);
+    status.problems = crate::problems::cluster_problems(cluster, &status);
     status.healthy = status.problems.is_empty();
     Ok(status)
 }
@@ -282,6 +291,7 @@ fn host_status(
         Ok(HostStatus {
             name: host.name.clone(),
             address: host.address.clone(),
+            region: host.region.clone(),
             processes,
             etcd: etcd.join().expect("a status query does not panic"),
             postgres: postgres.join().expect("a status query does not panic"),
@@ -432,182 +442,4 @@ fn set_wal_lag(hosts: &mut [HostStatus]) {
         let lag = primary_position.zip(server.position_bytes);
         server.lag_bytes = lag.map(|(primary_position, position)| primary_position.saturating_sub(position));
     }
-}
-
-/// The cluster's problems, in the order in which an operator would investigate them.
-fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<String> {
-    let mut problems = Vec::new();
-    if !status.supervised {
-        problems.push("no supervisor is running".to_owned());
-    }
-    if let Err(error) = rollout::credentials::require_key_provider(&cluster.secrets_dir()) {
-        problems.push(error.to_string());
-    }
-    for partition in &status.cuts {
-        let dropped_traffic = if partition.new_only {
-            "new connections"
-        } else {
-            "packets"
-        };
-        problems.push(format!(
-            "{} gets no {dropped_traffic} from {}",
-            partition.to, partition.from
-        ));
-    }
-    for link in &status.bad_lines {
-        let state = match link.is_active() {
-            true => link.impairment.to_string(),
-            false => "no longer impaired, because its relay process exited unexpectedly".to_owned(),
-        };
-        problems.push(format!("the link from {} to {}: {state}", link.from, link.to));
-    }
-    for host in &status.hosts {
-        problems.extend(host_problems(cluster, status, host));
-    }
-    if status.etcd_leader.is_none() {
-        problems.push("etcd has no leader".to_owned());
-    }
-    let topology = cluster.topology();
-    if topology.nodes && status.writer.is_none() {
-        problems.push("the ledger has no writer".to_owned());
-    }
-    if topology.shared_address.is_some() && status.address_holder.is_none() {
-        let holders = status
-            .hosts
-            .iter()
-            .filter(|host| host.holds_address == Some(true));
-        let count = holders.count();
-        problems.push(format!("the virtual IP is held by {count} hosts"));
-    }
-    if topology.projection && status.projection.is_none() {
-        problems.push("no SQL projection is active, or more than one is".to_owned());
-    }
-    match &status.primary {
-        None => problems.push("PostgreSQL has no primary".to_owned()),
-        Some(_) if topology.durability.mode == DurabilityMode::Quorum => {
-            let servers = status.hosts.iter().filter_map(|host| host.postgres.as_ref());
-            let streaming = servers.filter(|p| p.streaming);
-            let copies = streaming.clone().filter(|p| p.synchronous).count();
-            let (required_copies, streaming) = (topology.durability.copies as usize, streaming.count());
-            if copies < required_copies {
-                let hint = match streaming >= required_copies {
-                    true => {
-                        ", although enough are streaming: `synchronous_standby_names` may have been changed"
-                    }
-                    false => "",
-                };
-                problems.push(format!(
-                    "{copies} of {required_copies} synchronous standbys{hint}"
-                ));
-            }
-        }
-        Some(_) => {}
-    }
-    problems
-}
-
-fn host_problems(cluster: &LocalCluster, status: &Status, host: &HostStatus) -> Vec<String> {
-    let name = &host.name;
-    let mut problems: Vec<String> = host
-        .processes
-        .iter()
-        .filter(|process| process.state != ProcessState::Running)
-        .map(|process| {
-            let state = format!("{:?}", process.state).to_lowercase();
-            let exit = process.last_exit.as_ref().map(|exit| format!(" ({exit})"));
-            format!(
-                "{name}/{} is {state}{}",
-                process.process,
-                exit.unwrap_or_default()
-            )
-        })
-        .collect();
-    let runs = |kind| host.processes.iter().any(|process| process.process == kind);
-    match &host.etcd {
-        None if runs(ProcessKind::Etcd) => problems.push(format!("{name}: etcd is not responding")),
-        Some(etcd) if !etcd.has_quorum => problems.push(format!("{name}: etcd has no quorum")),
-        _ => {}
-    }
-    match &host.postgres {
-        None if runs(ProcessKind::Patroni) => problems.push(format!("{name}: Patroni is not responding")),
-        Some(server) => problems.extend(postgres_problem(status, name, server)),
-        None => {}
-    }
-    let topology = cluster.topology();
-    let is_balancer = topology.host(name).is_ok_and(|host| host.has(Role::Balancer));
-    let routes_to_primary =
-        host.balancer_primary.as_deref() == status.primary.as_ref().map(std::slice::from_ref);
-    let routes_to_writer =
-        host.balancer_writer.as_deref() == status.writer.as_ref().map(std::slice::from_ref);
-    if is_balancer && !routes_to_primary {
-        problems.push(format!(
-            "{name}: HAProxy is not routing SQL writes exclusively to the primary"
-        ));
-    }
-    if topology.nodes && is_balancer && !routes_to_writer {
-        problems.push(format!(
-            "{name}: HAProxy is not routing requests exclusively to the writer"
-        ));
-    }
-    if topology.nodes && is_balancer && host.balancer_http2.as_ref().is_none_or(Vec::is_empty) {
-        problems.push(format!("{name}: HAProxy has no healthy node for HTTP/2"));
-    }
-    match &host.node {
-        None if runs(ProcessKind::Node) => problems.push(format!("{name}: the node is not responding")),
-        Some(node) => problems.extend(node_problem(status, name, node)),
-        None => {}
-    }
-    if host.projection.is_none() && runs(ProcessKind::Projection) {
-        problems.push(format!("{name}: the projection is not responding"));
-    }
-    if host.pooler_answers == Some(false) {
-        problems.push(format!("{name}: PgBouncer is not responding"));
-    }
-    problems
-}
-
-fn postgres_problem(status: &Status, name: &HostName, server: &PostgresStatus) -> Option<String> {
-    if server.paused {
-        return Some(format!("{name}: Patroni is paused"));
-    }
-    if status.primary.as_ref() == Some(name) {
-        return None;
-    }
-    if server.state != "running" && server.state != "streaming" {
-        return Some(format!("{name}: PostgreSQL is {}", server.state));
-    }
-    if !server.streaming {
-        return Some(format!("{name}: PostgreSQL is not streaming"));
-    }
-    // A former primary streams briefly before it finds that it must be rewound.
-    let primary_host = status
-        .hosts
-        .iter()
-        .find(|host| Some(&host.name) == status.primary.as_ref());
-    let primary_timeline = primary_host.and_then(|host| host.postgres.as_ref()?.timeline);
-    if let Some((timeline, expected_timeline)) = server
-        .timeline
-        .zip(primary_timeline)
-        .filter(|(timeline, expected_timeline)| timeline != expected_timeline)
-    {
-        return Some(format!(
-            "{name}: PostgreSQL is on timeline {timeline}, but the primary is on {expected_timeline}"
-        ));
-    }
-    let lag = server.lag_bytes.filter(|lag| *lag > LAG_BYTES_MAX)?;
-    Some(format!("{name}: PostgreSQL is {} MiB behind", lag >> 20))
-}
-
-fn node_problem(status: &Status, name: &HostName, node: &NodeStatus) -> Option<String> {
-    if !node.serves {
-        return Some(format!("{name}: the node cannot serve: {}", node.reason));
-    }
-    if status.writer.as_ref() == Some(name) {
-        return None;
-    }
-    if status.writer.is_some() && node.writer != status.writer {
-        return Some(format!("{name}: the node is not following the writer"));
-    }
-    let lag = node.lag_blocks.filter(|lag| *lag > LAG_BLOCKS_MAX)?;
-    Some(format!("{name}: the node is {lag} blocks behind"))
 }

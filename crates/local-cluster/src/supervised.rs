@@ -69,6 +69,22 @@ impl HostManager for SupervisedHosts {
         }
     }
 
+    fn stop(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        self.send(host, kind, ControlAction::Stop)?;
+        let started = Instant::now();
+        while self.running_process(host, kind)?.is_some() {
+            if started.elapsed() > RESTART_TIMEOUT {
+                return Err(ClusterError::StillRunning(format!("{}/{kind}", host.name)));
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
+    fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        self.send(host, kind, ControlAction::Start)
+    }
+
     fn services_with_replaced_binary(
         &self,
         host: &Host,

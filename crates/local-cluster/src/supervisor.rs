@@ -189,7 +189,10 @@ impl Supervisor {
         for slot in &mut self.slots {
             slot.reap(now);
             let is_blocked = match slot.kind {
-                ProcessKind::Patroni => !self.etcd_was_healthy,
+                ProcessKind::Patroni => {
+                    !self.etcd_was_healthy
+                        || !self.passwords.is_ready() && slot.needs_other_region(&self.cluster)
+                }
                 ProcessKind::Node => !(self.passwords.is_ready() && self.journal_schema.is_ready()),
                 ProcessKind::Projection => {
                     let setup_tasks = [&self.passwords, &self.journal_schema, &self.projection_schema];
@@ -362,6 +365,17 @@ fn create_slots(cluster: &LocalCluster) -> Vec<Slot> {
 impl Slot {
     fn matches(&self, target: &Target) -> bool {
         self.host.name == target.host && target.process.is_none_or(|kind| kind == self.kind)
+    }
+
+    /// Whether this host's PostgreSQL has no data, and must copy it from another region's primary.
+    fn needs_other_region(&self, cluster: &LocalCluster) -> bool {
+        let first_home = cluster
+            .topology()
+            .full_regions()
+            .next()
+            .map(|region| &region.name);
+        self.host.region.as_ref() != first_home
+            && !self.host.directories.postgres().join("PG_VERSION").exists()
     }
 
     fn is_running(&self) -> bool {

@@ -92,7 +92,10 @@ pub(crate) fn stop_all(cluster: &LocalCluster, table: &ProcessTable) -> Result<(
             signal_all_postgres(Signal::KILL);
         }
     }
-    stop_group(&of_kinds(&[ProcessKind::Etcd]), Duration::from_secs(10));
+    stop_group(
+        &of_kinds(&[ProcessKind::Etcd, ProcessKind::GlobalEtcd]),
+        Duration::from_secs(10),
+    );
     // The shipper stops last, so that it reads the others' final log lines.
     stop_group(&of_kinds(&[ProcessKind::Shipper]), Duration::from_secs(10));
     let remaining =

@@ -16,7 +16,7 @@ pub struct PreallocatedWal {
     pub segments: Vec<(HostName, u64)>,
 }
 
-/// Preallocates segments in a healthy cluster. Returns `None` if that was already done. `progress` receives
+/// Preallocates segments in a healthy cluster. Returns `None` if that was already done, or is not worth it. `progress` receives
 /// the completed and total counts.
 ///
 /// # Errors
@@ -27,7 +27,8 @@ pub fn preallocate_wal(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Option<PreallocatedWal>, ClusterError> {
     let marker = cluster.directory().join("run").join("primed");
-    if marker.exists() {
+    // With regions, every empty segment would cross the link.
+    if marker.exists() || cluster.topology().has_regions() {
         return Ok(None);
     }
     let topology = cluster.topology();

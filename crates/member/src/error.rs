@@ -21,6 +21,8 @@ pub enum MemberError {
         path: std::path::PathBuf,
         source: std::io::Error,
     },
+    #[error(transparent)]
+    Region(#[from] crate::StoreError),
     /// A thread cannot be started.
     #[error("MEM-0003: cannot start a thread: {0}")]
     Thread(#[source] std::io::Error),

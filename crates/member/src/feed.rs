@@ -6,10 +6,12 @@ use crate::MemberError;
 use crate::freshness::Freshness;
 use crate::member::LeaderInfo;
 use crate::peer_client::new_event_loop;
+use crate::region::Region;
+use crate::region::follow::Confirmation;
 use connect::grpc;
 use connect::grpc::Channel;
 use election::{BootTime, Elector};
-use journal::{Block, BlockDecryptor, HEADER_BYTES, Header};
+use journal::{Block, BlockDecryptor, BlockHash, HEADER_BYTES, Header};
 use ledger::Height;
 use node::{Node, NodeError, WriterLocation};
 use std::sync::Arc;
@@ -26,6 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The keep-alive interval and timeout: a silent writer is pinged after this long, and dropped after as long
 /// again.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
+/// Both timeouts are this much longer for a writer in another region, whose link may be congested.
+const REMOTE_TIMEOUT_FACTOR: u32 = 6;
 /// How often the writer is polled for its height.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout of that poll.
@@ -82,15 +86,26 @@ impl WriterFeed {
 
     /// Follows one writer until the stream fails or the writer changes.
     async fn follow(&self, address: &str) -> StreamEnd {
-        let channel = match connect(address, self.leader_info.elector()).await {
+        let remote_region = self.remote_region();
+        let timeout_factor = remote_region.map_or(1, |_| REMOTE_TIMEOUT_FACTOR);
+        let channel = match connect(address, self.leader_info.elector(), timeout_factor).await {
             Ok(channel) => channel,
             Err(error) => return StreamEnd::Broken(Status::unavailable(error.to_string())),
         };
         tokio::select! {
-            end = self.receive_blocks(channel.clone()) => end,
-            end = self.poll_height(channel) => end,
+            // Blocks reach another region only through PostgreSQL, so that they cross the link once.
+            end = self.receive_blocks(channel.clone()), if remote_region.is_none() => end,
+            end = self.poll_height(channel, remote_region, timeout_factor) => end,
             () = self.wait_for_writer_change(address) => StreamEnd::Broken(Status::aborted("the writer has changed")),
         }
+    }
+
+    /// This node's region, if it is not the home.
+    fn remote_region(&self) -> Option<&Region> {
+        self.leader_info
+            .region
+            .as_deref()
+            .filter(|region| region.is_remote())
     }
 
     async fn receive_blocks(&self, channel: Channel) -> StreamEnd {
@@ -118,17 +133,39 @@ impl WriterFeed {
         }
     }
 
-    async fn poll_height(&self, channel: Channel) -> StreamEnd {
+    async fn poll_height(
+        &self,
+        channel: Channel,
+        remote_region: Option<&Region>,
+        timeout_factor: u32,
+    ) -> StreamEnd {
         let mut client = MembersClient::new(channel);
         loop {
             // Every write acknowledged before this time is at or below the returned height.
             let sent_at = BootTime::now();
-            let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, client.confirm(ConfirmRequest {})).await;
+            let confirmed = tokio::time::timeout(
+                CONFIRM_TIMEOUT * timeout_factor,
+                client.confirm(ConfirmRequest {}),
+            )
+            .await;
             match confirmed {
                 Ok(Ok(reply)) => {
-                    // The node may claim that freshness only after it has applied that height.
-                    self.node.wait_for_height(Height(reply.into_inner().height)).await;
-                    self.freshness.record(sent_at);
+                    let reply = reply.into_inner();
+                    let height = Height(reply.height);
+                    self.node.allow_publishing(Height(reply.publishable_height));
+                    match (remote_region, reply.hash.try_into()) {
+                        (Some(region), Ok(hash)) => region.confirmations.push(Confirmation {
+                            as_of: sent_at,
+                            height,
+                            hash: BlockHash(hash),
+                        }),
+                        (Some(_), Err(_)) => {}
+                        (None, _) => {
+                            // The node may claim that freshness only after it has applied that height.
+                            self.node.wait_for_height(height).await;
+                            self.freshness.record(sent_at);
+                        }
+                    }
                 }
                 Ok(Err(status)) if status.code() != Code::Unavailable => return StreamEnd::Broken(status),
                 // A writer that cannot reach a majority still streams blocks.
@@ -149,13 +186,14 @@ impl WriterFeed {
 async fn connect(
     address: &str,
     elector: &Elector,
+    timeout_factor: u32,
 ) -> Result<Channel, Box<dyn std::error::Error + Send + Sync>> {
     let options = grpc::Options {
         tls: elector.tls().clone(),
-        connect_timeout: Some(CONNECT_TIMEOUT),
+        connect_timeout: Some(CONNECT_TIMEOUT * timeout_factor),
         keep_alive: Some(grpc::KeepAlive {
             interval: KEEP_ALIVE,
-            timeout: KEEP_ALIVE,
+            timeout: KEEP_ALIVE * timeout_factor,
             while_idle: true,
         }),
         carries_batches: true,

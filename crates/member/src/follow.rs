@@ -1,6 +1,7 @@
 //! The thread that supplies a follower with blocks from the journal. An unresponsive server blocks only this
 //! thread.
 
+use crate::region::{self, Region};
 use journal::BlockReader;
 use journal_postgres::PostgresReader;
 use ledger::Height;
@@ -26,19 +27,25 @@ const STALE_AFTER: Duration = Duration::from_secs(5);
 pub(crate) fn run(
     node: &Node,
     journal_reader: &PostgresReader,
+    region: Option<&Region>,
     is_feed_live: &AtomicBool,
     stopping: &AtomicBool,
 ) -> Result<(), NodeError> {
     let mut is_unreadable = false;
     let (mut height, mut advanced_at) = (node.last_received_height(), Instant::now());
     while !stopping.load(Ordering::Relaxed) {
-        match catch_up(node, journal_reader) {
-            Ok(()) => {
+        // Until the record is read, a node cannot know which of the two rules applies.
+        let result = match region.filter(|region| region.is_remote() || region.status().read_at.is_none()) {
+            Some(region) => region::follow::catch_up(node, journal_reader, region),
+            None => catch_up(node, journal_reader).map(|()| is_feed_live.load(Ordering::Relaxed)),
+        };
+        match result {
+            Ok(is_current) => {
                 if std::mem::take(&mut is_unreadable) {
                     tracing::info!("the journal can be read again");
                 }
                 let polled_at = Instant::now();
-                if is_feed_live.load(Ordering::Relaxed) || node.last_received_height() != height {
+                if is_current || node.last_received_height() != height {
                     (height, advanced_at) = (node.last_received_height(), polled_at);
                 } else if advanced_at.elapsed() > STALE_AFTER {
                     journal_reader.switch_server();

@@ -15,6 +15,11 @@ impl Freshness {
         *latest = Some(latest.map_or(as_of, |known| known.max(as_of)));
     }
 
+    /// Forgets the bound, because the node may hold writes that were lost.
+    pub(crate) fn clear(&self) {
+        *self.lock() = None;
+    }
+
     /// The current staleness bound; `None` if none has been established.
     pub(crate) fn staleness(&self, now: BootTime) -> Option<Duration> {
         let latest = (*self.lock())?;

@@ -3,6 +3,8 @@
 use crate::MemberExit;
 use crate::clocks::{ClockMonitor, ClockRejection};
 use crate::member::is_new_error;
+use crate::region::Region;
+use crate::region::permit::{self, PermitTask};
 use crate::reporter::{Reporter, Takeover};
 use crate::reports::ReportStore;
 use election::{ElectionError, Elector, TermRevision};
@@ -10,6 +12,7 @@ use journal_postgres::{
     AbortHandle, PostgresJournal, PostgresOptions, SettingsWatch, WritableServer, writable_server,
 };
 use node::{Node, NodeError};
+use regions::{PERMIT_DURATION, Record, WriterAddress};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
@@ -68,6 +71,11 @@ pub(crate) struct LeadershipTask {
     pub(crate) primary_damaged: Arc<AtomicBool>,
     pub(crate) clocks: Arc<ClockMonitor>,
     pub(crate) reports: Arc<ReportStore>,
+    pub(crate) region: Option<Arc<Region>>,
+    /// Where other regions reach this node.
+    pub(crate) address: WriterAddress,
+    /// The writer can never get another permit to respond.
+    pub(crate) permit_has_ended: Arc<AtomicBool>,
 }
 
 /// Why the takeover of the journal failed.
@@ -96,12 +104,16 @@ impl LeadershipTask {
         while !self.is_stopping() {
             let Some(revision) = self.elector.term_now() else {
                 self.primary_damaged.store(false, Ordering::Relaxed);
-                if !self.node.can_write() {
+                if !self.node.can_write() || !self.region_may_elect() {
                     self.elector.suspend_campaign(ELECTION_BACKOFF);
                 }
                 std::thread::sleep(POLL_INTERVAL);
                 continue;
             };
+            if !self.region_may_elect() {
+                self.elector.resign_before_exit(CONFIRM_TIMEOUT);
+                continue;
+            }
             let attempt_started_at = Instant::now();
             let elected_at = match current_election {
                 Some((known_revision, elected_at)) if known_revision == revision => elected_at,
@@ -113,9 +125,9 @@ impl LeadershipTask {
             }
             let previous_head = self.node.last_received_head();
             match self.take_over(revision, elected_at) {
-                Ok(abort) => {
+                Ok((abort, record)) => {
                     let takeover = Takeover::capture(revision, &self.node, previous_head, attempt_started_at);
-                    if !self.is_still_elected(revision) {
+                    if !self.is_still_elected(revision) || !self.obtain_permit(revision, record) {
                         abort.abort();
                         return MemberExit::LostLeadership;
                     }
@@ -140,6 +152,61 @@ impl LeadershipTask {
             }
         }
         MemberExit::Stopped
+    }
+
+    fn region_may_elect(&self) -> bool {
+        self.region.as_ref().is_none_or(|region| region.may_elect())
+    }
+
+    /// Starts the thread that keeps the permit to respond, and waits for the first one. `record` is the one that
+    /// allowed the term; without regions there is none, and no permit is needed.
+    fn obtain_permit(&self, revision: TermRevision, record: Option<Record>) -> bool {
+        let (Some(region), Some(record)) = (self.region.clone(), record) else {
+            return true;
+        };
+        let task = PermitTask {
+            region,
+            node: self.node.clone(),
+            postgres: self.postgres.clone(),
+            address: self.address.clone(),
+            record,
+            stopping: self.stopping.clone(),
+            requests_drained: self.requests_drained.clone(),
+            has_ended: self.permit_has_ended.clone(),
+        };
+        let (builder, started) = (
+            std::thread::Builder::new().name("permit".to_owned()),
+            Instant::now(),
+        );
+        if builder.spawn(move || task.run()).is_err() {
+            return false;
+        }
+        while !self.has_permit() {
+            let has_ended = self.permit_has_ended.load(Ordering::Relaxed);
+            if has_ended || started.elapsed() > PERMIT_DURATION || !self.is_leader_at(revision) {
+                return false;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        true
+    }
+
+    fn has_permit(&self) -> bool {
+        self.node.release_gate().is_none_or(node::ReleaseGate::has_permit)
+    }
+
+    /// Reads the regions' record, and checks that it allows a term on this journal.
+    fn check_region(
+        &self,
+        journal: &mut PostgresJournal,
+    ) -> Result<Option<Record>, Box<dyn std::error::Error>> {
+        let Some(region) = &self.region else {
+            return Ok(None);
+        };
+        let record = permit::read_record(region)?;
+        record.check_candidate(&region.options.own, journal.postgres_reader().visible_height()?.0)?;
+        journal.skip_epochs_through(record.epoch);
+        Ok(Some(record))
     }
 
     /// Waits before the next attempt, or resigns if the takeover has been failing for too long.
@@ -209,9 +276,13 @@ impl LeadershipTask {
 
     /// Opens the journal and promotes the node, which was elected at `elected_at`. Aborts as soon as
     /// leadership is lost.
-    fn take_over(&self, revision: TermRevision, elected_at: Instant) -> Result<AbortHandle, TakeoverError> {
+    fn take_over(
+        &self,
+        revision: TermRevision,
+        elected_at: Instant,
+    ) -> Result<(AbortHandle, Option<Record>), TakeoverError> {
         let (abort, attempt_finished) = (AbortHandle::default(), Arc::new(AtomicBool::new(false)));
-        std::thread::scope(|scope| {
+        let record = std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !attempt_finished.load(Ordering::Relaxed) {
                     let is_stuck = abort
@@ -229,7 +300,7 @@ impl LeadershipTask {
                 .store(abort.has_seen_damage(), Ordering::Relaxed);
             promoted
         })?;
-        Ok(abort)
+        Ok((abort, record))
     }
 
     fn open_and_promote(
@@ -237,12 +308,15 @@ impl LeadershipTask {
         elected_at: Instant,
         abort: &AbortHandle,
         attempt_finished: &Arc<AtomicBool>,
-    ) -> Result<(), TakeoverError> {
+    ) -> Result<Option<Record>, TakeoverError> {
         let mut options = self.postgres.clone();
         options.connect.hears_all_out = elected_at.elapsed() >= WAIT_FOR_ALL_SERVERS_AFTER;
         options.connect.primary_within_ms = PRIMARY_WAIT_MS;
         let opened = PostgresJournal::open_abortable(options, self.keys.clone(), abort.clone());
-        let journal = opened.map_err(|error| TakeoverError::Retryable(Box::new(error)))?;
+        let mut journal = opened.map_err(|error| TakeoverError::Retryable(Box::new(error)))?;
+        let record = self
+            .check_region(&mut journal)
+            .map_err(TakeoverError::Retryable)?;
         // The term begins on the session that was just opened, or not at all.
         let server = journal.server().expect("the journal was just opened").clone();
         // A deposed primary that does not know it yet accepts the claim, and then waits forever for a
@@ -256,7 +330,7 @@ impl LeadershipTask {
         self.spawn_primary_watch(server, abort, &self.requests_drained, move || {
             node.append_in_flight_for()
         })?;
-        Ok(())
+        Ok(record)
     }
 
     /// Until `should_stop` is set, aborts an operation that runs too long on a server that is no longer the
@@ -328,7 +402,12 @@ impl LeadershipTask {
             }
             if checked_at.elapsed() > CLOCK_CHECK_INTERVAL {
                 checked_at = Instant::now();
-                if self.clocks.ahead_of_majority().is_some()
+                let has_lost_permit = !self.has_permit() && !self.is_stopping();
+                if has_lost_permit {
+                    tracing::warn!(code = "REG-0108", "the permit to write has ended; stepping down");
+                }
+                if has_lost_permit
+                    || self.clocks.ahead_of_majority().is_some()
                     || self.should_step_down_for_stall(&mut stall, checked_at)
                 {
                     abort.abort();

@@ -14,9 +14,11 @@ mod heartbeat;
 mod leadership;
 mod member;
 mod peer_client;
+mod region;
 mod report;
 mod reporter;
 mod reports;
 
 pub use error::MemberError;
 pub use member::{Member, MemberExit, MemberOptions, MemberStatus, open_reader};
+pub use region::{CopyStatus, PatroniKeys, RecordStore, RegionOptions, RegionStatus, Site, StoreError};

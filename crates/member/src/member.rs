@@ -5,8 +5,9 @@ use crate::feed::WriterFeed;
 use crate::freshness::Freshness;
 use crate::heartbeat::HeartbeatMonitor;
 use crate::leadership::LeadershipTask;
+use crate::region::{self, Controller, Region};
 use crate::reports::ReportStore;
-use crate::{MemberError, follow};
+use crate::{MemberError, RegionOptions, RegionStatus, follow};
 use election::{BootTime, ElectionError, ElectionOptions, Elector, Leadership, MemberName};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -14,9 +15,10 @@ use journal::JournalError;
 use journal_postgres::{PostgresOptions, PostgresReader};
 use ledger::Height;
 use node::{
-    ClusterView, LostTermCallback, MemberAddress, Node, NodeError, NodeOptions, RecoverySource,
+    ClusterView, LostTermCallback, MemberAddress, Node, NodeError, NodeOptions, RecoverySource, ReleaseGate,
     WriterLocation,
 };
+use regions::WriterAddress;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -48,6 +50,8 @@ pub struct MemberOptions {
     /// The names of the members known in advance. Majorities are counted over these plus any others that have
     /// been seen.
     pub expected_members: BTreeSet<String>,
+    /// Set if the cluster spans regions.
+    pub regions: Option<RegionOptions>,
 }
 
 /// Why a member exited.
@@ -92,6 +96,7 @@ pub(crate) struct LeaderInfo {
     elector: Arc<Elector>,
     name: MemberName,
     writer_revision: Arc<AtomicI64>,
+    pub(crate) region: Option<Arc<Region>>,
 }
 
 impl LeaderInfo {
@@ -101,6 +106,9 @@ impl LeaderInfo {
     }
 
     pub(crate) fn writer(&self) -> WriterLocation {
+        if let Some(location) = self.region.as_ref().and_then(|region| region.remote_writer()) {
+            return location;
+        }
         match self.elector.leadership() {
             // A re-election does not count: the journal's term belongs to the election for which it was
             // begun.
@@ -134,9 +142,17 @@ impl Member {
             postgres,
             mut election,
             expected_members,
+            regions,
         } = options;
         let name = election.member.name.clone();
         election.check()?;
+        let (exit_sender, exit_receiver) = watch::channel(None);
+        let freshness = Arc::new(Freshness::default());
+        let region = regions.map(|options| Arc::new(Region::new(options, freshness.clone())));
+        if let Some(region) = region.clone() {
+            let postgres = postgres.clone();
+            spawn_task("region", &exit_sender, move || Controller::run(region, postgres))?;
+        }
         let journal_reader = Arc::new(open_reader(&postgres, &keys));
         let elector_slot = Arc::new(OnceLock::<Arc<Elector>>::new());
         let callback_elector_slot = elector_slot.clone();
@@ -148,6 +164,14 @@ impl Member {
         });
         let directory = node.directory.clone();
         let node = recover(&node, &journal_reader, &keys, &on_lost_term, progress)?;
+        if region.is_some() {
+            node.enable_regions(region::now);
+        }
+        let address = WriterAddress {
+            name: name.to_string(),
+            api: election.member.grpc_address.clone(),
+            peer: election.member.members_address.clone(),
+        };
         // The node has locked the directory, so any earlier process with this instance id is gone.
         election.member.instance = load_or_create_instance_id(&directory)?;
         // Join the election only now: a node that has not caught up should not be elected.
@@ -155,7 +179,6 @@ impl Member {
         let elector = elector_slot.get_or_init(|| started_elector).clone();
         let (stopping, requests_drained) =
             (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-        let (exit_sender, exit_receiver) = watch::channel(None);
         let (writer_revision, primary_damaged) =
             (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
         let reports = Arc::new(ReportStore::open(&directory, name.as_str())?);
@@ -179,13 +202,17 @@ impl Member {
             requests_drained: requests_drained.clone(),
             writer_revision: writer_revision.clone(),
             primary_damaged: primary_damaged.clone(),
+            region: region.clone(),
+            address,
+            permit_has_ended: Arc::default(),
         };
         let leader_info = LeaderInfo {
             elector: elector.clone(),
             name,
             writer_revision,
+            region: region.clone(),
         };
-        let (is_live, freshness) = (Arc::new(AtomicBool::new(false)), Arc::new(Freshness::default()));
+        let is_live = Arc::new(AtomicBool::new(false));
         let feed = WriterFeed {
             node: node.clone(),
             keys,
@@ -196,7 +223,14 @@ impl Member {
         };
         let (follower, is_stopping) = (node.clone(), stopping.clone());
         spawn_task("follow", &exit_sender, move || {
-            follow::run(&follower, &journal_reader, &is_live, &is_stopping).map_err(MemberError::from)
+            follow::run(
+                &follower,
+                &journal_reader,
+                region.as_deref(),
+                &is_live,
+                &is_stopping,
+            )
+            .map_err(MemberError::from)
         })?;
         spawn_task("feed", &exit_sender, move || feed.run())?;
         let clock_monitor = clocks.clone();
@@ -237,6 +271,13 @@ impl Member {
     #[must_use]
     pub fn round_trips(&self) -> Vec<(String, Duration)> {
         self.clocks.round_trips()
+    }
+
+    /// This member's settings for the regions, and what it knows about them; `None` without regions.
+    #[must_use]
+    pub fn regions(&self) -> Option<(&RegionOptions, RegionStatus)> {
+        let region = self.leader_info.region.as_ref()?;
+        Some((&region.options, region.status().clone()))
     }
 
     /// Whether this member is elected but cannot take over the journal because the primary's data is damaged
@@ -303,7 +344,7 @@ impl ClusterView for Member {
         async {
             let writer_revision = || self.leader_info.writer_revision.load(Ordering::SeqCst);
             let is_writer = writer_revision() != 0;
-            tokio::select! {
+            let is_confirmed = tokio::select! {
                 // Only the election for which the journal's term was begun counts; if this node won a later
                 // one, another node may have been the writer in between.
                 confirmed = self.leader_info.elector.confirm_leadership() => {
@@ -312,9 +353,17 @@ impl ClusterView for Member {
                 // Under load this completes at once, and during an etcd leader election it is the only
                 // confirmation available.
                 () = self.node.wait_for_new_append(), if is_writer => true,
-            }
+            };
+            is_confirmed && self.node.release_gate().is_none_or(ReleaseGate::has_permit)
         }
         .boxed()
+    }
+
+    fn is_isolated(&self) -> bool {
+        self.leader_info
+            .region
+            .as_ref()
+            .is_some_and(|region| region.is_isolated())
     }
 
     fn staleness(&self) -> Option<Duration> {

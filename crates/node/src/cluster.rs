@@ -60,6 +60,11 @@ pub trait ClusterView: Send + Sync + 'static {
     fn failover_reports_version(&self) -> u64;
     /// The PostgreSQL server that this node writes to, if it is the writer.
     fn postgres_primary(&self) -> Option<String>;
+    /// Whether this node has been out of contact with the writer for so long, or its region is in such a state,
+    /// that it must not act on its own data.
+    fn is_isolated(&self) -> bool {
+        false
+    }
     /// The most recently reported rate of stale-tolerant reads (bounded or any age) on each other node, per
     /// second.
     fn peer_read_rates(&self) -> Vec<u32> {

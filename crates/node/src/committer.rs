@@ -186,6 +186,10 @@ pub fn publish_durable_block(
         timestamp: batch.first_timestamp,
         has_audit_records: batch.has_audit_records,
     });
+    *shared
+        .written_head
+        .lock()
+        .expect("the head mutex is not poisoned") = Some(head);
     shared.durable_height.send_replace(head.height);
     if let Some(records) = batch.records.take() {
         shared.records.store(Arc::new(records));

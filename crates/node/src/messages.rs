@@ -129,6 +129,9 @@ pub enum SubmitError {
         /// When to try again.
         retry_after: Duration,
     },
+    /// The write must be stored in both regions, and the partner region is gone. Nothing was done.
+    #[error("the partner region is unavailable; nothing was done")]
+    PartnerUnavailable,
     /// The deadline passed before anything was done.
     #[error("the deadline passed before the request was processed; nothing was done")]
     Expired,

@@ -7,6 +7,7 @@ mod holds;
 mod journal_search;
 mod preview;
 mod queries;
+mod regions;
 mod replication;
 mod schedule;
 #[cfg(test)]

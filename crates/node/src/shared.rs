@@ -23,6 +23,12 @@ pub struct SharedState {
     pub inbox: Inbox<StateRead>,
     /// Last durable block.
     pub durable_height: watch::Sender<Height>,
+    /// That block's head, once this node has written one.
+    pub written_head: std::sync::Mutex<Option<journal::Head>>,
+    /// The last block that may be shown outside the bank.
+    pub publishable_height: watch::Sender<Height>,
+    /// Set in a cluster with regions.
+    pub release_gate: std::sync::OnceLock<crate::ReleaseGate>,
     /// Last indexed block.
     pub indexed_height: watch::Sender<Height>,
     pub metrics: Metrics,
@@ -137,6 +143,9 @@ impl SharedState {
         Self {
             inbox: Inbox::new(limits.clone()),
             durable_height: watch::Sender::new(height),
+            written_head: Default::default(),
+            publishable_height: watch::Sender::new(Height(u64::MAX)),
+            release_gate: Default::default(),
             indexed_height: watch::Sender::new(height),
             metrics,
             rules_version: AtomicU32::new(recovered.state.rules_version()),

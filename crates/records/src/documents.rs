@@ -17,15 +17,22 @@ pub enum Collection {
     PaymentMapping = 2,
     /// What became of the payments of an uploaded file.
     ImportReceipts = 3,
+    /// Whether a ledger's writes wait for the partner region. The key is the ledger's number.
+    LedgerDurability = 4,
 }
 
 impl Collection {
     /// The collection with that number, if there is one.
     #[must_use]
     pub fn from_code(code: u8) -> Option<Self> {
-        [Self::AccountLabels, Self::PaymentMapping, Self::ImportReceipts]
-            .into_iter()
-            .find(|collection| *collection as u8 == code)
+        [
+            Self::AccountLabels,
+            Self::PaymentMapping,
+            Self::ImportReceipts,
+            Self::LedgerDurability,
+        ]
+        .into_iter()
+        .find(|collection| *collection as u8 == code)
     }
 }
 

@@ -38,8 +38,8 @@ struct Rollout<'a> {
     /// TLS settings for services that have changed.
     tls_after: Tls,
     checker: HealthChecker<'a>,
-    /// A root session with etcd, if it requires authentication.
-    etcd: Option<EtcdAccess<'a>>,
+    /// A root session with each etcd cluster that requires authentication.
+    etcd: Vec<EtcdAccess<'a>>,
     /// Whether this rollout enables etcd authentication.
     enables_etcd_auth: bool,
     /// Each host with its changed files.
@@ -95,20 +95,18 @@ pub fn roll_out_with(
         let credentials = credentials.map_err(|error| ClusterError::Refused(error.to_string()))?;
         Ok(credentials.map_or(Tls::Off, Tls::On))
     };
-    let etcd = match requires_auth(&topology) {
-        true => match EtcdAccess::open(&topology, secrets_dir, loaded_secrets.etcd.as_ref()) {
-            Ok(etcd) => Some(etcd).filter(EtcdAccess::is_auth_enabled),
+    let (etcd_clusters, mut etcd) = (topology.etcd_clusters(), Vec::new());
+    for cluster in etcd_clusters.iter().filter(|_| requires_auth(&topology)) {
+        match EtcdAccess::open(cluster, secrets_dir, loaded_secrets.etcd.as_ref()) {
+            Ok(access) => etcd.extend(Some(access).filter(EtcdAccess::is_auth_enabled)),
             // Stop, because Patroni would also get a password that etcd does not know.
             Err(error @ ClusterError::Refused(_)) => return Err(error),
-            // etcd still uses plaintext, or its certificates have expired.
-            Err(_) => None,
-        },
-        false => None,
-    };
-    let enables_etcd_auth = requires_auth(&topology) && etcd.is_none();
-    if let Some(etcd) = &etcd {
-        etcd.sync_users()?;
+            // etcd still uses plaintext, is not running yet, or its certificates have expired.
+            Err(_) => {}
+        }
     }
+    let enables_etcd_auth = requires_auth(&topology) && etcd.len() < etcd_clusters.len();
+    etcd.iter().try_for_each(EtcdAccess::sync_users)?;
     let rollout = Rollout {
         topology: &topology,
         host_manager,
@@ -142,7 +140,9 @@ pub fn roll_out_with(
         if enables_etcd_auth {
             progress("enabling etcd authentication");
         }
-        EtcdAccess::open(&topology, secrets_dir, loaded_secrets.etcd.as_ref())?.enforce_auth()?;
+        for cluster in &etcd_clusters {
+            EtcdAccess::open(cluster, secrets_dir, loaded_secrets.etcd.as_ref())?.enforce_auth()?;
+        }
     }
     Ok(is_changed)
 }
@@ -289,11 +289,9 @@ impl Rollout<'_> {
             .filter(|file| sole_reader(file) == Some(kind))
             .collect();
         if action == ReloadAction::Restart {
-            for (other, _) in self
-                .hosts_in_order(kind)
-                .into_iter()
-                .filter(|(it, _)| it.name != host.name)
-            {
+            for (other, _) in self.hosts_in_order(kind).into_iter().filter(|(it, _)| {
+                it.name != host.name && (it.region == host.region || kind == ProcessKind::GlobalEtcd)
+            }) {
                 self.wait_until_healthy(other, kind, &self.tls_before)?;
             }
         }
@@ -304,7 +302,7 @@ impl Rollout<'_> {
             ReloadAction::Restart => {
                 if kind == ProcessKind::Etcd {
                     self.update_peer_url(host)?;
-                    if let Some(etcd) = &self.etcd {
+                    if let Some(etcd) = self.etcd_of(host) {
                         etcd.move_leadership_from(host)?;
                     }
                 }
@@ -319,6 +317,13 @@ impl Rollout<'_> {
         self.wait_until_healthy(host, kind, &self.tls_after)
     }
 
+    /// The root session with the etcd of a host's own region.
+    fn etcd_of(&self, host: &Host) -> Option<&EtcdAccess<'_>> {
+        self.etcd
+            .iter()
+            .find(|etcd| etcd.has_member(host, ProcessKind::Etcd))
+    }
+
     /// Updates a member's peer URL in etcd. Its scheme tells the other members whether to use TLS.
     fn update_peer_url(&self, host: &Host) -> Result<(), ClusterError> {
         let port = self.topology.ports.etcd_client;
@@ -327,7 +332,7 @@ impl Rollout<'_> {
             TlsMode::Off | TlsMode::Both => "http",
         };
         let peer_url = format!("{scheme}://{}", host_port(host, self.topology.ports.etcd_peer));
-        if let Some(etcd) = &self.etcd {
+        if let Some(etcd) = self.etcd_of(host) {
             return set_peer_url(
                 &|endpoint_name, body| etcd.request(endpoint_name, body),
                 &host.name.0,
@@ -335,7 +340,7 @@ impl Rollout<'_> {
             );
         }
         let mut problem = "the topology has no etcd member".to_owned();
-        for member in self.topology.hosts_with(Role::Etcd) {
+        for member in self.topology.site_of(host).hosts_with(Role::Etcd) {
             let endpoint = self.checker.endpoint(member, port, &self.tls_before);
             match set_peer_url(
                 &|endpoint_name, body| etcd_request(&endpoint, endpoint_name, body),

@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 use topology::{
-    ETCD_PASSWORD_FILE, ETCD_ROOT, EtcdPasswords, EtcdPermission, EtcdUser, Host, Role, Secrets, TlsMode,
-    Topology, etcd_roles, etcd_users, host_port,
+    ETCD_PASSWORD_FILE, ETCD_ROOT, EtcdPasswords, EtcdPermission, EtcdUser, Host, ProcessKind, Role, Secrets,
+    TlsMode, Topology, View, etcd_roles, etcd_users, host_port,
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,7 +46,10 @@ pub fn enable_etcd_auth(topology: &Topology, secrets_dir: &Path) -> Result<(), C
     let Some(passwords) = &loaded_secrets.etcd else {
         return Ok(());
     };
-    EtcdAccess::open(topology, secrets_dir, Some(passwords))?.enforce_auth()
+    let clusters = topology.etcd_clusters();
+    clusters
+        .iter()
+        .try_for_each(|cluster| EtcdAccess::open(cluster, secrets_dir, Some(passwords))?.enforce_auth())
 }
 
 /// Returns the endpoint with a root token, if etcd requires authentication.
@@ -106,6 +109,16 @@ impl<'a> EtcdAccess<'a> {
         };
         access.log_in()?;
         Ok(access)
+    }
+
+    /// Whether a host has a member of this etcd that runs as `kind`.
+    pub(crate) fn has_member(&self, host: &Host, kind: ProcessKind) -> bool {
+        let is_global = matches!(self.topology.view, View::GlobalEtcd(_));
+        is_global == (kind == ProcessKind::GlobalEtcd)
+            && self
+                .topology
+                .hosts_with(Role::Etcd)
+                .any(|it| it.name == host.name)
     }
 
     /// Whether etcd requires authentication.

@@ -33,6 +33,7 @@ impl<'a> HealthChecker<'a> {
         Some(match kind {
             // This endpoint performs a quorum read.
             ProcessKind::Etcd => responds(ports.etcd_client, "/health"),
+            ProcessKind::GlobalEtcd => responds(ports.global_etcd_client, "/health"),
             // A relay listens only on its pod's loopback interface.
             ProcessKind::Haproxy if self.topology.is_relay_only(host) => return None,
             ProcessKind::Haproxy => responds(ports.balancer_health, "/healthz"),

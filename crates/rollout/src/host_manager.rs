@@ -132,6 +132,12 @@ pub trait HostManager: Sync {
     /// running server.
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError>;
 
+    /// Stops a service gracefully, and waits until it has exited.
+    fn stop(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError>;
+
+    /// Starts a service unless it is running.
+    fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError>;
+
     /// The services among `kinds` whose binary was replaced on disk after they started.
     fn services_with_replaced_binary(
         &self,
@@ -161,6 +167,16 @@ impl HostManager for Systemd {
 
     fn reload(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
         self.run(host, RELOAD, &[unit_name(kind)], &[]).map(drop)
+    }
+
+    fn stop(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        self.run(host, r#"systemctl stop "$1""#, &[unit_name(kind)], &[])
+            .map(drop)
+    }
+
+    fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        self.run(host, r#"systemctl start "$1""#, &[unit_name(kind)], &[])
+            .map(drop)
     }
 
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {

@@ -16,6 +16,7 @@ mod health_check;
 pub mod host_manager;
 pub mod http;
 mod pods;
+mod regions;
 mod rejoin;
 pub mod remote_status;
 mod renew;
@@ -33,6 +34,9 @@ pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use host_manager::{HostManager, Systemd, is_this_machine, ssh_command};
 pub use pods::PodRollout;
+pub use regions::{
+    RegionObservation, observe_region, require_reachable, set_data_aside, start_data_services,
+};
 pub use rejoin::rejoin;
 pub use remote_status::{RemoteHostStatus, RemoteProcessStatus, RemoteStatus, observe_remote};
 pub use renew::restart_replaced_services;

@@ -27,6 +27,7 @@ pub fn rejoin<E: From<ClusterError>>(
     start_services: impl FnOnce() -> Result<(), E>,
 ) -> Result<(), E> {
     require_empty(host)?;
+    let topology = &*topology.site_of(host);
     if !host.has(Role::Etcd) {
         return start_services();
     }

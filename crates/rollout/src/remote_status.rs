@@ -94,7 +94,7 @@ pub fn observe_remote(topology: &Topology, secrets_dir: &Path) -> Result<RemoteS
     {
         problems.extend(standby_problems(&checker, host, &tls));
     }
-    if let Some(virtual_ip) = topology.shared_address {
+    for virtual_ip in topology.sites().iter().filter_map(|site| site.shared_address) {
         let address = SocketAddr::new(virtual_ip.address, topology.ports.balancer_api);
         if TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).is_err() {
             problems.push(format!("the virtual IP {address} is not accepting connections"));

@@ -43,7 +43,7 @@ impl Dependencies {
         let mut needs_patroni = false;
         for kind in kinds {
             packages.insert(match kind {
-                ProcessKind::Etcd => ("etcd-server", programs.etcd.clone()),
+                ProcessKind::Etcd | ProcessKind::GlobalEtcd => ("etcd-server", programs.etcd.clone()),
                 ProcessKind::Haproxy => ("haproxy", programs.haproxy.clone()),
                 ProcessKind::Pgbouncer => ("pgbouncer", programs.pgbouncer.clone()),
                 ProcessKind::Keepalived => ("keepalived", programs.keepalived.clone()),

@@ -57,6 +57,7 @@ impl Fixture {
             passfile: self.servers.directory().join("pgpass"),
         };
         let options = FenceOptions {
+            region_copies: None,
             scope: "c".to_owned(),
             name: candidate.into(),
             etcd: self.etcd.endpoints(),

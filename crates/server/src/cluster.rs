@@ -40,6 +40,7 @@ pub(crate) fn join(
         node: node_options,
         postgres,
         election,
+        regions: cluster.region_options()?,
         expected_members: cluster
             .sentinel
             .as_ref()

@@ -29,6 +29,7 @@ impl Collector for ClusterMetrics {
             )
             .value(refused_for.as_secs_f64());
         }
+        crate::region_report::write_metrics(&self.member, exposition);
         let mut round_trips = exposition.gauge(
             "shanraq_member_round_trip_seconds",
             "Minimum round-trip time to another node over the last few requests.",

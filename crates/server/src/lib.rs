@@ -18,6 +18,7 @@ mod monitor_client;
 mod monitoring;
 pub mod point_in_time;
 pub mod projection_service;
+mod region_report;
 mod runtime_settings;
 mod startup;
 

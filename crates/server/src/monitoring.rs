@@ -61,6 +61,13 @@ impl Monitoring for Components {
         })
     }
 
+    fn region_map(&self) -> api::region_map::RegionMap {
+        self.cluster
+            .as_ref()
+            .map(|it| crate::region_report::map(&it.member))
+            .unwrap_or_default()
+    }
+
     fn backups(&self) -> Pending<'_, Backups> {
         Box::pin(async {
             let Some((archiving, drills)) = &self.backup else {

@@ -10,7 +10,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
     ("Audit and controls", &["audit", "approval", "case"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
-    ("Cluster", &["cluster", "pki", "journal", "projection", "fence", "rewind"]),
+    ("Cluster", &["cluster", "region", "pki", "journal", "projection", "fence", "rewind"]),
     ("Monitoring", &["health", "activity", "logs", "slo", "capacity", "probe", "bench"]),
     ("Shell integration", &["completion", "man"]),
 ];

@@ -61,6 +61,7 @@ enum Command {
     Completion(commands::completion::CompletionArgs),
     Man(commands::man::ManArgs),
     Cluster(commands::cluster::ClusterArgs),
+    Region(commands::region::RegionArgs),
     Access(commands::access::AccessArgs),
     User(commands::user::UserArgs),
     Role(commands::user::RoleArgs),
@@ -147,6 +148,7 @@ fn main() -> ExitCode {
         }
         Command::Man(args) => commands::man::run(&args, command_line()).map(|()| true),
         Command::Cluster(args) => commands::cluster::run(&args),
+        Command::Region(args) => commands::region::run(&args),
         Command::Access(args) => commands::access::run(&args),
         Command::User(args) => commands::user::run(&args),
         Command::Role(args) => commands::user::run_roles(&args),

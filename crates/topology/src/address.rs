@@ -19,14 +19,14 @@ pub fn listen_address(topology: &Topology, host: &Host, port: u16) -> String {
 }
 
 /// Returns the hosts with a role, starting with `host` itself if it has the role, so that traffic stays local
-/// while that host is up.
+/// while that host is up. The other hosts of its region come next.
 pub fn hosts_local_first<'a>(
     topology: &'a Topology,
     host: &Host,
     role: Role,
 ) -> impl Iterator<Item = &'a Host> {
     let mut hosts: Vec<&Host> = topology.hosts_with(role).collect();
-    hosts.sort_by_key(|other| other.name != host.name);
+    hosts.sort_by_key(|other| (other.name != host.name, other.region != host.region));
     hosts.into_iter()
 }
 

@@ -140,7 +140,10 @@ pub(crate) fn certificate_roles(topology: &Topology, host: &Host) -> Vec<pki::Ro
     let is_postgres = host.has(Role::Postgres);
     let checks_patroni = is_postgres && topology.has_relays() && !topology.is_relay_only(host);
     let roles = [
-        (pki::Role::Etcd, host.has(Role::Etcd)),
+        (
+            pki::Role::Etcd,
+            host.has(Role::Etcd) || host.has(Role::GlobalEtcd),
+        ),
         (pki::Role::Postgres, is_postgres),
         (pki::Role::Patroni, is_postgres),
         (pki::Role::Balancer, host.has(Role::Balancer) || checks_patroni),
@@ -164,7 +167,8 @@ fn all_subjects(topology: &Topology, has_public: bool) -> Result<Vec<Subject>, T
     {
         subjects.push(Subject::new(scaler_identity(), &[]));
     }
-    for host in &topology.hosts {
+    for host in &topology.whole().hosts {
+        let topology = &*topology.site_of(host);
         for role in certificate_roles(topology, host) {
             let identity = Identity::new(role, &host.name.0)?;
             let mut subject = service_subject(topology, host, identity);

@@ -6,7 +6,7 @@
 //! certificate authentication. Any other certificate of the cluster maps to no user and grants no access.
 
 use crate::render::LEDGER;
-use crate::{Host, Role, Topology};
+use crate::{Host, Role, Topology, View};
 use aws_lc_rs::digest;
 
 /// The superuser. etcd requires a user and a role with this name.
@@ -99,7 +99,15 @@ pub fn etcd_roles(topology: &Topology) -> Vec<EtcdRole> {
     let (prefix, single_key) = (EtcdPermission::prefix, EtcdPermission::single_key);
     let patroni_prefix = format!("/service/{scope}/");
     let settings_prefix = format!("/shanraq/{LEDGER}/configuration/");
-    vec![
+    if let View::GlobalEtcd(_) = topology.view {
+        let regions = prefix(format!("/shanraq/{LEDGER}/regions/"));
+        let role = |name, permission| EtcdRole {
+            name,
+            permissions: vec![permission],
+        };
+        return vec![role("node", regions.clone()), role("reader", regions.read_only())];
+    }
+    let mut roles = vec![
         EtcdRole {
             name: "node",
             permissions: vec![
@@ -124,9 +132,16 @@ pub fn etcd_roles(topology: &Topology) -> Vec<EtcdRole> {
         },
         EtcdRole {
             name: "patroni",
-            permissions: vec![prefix(patroni_prefix)],
+            permissions: vec![prefix(patroni_prefix.clone())],
         },
-    ]
+    ];
+    if topology.has_regions() {
+        // A node that promotes its region removes the list of synchronous standbys from when it was last the home.
+        roles[0]
+            .permissions
+            .push(single_key(format!("{patroni_prefix}sync")));
+    }
+    roles
 }
 
 /// The users of a cluster.
@@ -139,15 +154,18 @@ pub fn etcd_users(topology: &Topology, passwords: &EtcdPasswords) -> Vec<EtcdUse
     let mut users = vec![
         user(ROOT, Some(&passwords.root), vec![ROOT]),
         user(OPERATOR, None, vec![ROOT]),
-        user(
+    ];
+    let is_global = matches!(topology.view, View::GlobalEtcd(_));
+    if !is_global {
+        users.push(user(
             &passwords.patroni_user(),
             Some(&passwords.patroni),
             vec!["patroni"],
-        ),
-    ];
+        ));
+    }
     // etcd treats the services of a host named `root` as the superuser anyway.
     for host in topology.hosts.iter().filter(|host| host.name.0 != ROOT) {
-        let roles = etcd_roles_of(host);
+        let roles = etcd_roles_of(host, is_global);
         if !roles.is_empty() {
             users.push(user(&host.name.0, None, roles));
         }
@@ -155,12 +173,15 @@ pub fn etcd_users(topology: &Topology, passwords: &EtcdPasswords) -> Vec<EtcdUse
     users
 }
 
-fn etcd_roles_of(host: &Host) -> Vec<&'static str> {
-    let roles = [
+fn etcd_roles_of(host: &Host, is_global: bool) -> Vec<&'static str> {
+    let roles = match is_global {
+        true => [("node", host.may_write()), ("reader", host.has(Role::Reader))],
         // Granted even before the topology enables nodes, because they could not start without access.
-        ("node", host.has(Role::Node)),
-        ("fence", host.has(Role::Postgres)),
-    ];
+        false => [
+            ("node", host.has(Role::Node)),
+            ("fence", host.has(Role::Postgres)),
+        ],
+    };
     roles
         .into_iter()
         .filter_map(|(role, has)| has.then_some(role))

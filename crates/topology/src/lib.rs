@@ -27,6 +27,7 @@ mod network;
 mod packed;
 mod pgbackrest;
 pub mod processes;
+mod regions;
 mod reload;
 mod render;
 mod scram;
@@ -54,10 +55,11 @@ pub use monitor::{MailServer, Monitor, MonitorPorts, Receiver, RemoteWrite, Seve
 pub use network::{AddressRange, Network};
 pub use packed::HostBundle;
 pub use pgbackrest::PgBackRest;
+pub use regions::{Link, Region, RegionKind, View};
 pub use reload::{HostSelection, ReloadAction, reload_action, rollout_order, sole_reader};
 pub use render::{
-    KEYS_FILE, KubernetesObjects, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S,
-    firewall_rules, manifests, objects, probe_increase, quorum_loss, render, server_settings,
+    KEYS_FILE, KubernetesObjects, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S,
+    firewall_rules, link_settings, manifests, objects, probe_increase, quorum_loss, render, server_settings,
 };
 pub use secrets::{ETCD_PASSWORD_FILE, Secrets};
 pub use sizing::{DiskSpace, Machine, measure_disk};

@@ -216,6 +216,13 @@ impl Topology {
         let mut ports: Vec<_> = service_ports
             .map(|(name, port)| (format!("ports.{name}"), port))
             .collect();
+        if self.has_regions() {
+            ports.push((
+                "ports.global_etcd_client".to_owned(),
+                self.ports.global_etcd_client,
+            ));
+            ports.push(("ports.global_etcd_peer".to_owned(), self.ports.global_etcd_peer));
+        }
         if self.is_monitored() {
             let monitor_ports = self.monitor().ports.with_names();
             ports.extend(monitor_ports.map(|(name, port)| (format!("monitor.ports.{name}"), port)));

@@ -58,6 +58,7 @@ pub fn process_spec(
     kind: ProcessKind,
     manager: ServiceManager,
 ) -> Option<ProcessSpec> {
+    let topology = &*topology.site_of(host);
     let programs = &topology.programs;
     let path_string = |path: &Path| path.to_string_lossy().into_owned();
     let config_path = |name: &str| path_string(&host.directories.config.join(name));
@@ -66,6 +67,11 @@ pub fn process_spec(
         ProcessKind::Etcd => (
             &programs.etcd,
             vec![format!("--config-file={}", config_path("etcd.yml"))],
+            "etcd",
+        ),
+        ProcessKind::GlobalEtcd => (
+            &programs.etcd,
+            vec![format!("--config-file={}", config_path("global-etcd.yml"))],
             "etcd",
         ),
         ProcessKind::Patroni => (&programs.patroni, vec![config_path("patroni.yml")], "postgres"),
@@ -347,6 +353,7 @@ pub fn required_directories(topology: &Topology, host: &Host) -> Vec<RequiredDir
     for kind in topology.processes(host) {
         match kind {
             ProcessKind::Etcd => required.push(directory(dirs.etcd(), 0o700, "etcd")),
+            ProcessKind::GlobalEtcd => required.push(directory(dirs.global_etcd(), 0o700, "etcd")),
             ProcessKind::Postgres => {
                 required.push(directory(dirs.postgres(), 0o700, "postgres"));
                 required.push(directory(dirs.postgres_log(), 0o750, "postgres"));

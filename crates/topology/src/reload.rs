@@ -5,8 +5,9 @@
 
 use crate::{ProcessKind, TlsMode};
 use ProcessKind::{
-    Alertmanager, Etcd, Haproxy, Keepalived, LogReader, Maintenance, Node, NodeExporter, Patroni, Pgbouncer,
-    PgbouncerExporter, PostgresExporter, Probe, Projection, Prometheus, PrometheusHistory, Shipper,
+    Alertmanager, Etcd, GlobalEtcd, Haproxy, Keepalived, LogReader, Maintenance, Node, NodeExporter, Patroni,
+    Pgbouncer, PgbouncerExporter, PostgresExporter, Probe, Projection, Prometheus, PrometheusHistory,
+    Shipper,
 };
 use ReloadAction::{Automatic, Reload, Restart};
 use std::path::Path;
@@ -27,6 +28,8 @@ const FILE_READERS: &[(&str, ProcessKind, ReloadAction)] = &[
     ("etcd.yml", Etcd, Restart),
     ("tls/etcd/", Etcd, Automatic),
     ("tls/authorities.pem", Etcd, Restart),
+    ("global-etcd.yml", GlobalEtcd, Restart),
+    ("tls/authorities.pem", GlobalEtcd, Restart),
     ("haproxy.cfg", Haproxy, Reload),
     ("tls/balancer/", Haproxy, Reload),
     ("tls/authorities.pem", Haproxy, Reload),
@@ -87,6 +90,7 @@ const FILE_READERS: &[(&str, ProcessKind, ReloadAction)] = &[
     ("shipper.conf", Shipper, Restart),
     ("shipper-journal.conf", Shipper, Restart),
     ("systemd/shanraq-etcd.service", Etcd, Restart),
+    ("systemd/shanraq-global-etcd.service", GlobalEtcd, Restart),
     ("systemd/shanraq-haproxy.service", Haproxy, Restart),
     ("systemd/shanraq-patroni.service", Patroni, Restart),
     ("systemd/shanraq-node.service", Node, Restart),
@@ -157,6 +161,7 @@ const ORDER_TO_BOTH: &[(ProcessKind, HostSelection)] = &[
     (Haproxy, HostSelection::All),
     (Etcd, HostSelection::All),
     (Patroni, HostSelection::All),
+    (GlobalEtcd, HostSelection::All),
     (Node, HostSelection::All),
     (Projection, HostSelection::All),
     (Pgbouncer, HostSelection::All),
@@ -182,6 +187,7 @@ const ORDER_TO_TLS: &[(ProcessKind, HostSelection)] = &[
     (Patroni, HostSelection::All),
     (Etcd, HostSelection::Others),
     (Haproxy, HostSelection::All),
+    (GlobalEtcd, HostSelection::All),
     (Node, HostSelection::All),
     (Projection, HostSelection::All),
     (Pgbouncer, HostSelection::All),

@@ -8,11 +8,11 @@
 mod check;
 mod resolve;
 
-pub(crate) use check::check_path;
+pub(crate) use check::{check_name, check_path};
 
 use crate::{
-    Archive, HostAddress, Kubernetes, Limits, LogStore, Monitor, Network, PgBackRest, TlsMode, TopologyError,
-    Traces,
+    Archive, HostAddress, Kubernetes, Limits, Link, LogStore, Monitor, Network, PgBackRest, Region, TlsMode,
+    TopologyError, Traces, View,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -96,7 +96,16 @@ pub struct Topology {
     /// Runs the hosts as Kubernetes pods. Default: the hosts are machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<Kubernetes>,
+    /// The network between the regions. Default: [`Link::default`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Link>,
+    /// The data centres. Default: all hosts are in one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<Region>,
     pub hosts: Vec<Host>,
+    /// Whether this is the whole cluster or a part of it.
+    #[serde(skip)]
+    pub view: View,
 }
 
 fn yes() -> bool {
@@ -180,6 +189,10 @@ pub struct Ports {
     pub pooler: u16,
     /// The SQL projection: `/metrics`. Default: 7480.
     pub projection: u16,
+    /// The global etcd's client port. Default: 2381.
+    pub global_etcd_client: u16,
+    /// The global etcd's peer port. Default: 2382.
+    pub global_etcd_peer: u16,
 }
 
 /// Paths of the binaries. The defaults match Debian 12 and what `shanraq cluster` installs.
@@ -228,6 +241,12 @@ pub struct Host {
     /// `eth0`.
     #[serde(default = "Host::default_interface")]
     pub interface: String,
+    /// The host's region. Required if the topology has regions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// The hosts of a region that can fail together share a zone. Default: the host fails alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// The host's roles.
     pub roles: Vec<Role>,
     /// Memory in MiB. Default: that of the machine that renders the files.
@@ -284,6 +303,9 @@ pub enum Role {
     Pooler,
     /// Prometheus and Alertmanager, which monitor all hosts.
     Monitor,
+    /// A member of the etcd that spans the regions and records which one is the home.
+    #[serde(rename = "global-etcd")]
+    GlobalEtcd,
 }
 
 /// A kind of process that runs on a host.
@@ -327,6 +349,9 @@ pub enum ProcessKind {
     Probe,
     /// rsyslog, which ships logs to the log store.
     Shipper,
+    /// The etcd that spans the regions.
+    #[serde(rename = "global-etcd")]
+    GlobalEtcd,
 }
 
 impl fmt::Display for HostName {
@@ -343,7 +368,7 @@ impl fmt::Display for ProcessKind {
 
 impl ProcessKind {
     /// Every kind.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Etcd,
         Self::Patroni,
         Self::Postgres,
@@ -363,6 +388,7 @@ impl ProcessKind {
         Self::PgbouncerExporter,
         Self::Probe,
         Self::Shipper,
+        Self::GlobalEtcd,
     ];
 
     /// The name used on the command line.
@@ -387,6 +413,7 @@ impl ProcessKind {
             Self::PgbouncerExporter => "pgbouncer-exporter",
             Self::Probe => "probe",
             Self::Shipper => "shipper",
+            Self::GlobalEtcd => "global-etcd",
         }
     }
 }
@@ -416,6 +443,8 @@ impl Default for Ports {
             balancer_health: 7411,
             pooler: 6432,
             projection: 7480,
+            global_etcd_client: 2381,
+            global_etcd_peer: 2382,
         }
     }
 }
@@ -473,6 +502,11 @@ impl Directories {
     /// etcd's data directory.
     pub fn etcd(&self) -> PathBuf {
         self.data.join("etcd")
+    }
+
+    /// The global etcd's data directory.
+    pub fn global_etcd(&self) -> PathBuf {
+        self.data.join("global-etcd")
     }
 
     /// The data directory of a monitoring service.
@@ -544,7 +578,11 @@ impl Topology {
     /// The token by which etcd members recognize their own cluster.
     pub fn etcd_token(&self) -> String {
         let generation = self.generation.map(|number| format!("-{number}"));
-        format!("{}{}", self.name, generation.unwrap_or_default())
+        let suffix = match self.view {
+            View::GlobalEtcd(_) => "-global",
+            View::Whole | View::Site(..) => "",
+        };
+        format!("{}{}{suffix}", self.name, generation.unwrap_or_default())
     }
 
     /// The hosts that have a role, in the file's order.
@@ -585,19 +623,25 @@ impl Topology {
 
     /// Whether a host runs the SQL projection.
     pub fn runs_projection(&self, host: &Host) -> bool {
-        let is_selected = match self.hosts_with(Role::Projection).next() {
+        let site = self.site_of(host);
+        let is_selected = match site.hosts_with(Role::Projection).next() {
             Some(_) => host.has(Role::Projection),
             None => host.may_write(),
         };
-        self.projection && self.nodes && is_selected
+        site.projection && site.nodes && is_selected
     }
 
     /// The processes that run on a host, in the order in which they are started.
     pub fn processes(&self, host: &Host) -> Vec<ProcessKind> {
+        self.site_of(host).processes_in_site(host)
+    }
+
+    fn processes_in_site(&self, host: &Host) -> Vec<ProcessKind> {
         let needs_relay = self.has_relays() && host.has(Role::Postgres);
         let (is_monitor, is_monitored) = (host.has(Role::Monitor), self.is_monitored());
         let candidates = [
             (ProcessKind::Etcd, host.has(Role::Etcd)),
+            (ProcessKind::GlobalEtcd, host.has(Role::GlobalEtcd)),
             (ProcessKind::Haproxy, host.has(Role::Balancer) || needs_relay),
             (ProcessKind::Patroni, host.has(Role::Postgres)),
             (ProcessKind::Postgres, host.has(Role::Postgres)),

@@ -28,6 +28,7 @@ impl From<AuthError> for ApiError {
                 Self::invalid_field(ErrorLocation::Header(name), detail)
             }
             AuthError::NotFound(resource) => Self::NotFound(resource),
+            AuthError::NoRegions => Self::NoRegions,
             AuthError::RulesNotActive => Self::RulesNotActive,
             AuthError::DeadlineExceeded => Self::DeadlineExceeded,
             AuthError::OutcomeUnknown => Self::OutcomeUnknown,
@@ -50,6 +51,7 @@ impl From<SubmitError> for ApiError {
             SubmitError::Overloaded { retry_after } => Self::Overloaded { retry_after },
             SubmitError::Unavailable { retry_after } => Self::Unavailable { retry_after },
             SubmitError::StorageFull { retry_after } => Self::StorageFull { retry_after },
+            SubmitError::PartnerUnavailable => Self::PartnerUnavailable,
             SubmitError::Expired => Self::DeadlineExceeded,
             SubmitError::Unknown => Self::OutcomeUnknown,
             SubmitError::PreconditionFailed => Self::Unavailable {

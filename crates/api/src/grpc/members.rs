@@ -73,8 +73,12 @@ impl Members for Service {
         if !cluster.members.confirm_writer().await {
             return Err(no_writer_error().into());
         }
-        let height = self.state.gateway.status().height.0;
-        Ok(Response::new(ConfirmReply { height }))
+        let (head, publishable_height) = self.state.gateway.written_head();
+        Ok(Response::new(ConfirmReply {
+            height: head.height.0,
+            hash: head.hash.0.to_vec(),
+            publishable_height: publishable_height.0,
+        }))
     }
 
     async fn clock(&self, _: Request<ClockRequest>) -> Result<Response<ClockReply>, Status> {

@@ -17,7 +17,7 @@ use crate::service::metrics::Protocol;
 use crate::service::stages::Stages;
 use crate::service::state::ApiState;
 use crate::service::trace::TraceContext;
-use auth::{PendingWrite, Write, WriteResult};
+use auth::{DurabilityNotes, PendingWrite, Write, WriteResult};
 use futures::Stream;
 use ledger::EVENTS_PER_REQUEST_MAX;
 use std::pin::Pin;
@@ -42,6 +42,7 @@ struct InFlight {
     trace_context: TraceContext,
     submission: Result<PendingWrite, ApiError>,
     audit_record: Option<PendingRecord>,
+    durability: Option<Arc<DurabilityNotes>>,
     _event_permits: OwnedSemaphorePermit,
 }
 
@@ -140,6 +141,14 @@ async fn read_requests(
         } else if call.caller.audit_notes.is_some() {
             Arc::make_mut(&mut call.caller).audit_notes = None;
         }
+        let durability = call
+            .caller
+            .durability
+            .as_deref()
+            .map(DurabilityNotes::for_next_request);
+        if durability.is_some() {
+            Arc::make_mut(&mut call.caller).durability.clone_from(&durability);
+        }
         let submission = submit(&state, &call, request, earlier_requests_done).await;
         slot.send(Ok(InFlight {
             sequence,
@@ -147,6 +156,7 @@ async fn read_requests(
             trace_context,
             submission,
             audit_record,
+            durability,
             _event_permits: permit,
         }));
     }
@@ -199,6 +209,10 @@ async fn await_reply(state: &ApiState, in_flight: InFlight) -> (v1::SubmitReply,
     let code = result
         .as_ref()
         .map_or_else(ApiError::grpc_code, |_| tonic::Code::Ok);
+    let durability = in_flight
+        .durability
+        .filter(|_| result.is_ok())
+        .and_then(|notes| notes.written());
     let body = match result {
         Ok(WriteResult::Accounts(replies)) => submit_reply::Body::Accounts(accounts_reply(&replies)),
         Ok(WriteResult::Transfers(results)) => submit_reply::Body::Transfers(transfers_reply(&results)),
@@ -211,6 +225,7 @@ async fn await_reply(state: &ApiState, in_flight: InFlight) -> (v1::SubmitReply,
         v1::SubmitReply {
             sequence: in_flight.sequence,
             body: Some(body),
+            durability: durability.map(|it| it.name().to_owned()).unwrap_or_default(),
         },
         code,
     )

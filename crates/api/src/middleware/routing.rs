@@ -8,14 +8,15 @@ use crate::service::bounds::LiveBounds;
 use crate::service::call::RequestContext;
 use crate::service::cluster::{Consistency, FORWARDED_BY, no_writer_error};
 use crate::service::state::ApiState;
-use auth::{Caller, Identity, Permission};
+use auth::{Caller, DurabilityNotes, Identity, Permission};
 use axum::extract::{Request, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
 use node::WriterLocation;
+use regions::Durability;
 use std::time::Duration;
-use wire::CONSISTENCY;
+use wire::{CONSISTENCY, DURABILITY, OUTCOME, RETRY_AFTER_MS};
 
 fn requested_consistency(headers: &HeaderMap, bounds: &LiveBounds) -> Result<Consistency, ApiError> {
     let Some(value) = headers.get(CONSISTENCY) else {
@@ -57,12 +58,32 @@ pub(crate) async fn route_request(State(state): State<ApiState>, request: Reques
         Ok(consistency) => consistency,
         Err(error) => return error_response(error, is_grpc),
     };
+    let durability = context
+        .caller
+        .durability
+        .as_ref()
+        .filter(|_| required_node != RequiredNode::AnyNode);
+    let shows_ledger_data = context.operation.is_some_and(Operation::is_ledger_operation);
+    if (durability.is_some() || shows_ledger_data) && cluster.members.is_isolated() {
+        return error_response(no_writer_error(), is_grpc);
+    }
+    // Only the writer knows what the partner region holds.
+    let consistency = match durability.is_some_and(|notes| notes.is_region_demanded) {
+        true => Consistency::Linearizable,
+        false => consistency,
+    };
     let is_balanced_read =
         required_node == RequiredNode::Reader && consistency != Consistency::Linearizable && !is_forwarded;
     let result = match cluster.serving_node(required_node, consistency).await {
         WriterLocation::Local => match state.admit_deferred(&context) {
-            Ok(()) if is_balanced_read => Ok(cluster.serve_balanced_read(request, next).await),
-            Ok(()) => Ok(next.run(request).await),
+            Ok(()) if is_balanced_read => {
+                let response = cluster.serve_balanced_read(request, next).await;
+                Ok(with_durability(response, durability.map(|_| Durability::Local)))
+            }
+            Ok(()) => match durability.filter(|_| !context.operation.is_some_and(Operation::is_stream)) {
+                Some(notes) => state.release(&context, notes, next.run(request).await).await,
+                None => Ok(next.run(request).await),
+            },
             Err(error) => Err(error),
         },
         WriterLocation::Remote(writer) if !is_forwarded => {
@@ -73,7 +94,53 @@ pub(crate) async fn route_request(State(state): State<ApiState>, request: Reques
     result.unwrap_or_else(|error| error_response(error, is_grpc))
 }
 
+fn with_durability(mut response: Response, durability: Option<Durability>) -> Response {
+    if let Some(durability) = durability {
+        response
+            .headers_mut()
+            .insert(DURABILITY, HeaderValue::from_static(durability.name()));
+    }
+    response
+}
+
 impl ApiState {
+    /// Holds back a response in a cluster with regions, and marks it with the durability that it got. A write has
+    /// waited already.
+    async fn release(
+        &self,
+        context: &RequestContext,
+        notes: &DurabilityNotes,
+        response: Response,
+    ) -> Result<Response, ApiError> {
+        let status = response.status();
+        // These say nothing about the ledger's state.
+        let is_failure = status.is_server_error()
+            || matches!(status.as_u16(), 400 | 401 | 403 | 429)
+            || response.headers().contains_key(RETRY_AFTER_MS)
+            || response
+                .headers()
+                .get(OUTCOME)
+                .is_some_and(|outcome| outcome == "unknown");
+        let changes_state = context.operation.is_some_and(|it| it.changes_state);
+        let durability = match notes.written() {
+            _ if is_failure => None,
+            Some(durability) => Some(durability),
+            // It changes the cluster, not the ledger, and may have ended this node's term.
+            None if context
+                .operation
+                .is_none_or(|it| matches!(it.action.permission, Permission::Operate | Permission::Watch)) =>
+            {
+                None
+            }
+            None => match self.gateway.release_read(notes, self.deadline(None)).await {
+                Ok(durability) => Some(durability),
+                Err(_) if changes_state => return Err(ApiError::ResponseLost),
+                Err(error) => return Err(error.into()),
+            },
+        };
+        Ok(with_durability(response, durability))
+    }
+
     /// Checks a caller whose authentication was deferred to the writer, since this node may have become the
     /// writer in the meantime.
     fn admit_deferred(&self, context: &RequestContext) -> Result<(), ApiError> {
@@ -108,7 +175,6 @@ impl ApiState {
 mod tests {
     use super::*;
     use crate::service::bounds::RequestBounds;
-    use axum::http::HeaderValue;
 
     #[test]
     fn the_consistency_header_accepts_three_levels_and_rejects_anything_else() {

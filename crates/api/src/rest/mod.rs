@@ -16,6 +16,7 @@ mod monitoring;
 pub(crate) mod openapi;
 mod params;
 mod payment_files;
+mod regions;
 pub(crate) mod requests;
 mod routes;
 pub(crate) mod schedule;

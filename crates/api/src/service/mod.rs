@@ -17,6 +17,7 @@ pub(crate) mod number;
 pub(crate) mod page;
 pub(crate) mod read_balancing;
 pub(crate) mod readiness;
+pub mod region_map;
 pub(crate) mod settings;
 pub(crate) mod stages;
 pub(crate) mod state;

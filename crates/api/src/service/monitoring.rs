@@ -5,6 +5,7 @@
 
 use crate::error::ApiError;
 use crate::service::number::Uint64;
+use crate::service::region_map::RegionMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -20,6 +21,10 @@ pub trait Monitoring: Debug + Send + Sync + 'static {
     /// Returns `None` for a standalone node.
     fn cluster_map(&self) -> Pending<'_, Option<ClusterMap>> {
         Box::pin(async { None })
+    }
+
+    fn region_map(&self) -> RegionMap {
+        RegionMap::default()
     }
 
     fn backups(&self) -> Pending<'_, Backups> {

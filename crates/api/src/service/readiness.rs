@@ -26,7 +26,8 @@ pub(crate) fn is_ready(state: &ApiState, role: ReadinessRole) -> bool {
         }
         (ReadinessRole::Any | ReadinessRole::Writer, _) => false,
     };
-    is_ready && !*state.stopping.borrow()
+    let is_isolated = state.cluster.as_ref().is_some_and(|it| it.members.is_isolated());
+    is_ready && !is_isolated && !*state.stopping.borrow()
 }
 
 /// How long results are cached, so that frequent checks cause no extra disk I/O.

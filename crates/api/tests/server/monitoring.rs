@@ -147,6 +147,30 @@ async fn a_standalone_node_reports_itself_and_no_archive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn without_regions_region_durability_is_refused_and_never_downgraded() {
+    let server = Server::start().await;
+    let map = server.get("/cluster/regions").await.ok();
+    assert_eq!(map, json!({ "regions": [], "failovers": [] }));
+    for (value, status) in [("region", 422), ("local", 200), ("everywhere", 400)] {
+        let headers = [("shanraq-durability", value)];
+        let response = server.send("GET", "/v1/ledgers", &headers, b"").await;
+        assert_eq!(response.status, status, "{value}");
+    }
+    let root_key = enable_authentication(&server).await;
+    for (role, expected) in [
+        ("teller", [403, 403]),
+        ("auditor", [200, 403]),
+        ("operator", [200, 422]),
+    ] {
+        let key = create_service_account(&server, &root_key, role, &[role]).await;
+        let list = send_as(&server, &key, "GET", "/v1/durability", Value::Null).await;
+        let body = json!({ "durability": "region" });
+        let set = send_as(&server, &key, "PUT", "/v1/ledgers/1/durability", body).await;
+        assert_eq!([list.status, set.status], expected, "{role}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reports_need_watch_and_a_drill_needs_operate() {
     let config = ApiConfig {
         monitoring: Arc::new(FakeCluster::default()),

@@ -7,7 +7,7 @@ use node::{Node, Preconditions, ReadError, Reply, RequestBody};
 use records::{Collection, PutDocument};
 
 /// The plaintext of a document's value or attachment.
-pub(super) fn decrypt(node: &Node, ciphertext: &EncryptedMetadata) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn decrypt(node: &Node, ciphertext: &EncryptedMetadata) -> Result<Vec<u8>, ReadError> {
     Ok(node
         .decrypt_metadata(Some(ciphertext.clone()))?
         .unwrap_or_default())
@@ -15,7 +15,7 @@ pub(super) fn decrypt(node: &Node, ciphertext: &EncryptedMetadata) -> Result<Vec
 
 impl Gateway {
     /// Encrypts a document that has no attachment.
-    pub(super) fn document(&self, collection: Collection, key: u128, value: &[u8]) -> PutDocument {
+    pub(crate) fn document(&self, collection: Collection, key: u128, value: &[u8]) -> PutDocument {
         PutDocument {
             collection,
             key,
@@ -25,7 +25,7 @@ impl Gateway {
     }
 
     /// Writes documents, and waits until they are final.
-    pub(super) async fn put_documents(
+    pub(crate) async fn put_documents(
         &self,
         request: Request<'_>,
         documents: Vec<PutDocument>,

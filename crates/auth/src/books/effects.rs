@@ -6,9 +6,9 @@
 
 use super::accounts::{TransferAccounts, account_ids, transfer_event};
 use crate::authorizer::{Permissions, SECOND_NS};
-use crate::{AuthError, Gateway};
+use crate::{AuthError, Gateway, Request};
 use foldhash::{HashMap, HashSet};
-use ledger::{AccountId, Amount, Transfer, TransferFlags as Flags, TransferId};
+use ledger::{AccountId, Amount, LedgerId, Transfer, TransferFlags as Flags, TransferId};
 use node::{Preconditions, SystemClock, TransferRecord};
 use policy::Event;
 use std::borrow::Cow;
@@ -102,6 +102,25 @@ impl Gateway {
             }
         }
         Ok(holds)
+    }
+
+    /// The ledger of each transfer, if that decides the request's durability and some inherit it from their hold.
+    pub(super) async fn inherited_ledgers(
+        &self,
+        request: Request<'_>,
+        transfers: &[Transfer],
+    ) -> Result<Option<Vec<LedgerId>>, AuthError> {
+        if !self.distinguishes_ledgers(request.caller)? || transfers.iter().all(|it| it.ledger.0 != 0) {
+            return Ok(None);
+        }
+        let mut holds = Box::pin(self.look_up_holds(request.deadline, transfers)).await?;
+        holds.add_from_request(transfers);
+        Ok(Some(
+            transfers
+                .iter()
+                .map(|it| holds.effective_transfer(it).ledger)
+                .collect(),
+        ))
     }
 
     pub(crate) async fn authorize_transfer_effects(

@@ -92,7 +92,7 @@ impl Gateway {
             caller: request.caller.clone(),
             action: request.action,
             options,
-            blocks: self.node.feed(from_height),
+            blocks: self.node.published_feed(from_height),
         }
     }
 }

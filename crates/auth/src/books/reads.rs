@@ -77,6 +77,7 @@ impl Gateway {
         request.note(SubjectKind::Account, ids.iter().map(|id| id.0));
         let mut found = self.await_read(request.deadline, self.node.accounts(ids)).await?;
         found.retain(|view| filter.shows_account(&view.account));
+        self.note_read_ledgers(request.caller, found.iter().map(|view| view.account.ledger));
         self.abuse
             .record_lookup(request.caller, requested_count, found.len());
         Ok(Filtered(Page::single(found)))
@@ -91,6 +92,7 @@ impl Gateway {
         let (filter, requested_count) = (self.read_filter(request, None)?, ids.len());
         request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let found = self.visible_transfers(request, &filter, ids).await?;
+        self.note_read_ledgers(request.caller, found.iter().map(|it| it.transfer.ledger));
         self.abuse
             .record_lookup(request.caller, requested_count, found.len());
         Ok(Filtered(Page::single(found)))
@@ -269,6 +271,12 @@ impl Gateway {
         request.note(SubjectKind::Account, [id.0]);
         let is_shown = self.shows_account(request.deadline, filter, id).await?;
         self.abuse.record_lookup(request.caller, 1, is_shown.into());
+        if self.distinguishes_ledgers(request.caller)? {
+            let found = self
+                .await_read(request.deadline, self.node.accounts(vec![id]))
+                .await?;
+            self.note_read_ledgers(request.caller, found.iter().map(|view| view.account.ledger));
+        }
         is_shown
             .then_some(())
             .ok_or(ReadError::AccountNotFound(id).into())
@@ -294,6 +302,7 @@ impl Gateway {
     ) -> Result<Filtered<VisibleTrialBalance>, AuthError> {
         let filter = self.read_filter(request, None)?;
         request.note(SubjectKind::Ledger, [ledger.0.into()]);
+        self.note_read_ledgers(request.caller, [ledger]);
         if !filter.shows_ledger(ledger) {
             return Err(AuthError::NotAllowed(request.action.name));
         }

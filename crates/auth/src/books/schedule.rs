@@ -187,7 +187,18 @@ impl Gateway {
                 }
             }
         }
-        let pending = self.enqueue(
+        let mut ledgers = None;
+        if self.distinguishes_ledgers(caller)? {
+            let records = self.transfer_records(deadline, &ids).await?;
+            ledgers = Some(
+                records
+                    .iter()
+                    .map(|it| it.transfer().map(|it| it.ledger).unwrap_or_default())
+                    .collect(),
+            );
+        }
+        let pending = self.enqueue_in(
+            ledgers,
             request,
             caller.actor_id(),
             RequestBody::CancelScheduled(ids),

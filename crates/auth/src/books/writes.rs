@@ -7,7 +7,7 @@ use super::retried_metadata::RequestMetadata;
 use super::{Filtered, RequestKey, TransferResults};
 use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
 use crate::authorizer::Permissions;
-use crate::gateway::unexpected_reply;
+use crate::gateway::{QueuedWrite, unexpected_reply};
 use crate::probed::has_only_probe_ids;
 use crate::{Action, AuthError, Gateway, Request};
 use ledger::{
@@ -15,7 +15,7 @@ use ledger::{
     EventMetadata, Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer,
     TransferFlags, TransferId, TransferReply,
 };
-use node::{PendingReply, Preconditions, Reply, RequestBody, SubmitError};
+use node::{Preconditions, Reply, RequestBody, SubmitError};
 use std::collections::HashMap;
 use std::time::Instant;
 use wire::keys::RequestKind;
@@ -70,7 +70,7 @@ pub struct PendingWrite {
 }
 
 enum Progress {
-    Queued(PendingReply),
+    Queued(QueuedWrite),
     Done(Reply),
 }
 
@@ -201,14 +201,21 @@ impl Gateway {
                 import_lock_holder: options.preconditions.import_lock_holder,
                 ..preconditions
             };
+            let ledgers = self.inherited_ledgers(request, write.transfers()).await?;
             if !preconditions.can_be_outdated() {
-                let reply =
-                    self.enqueue(request, actor, write.into_body(options.is_refund), preconditions)?;
+                let reply = self.enqueue_in(
+                    ledgers,
+                    request,
+                    actor,
+                    write.into_body(options.is_refund),
+                    preconditions,
+                )?;
                 return Ok(pending_write(Progress::Queued(reply)));
             }
             // The write may need to be authorized again, so no later request of the stream may be queued
             // until it completes.
-            let reply = self.enqueue(
+            let reply = self.enqueue_in(
+                ledgers,
                 request,
                 actor,
                 write.clone().into_body(options.is_refund),

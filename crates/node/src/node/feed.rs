@@ -18,6 +18,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub struct ChangeFeed {
     sources: BlockSources,
     durable_height: watch::Receiver<Height>,
+    /// Blocks above this height are held back. `None` for a feed that stays inside the node.
+    publishable_height: Option<watch::Receiver<Height>>,
     next_height: Height,
 }
 
@@ -39,7 +41,17 @@ impl Node {
         ChangeFeed {
             sources: self.block_sources(),
             durable_height: self.inner.shared.durable_height.subscribe(),
+            publishable_height: None,
             next_height: Height(from.0.max(1)),
+        }
+    }
+
+    /// Like [`Node::feed`], for clients: it ends at [`Node::publishable_height`].
+    #[must_use]
+    pub fn published_feed(&self, from: Height) -> ChangeFeed {
+        ChangeFeed {
+            publishable_height: Some(self.inner.shared.publishable_height.subscribe()),
+            ..self.feed(from)
         }
     }
 
@@ -77,6 +89,12 @@ impl ChangeFeed {
     /// [`ReadError::HistoryUnreadable`] if the journal cannot be read; the next call retries the same block.
     pub async fn next(&mut self) -> Option<Result<Arc<Block>, ReadError>> {
         let height = self.next_height;
+        if let Some(publishable) = &mut self.publishable_height {
+            publishable
+                .wait_for(|publishable| *publishable >= height)
+                .await
+                .ok()?;
+        }
         loop {
             self.durable_height
                 .wait_for(|durable| *durable >= height)

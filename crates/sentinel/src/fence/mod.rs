@@ -376,7 +376,9 @@ impl Fence<'_> {
             ));
         }
         let sync_key = &self.paths.sync;
-        let electorate = patroni_keys.electorate(&self.paths)?;
+        let electorate = patroni_keys
+            .electorate(&self.paths)?
+            .or_else(|| self.region_electorate());
         let mut electorate = electorate.ok_or_else(|| key_error(sync_key, "no leader is named"))?;
         // The electorate's own leader has every commit, so it needs no extra voters.
         if config.is_strict() && electorate.leader != self.options.name {
@@ -404,6 +406,17 @@ impl Fence<'_> {
             electorate,
             primaries,
             passed_candidates,
+        })
+    }
+
+    /// The electorate of a standby cluster that is being promoted: the other region has acknowledged commits with
+    /// this region's servers as its voters.
+    fn region_electorate(&self) -> Option<Electorate> {
+        let servers = &self.options.servers;
+        Some(Electorate {
+            leader: "the other region".into(),
+            voters: servers.iter().map(|server| server.name.clone()).collect(),
+            quorum: servers.len().saturating_sub(self.options.region_copies?),
         })
     }
 

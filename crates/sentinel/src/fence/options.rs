@@ -36,6 +36,9 @@ pub struct FenceOptions {
     /// cannot. Default: 60.
     #[serde(default = "FenceOptions::default_give_up_s")]
     pub give_up_s: u32,
+    /// In a cluster with regions: how many of this region's servers hold each block that the other region has
+    /// acknowledged as copied. Default: none.
+    pub region_copies: Option<usize>,
     /// TLS settings for etcd and PostgreSQL. PostgreSQL's own programs must be able to read the files too.
     /// Default: plaintext.
     pub tls: Option<TlsTable>,

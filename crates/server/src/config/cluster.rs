@@ -41,6 +41,8 @@ pub struct ClusterConfig {
     pub monitors: Vec<String>,
     /// Monitoring of the PostgreSQL primary. If unset, failover is left to Patroni's own timeouts.
     pub sentinel: Option<SentinelConfig>,
+    /// Set if the cluster spans regions.
+    pub regions: Option<super::regions::RegionsConfig>,
     /// TLS settings for etcd and other members, derived from `[tls]`.
     #[serde(skip)]
     pub tls: Tls,

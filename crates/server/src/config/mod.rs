@@ -2,6 +2,7 @@
 
 mod cluster;
 mod postgres;
+mod regions;
 
 pub use cluster::{ClusterConfig, SentinelConfig};
 pub use postgres::{DurabilityConfig, JournalConfig, PostgresConfig, parse_host_and_port};
@@ -296,6 +297,7 @@ impl Config {
                 bail!("journal.postgres: is required with [cluster], because members share one journal");
             }
             cluster.election_options().context("cluster")?;
+            cluster.region_options()?;
             if let Some(port) = cluster.members_port
                 && port.get() == self.server.listen.port()
             {

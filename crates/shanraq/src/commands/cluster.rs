@@ -10,7 +10,7 @@ use crate::commands::cluster_location::{self, PlaceArgs};
 use crate::commands::cluster_nodes::{self, NodesArgs};
 use crate::commands::cluster_report::{self, ReportArgs};
 use crate::commands::cluster_restore::{self, ClusterRestoreArgs};
-use crate::commands::cluster_up::{self, ClusterDirArgs, Progress, UpArgs};
+use crate::commands::cluster_up::{self, ClusterDirArgs, LinkArgs, Progress, UpArgs};
 use crate::commands::cluster_upgrade::{self, UpgradeArgs};
 use crate::commands::pooler_metrics::{self, PoolerMetricsArgs};
 use anyhow::{Result, ensure};
@@ -19,7 +19,7 @@ use local_cluster::{ControlAction, ControlRequest, Impairment, LocalCluster, Tar
 use rollout::FirewallState;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use topology::{HostBundle, HostName, Machine, Secrets, TlsMode, Topology};
+use topology::{Host, HostBundle, HostName, Machine, Secrets, TlsMode, Topology};
 
 /// Deploy, operate and fault-test a cluster (PostgreSQL with Patroni, etcd, HAProxy, PgBouncer).
 #[derive(Debug, Args)]
@@ -63,7 +63,7 @@ enum Action {
     Kill(TargetArgs),
     /// Suspend a process or host with SIGSTOP until `start`.
     Freeze(TargetArgs),
-    /// Partition the network between two hosts (netns only).
+    /// Partition the network between two hosts or regions (netns only).
     Cut(CutArgs),
     /// Add packet loss or delay between two hosts (netns only).
     Impair(ImpairArgs),
@@ -109,6 +109,9 @@ enum Action {
     /// Relay packets over an impaired link, in the sender's network namespace. Used by `impair`.
     #[command(hide = true)]
     Relay(RelayArgs),
+    /// Relay the packets between the regions of a local cluster. Used by `up`.
+    #[command(hide = true)]
+    Wan(LinkArgs),
 }
 
 #[derive(Debug, Args)]
@@ -135,7 +138,7 @@ struct RenderArgs {
 struct TargetArgs {
     #[command(flatten)]
     place: ClusterDirArgs,
-    /// HOST or HOST/PROCESS: etcd, patroni, postgres, postmaster, node, projection, maintenance, haproxy, pgbouncer,
+    /// HOST, REGION, HOST/PROCESS or REGION/PROCESS. The processes are etcd, global-etcd, patroni, postgres, postmaster, node, projection, maintenance, haproxy, pgbouncer,
     /// keepalived, prometheus, prometheus-history, alertmanager, node-exporter, postgres-exporter, pgbouncer-exporter, log-reader,
     /// probe, shipper.
     target: String,
@@ -145,9 +148,9 @@ struct TargetArgs {
 struct CutArgs {
     #[command(flatten)]
     place: ClusterDirArgs,
-    /// The first host.
+    /// The first host or region.
     from: String,
-    /// The second host, or `all`.
+    /// The second host or region, or `all`.
     to: String,
     /// Drop only traffic from the first host to the second.
     #[arg(long)]
@@ -242,6 +245,7 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
             };
             local_cluster::relay(&args.device, &args.interface, args.to, &impairment)?;
         }
+        Action::Wan(link) => local_cluster::relay_between_regions(link.link())?,
         Action::Heal(folder) => {
             let cluster = LocalCluster::open(&folder.dir)?;
             local_cluster::heal(cluster.directory(), cluster.topology())?;
@@ -362,8 +366,27 @@ fn down(folder: &ClusterDirArgs) -> Result<()> {
 
 fn send_control_request(args: &TargetArgs, action: ControlAction) -> Result<()> {
     let target: Target = args.target.parse()?;
-    local_cluster::send(&args.place.dir, &ControlRequest { verb: action, target })?;
-    Ok(())
+    let cluster = LocalCluster::open(&args.place.dir).ok();
+    let region_hosts = cluster.iter().flat_map(|cluster| {
+        let (topology, process) = (cluster.topology(), target.process);
+        let has_process =
+            move |host: &&Host| process.is_none_or(|kind| topology.processes(host).contains(&kind));
+        topology.hosts_in(&target.host.0).filter(has_process)
+    });
+    let mut hosts: Vec<HostName> = region_hosts.map(|host| host.name.clone()).collect();
+    hosts.extend(hosts.is_empty().then(|| target.host.clone()));
+    // The requests are sent together, so that a region's hosts fail at the same moment.
+    std::thread::scope(|scope| {
+        let send = |host| {
+            let target = Target { host, ..target };
+            scope
+                .spawn(move || local_cluster::send(&args.place.dir, &ControlRequest { verb: action, target }))
+        };
+        let threads: Vec<_> = hosts.into_iter().map(send).collect();
+        threads
+            .into_iter()
+            .try_for_each(|thread| Ok(thread.join().expect("a request does not panic")?))
+    })
 }
 
 fn impair(args: &ImpairArgs) -> Result<()> {
@@ -402,12 +425,29 @@ fn link_ends(cluster: &LocalCluster, from: &str, to: &str) -> (HostName, Vec<Hos
 
 fn cut(args: &CutArgs) -> Result<()> {
     let cluster = LocalCluster::open(&args.place.dir)?;
-    let (from, peers) = link_ends(&cluster, &args.from, &args.to);
-    for to in &peers {
+    let topology = cluster.topology();
+    let hosts_of = |name: &str| match topology.region(name) {
+        Ok(_) => topology.hosts_in(name).map(|host| host.name.clone()).collect(),
+        Err(_) => vec![HostName(name.to_owned())],
+    };
+    let senders: Vec<HostName> = hosts_of(&args.from);
+    let peers: Vec<HostName> = match args.to.as_str() {
+        "all" => topology
+            .hosts
+            .iter()
+            .map(|host| host.name.clone())
+            .filter(|name| !senders.contains(name))
+            .collect(),
+        name => hosts_of(name),
+    };
+    for (from, to) in peers
+        .iter()
+        .flat_map(|to| senders.iter().map(move |from| (from, to)))
+    {
         local_cluster::partition(
             cluster.directory(),
-            cluster.topology(),
-            &from,
+            topology,
+            from,
             to,
             !args.one_way,
             args.new_only,
@@ -474,7 +514,12 @@ fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     }
     for host in &status.hosts {
         let free_gib = host.disk_free_bytes >> 30;
-        println!("{} {} ({free_gib} GiB free)", host.name, host.address);
+        let region = host
+            .region
+            .as_ref()
+            .map(|region| format!(" in {region}"))
+            .unwrap_or_default();
+        println!("{} {}{region} ({free_gib} GiB free)", host.name, host.address);
         for process in &host.processes {
             let process_label = process
                 .process_id

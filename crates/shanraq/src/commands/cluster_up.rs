@@ -7,7 +7,7 @@
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
-use local_cluster::{HostMode, LocalCluster, Status, Supervisor};
+use local_cluster::{EDGES_MAX, HostMode, LocalCluster, RegionLayout, Status, SupervisedHosts, Supervisor};
 use rollout::ClusterError;
 use server::build_runtime;
 use service::signals::on_stop_signal;
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
-use topology::{HostName, TlsMode};
+use topology::{HostName, Link, TlsMode};
 
 /// The first words of the healthy-cluster report, which ends with an empty line.
 const HEALTHY_PREFIX: &str = "healthy after ";
@@ -44,6 +44,15 @@ pub struct UpArgs {
     /// How the hosts are simulated. Default: the directory's existing mode, or loopback.
     #[arg(long)]
     hosts: Option<HostModeArg>,
+    /// With 2, also run a partner region and a witness, in network namespaces joined by a slow link. A cluster
+    /// that is running gains them without downtime, and this command replaces its supervisor.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
+    regions: u8,
+    /// With `--regions 2`: the number of read-only edge regions.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=i64::from(EDGES_MAX)))]
+    edges: u8,
+    #[command(flatten)]
+    link: LinkArgs,
     /// Encrypt all connections. Only for a cluster that has never run.
     #[arg(long)]
     tls: bool,
@@ -58,6 +67,27 @@ pub struct UpArgs {
     /// fails, but startup continues.
     #[arg(long, default_value_t = 300)]
     within_seconds: u64,
+}
+
+/// The simulated link between regions.
+#[derive(Debug, Args)]
+pub struct LinkArgs {
+    /// When the second region is added: the round-trip time between regions, in milliseconds.
+    #[arg(long, default_value_t = Link::default().round_trip_ms)]
+    round_trip_ms: u32,
+    /// When the second region is added: the link's bandwidth in each direction, in Mbit/s.
+    #[arg(long, default_value_t = Link::default().bandwidth_mbit)]
+    bandwidth_mbit: u32,
+}
+
+impl LinkArgs {
+    pub fn link(&self) -> Link {
+        Link {
+            round_trip_ms: self.round_trip_ms,
+            bandwidth_mbit: self.bandwidth_mbit,
+            ..Link::default()
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -76,7 +106,15 @@ pub fn run(args: &UpArgs) -> Result<()> {
         HostModeArg::Netns => HostMode::Netns,
     });
     let program = std::env::current_exe().context("cannot locate this executable")?;
-    let mut cluster = local_cluster::prepare(&args.place.dir, mode, &program)?;
+    let (edges, link) = (args.edges, args.link.link());
+    let mut cluster = match (args.regions, mode) {
+        (1, _) if edges > 0 => bail!("--edges: needs --regions 2"),
+        (1, _) => local_cluster::prepare(&args.place.dir, mode, &program)?,
+        (_, Some(HostMode::Loopback)) => {
+            bail!("--regions: needs network namespaces, so it conflicts with --hosts loopback")
+        }
+        _ => local_cluster::prepare_regions(&args.place.dir, RegionLayout { edges, link }, &program)?,
+    };
     if args.tls {
         cluster = cluster.with_tls()?;
     }
@@ -120,8 +158,10 @@ fn supervise(
         stop_with_stdin(&stop);
     }
     let supervisor = Supervisor::new(cluster.clone())?;
+    let mut has_grown = false;
     if supervisor.has_adopted_cluster() {
         progress.print_step("resuming supervision of the running processes");
+        has_grown = cluster.add_new_hosts()?;
     } else {
         progress.print_step("starting the cluster");
         cluster.write_files()?;
@@ -131,6 +171,20 @@ fn supervise(
     std::thread::scope(|scope| {
         let supervisor_thread = scope.spawn(|| supervisor.run(&stop));
         let is_stopping = || stop.load(Ordering::Acquire) || supervisor_thread.is_finished();
+        if has_grown {
+            let (hosts, secrets) = (
+                SupervisedHosts(cluster.directory().to_owned()),
+                cluster.secrets_dir(),
+            );
+            let applied = rollout::roll_out(cluster.topology(), &secrets, &hosts, &mut |step| {
+                progress.print_step(step)
+            });
+            if let Err(error) = applied {
+                progress.print_step(&format!(
+                    "shanraq: {error}; continue with `shanraq cluster apply`"
+                ));
+            }
+        }
         let is_healthy = wait_until_healthy(cluster, &mut progress, time_limit, is_stopping);
         drop(progress);
         if is_healthy {

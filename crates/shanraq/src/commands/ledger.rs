@@ -4,6 +4,7 @@ use crate::output;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use ledger::DescribeLedgerResult;
+use remote::admin_client::AdminClient;
 use remote::grpc::{GrpcClient, RemoteArgs};
 use serde_json::json;
 use wire::v1 as proto;
@@ -24,6 +25,21 @@ enum Action {
     /// Set a ledger's currency, decimals and name. Currency and decimals cannot be changed later. Exits with
     /// 2 if rejected.
     Describe(DescribeArgs),
+    /// Choose whether a ledger's writes wait for the partner region. Without options, list the choices.
+    Durability(DurabilityArgs),
+}
+
+#[derive(Debug, Args)]
+struct DurabilityArgs {
+    /// The ledger's number.
+    #[arg(long, requires = "set", value_parser = clap::value_parser!(u32).range(1..))]
+    ledger: Option<u32>,
+    /// `region` loses nothing with a region, and adds one round trip to each write. `local` is the default.
+    #[arg(long, requires = "ledger", value_parser = ["region", "local"])]
+    set: Option<String>,
+    /// Continue as `local` while the partner region is gone, instead of refusing writes.
+    #[arg(long, requires = "set")]
+    may_degrade: bool,
 }
 
 #[derive(Debug, Args)]
@@ -46,6 +62,22 @@ struct DescribeArgs {
 pub fn run(args: &LedgerArgs) -> Result<bool> {
     match &args.action {
         Action::List => list(&mut args.remote.connect()?, args.remote.json),
+        Action::Durability(DurabilityArgs {
+            ledger,
+            set,
+            may_degrade,
+        }) => {
+            let client = AdminClient::new(&args.remote)?;
+            let body = json!({ "durability": set, "may_degrade": may_degrade });
+            let ledgers = match ledger {
+                Some(ledger) => json!([client.put(&format!("/v1/ledgers/{ledger}/durability"), &body)?]),
+                None => client.get("/v1/durability")?["ledgers"].take(),
+            };
+            if ledgers == json!([]) && !args.remote.json {
+                eprintln!("every ledger is local");
+            }
+            output::print_with_times(&ledgers, &[], args.remote.json).map(|()| true)
+        }
         Action::Describe(describe) => {
             let scale = describe.scale()?;
             let mut remote = args.remote.connect()?;

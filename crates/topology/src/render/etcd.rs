@@ -3,7 +3,7 @@
 use super::tls::{RSA_ONLY_CIPHER, ServiceTls, scheme, tls_mode};
 use super::yaml;
 use crate::address::{host_port, hosts_local_first, listen_address};
-use crate::{Host, Role, TlsMode, Topology};
+use crate::{Host, Role, TlsMode, Topology, View};
 use serde::Serialize;
 use serde_json::{Value, json};
 use serde_saphyr::FlowSeq;
@@ -53,9 +53,17 @@ pub(super) fn settings(topology: &Topology, host: &Host) -> Settings {
             )
         })
         .collect();
+    let (data_dir, heartbeat_ms, election_timeout_ms) = match topology.view {
+        // etcd recommends a heartbeat of about one round trip, and an election timeout of at least ten.
+        View::GlobalEtcd(_) => {
+            let heartbeat_ms = topology.link().round_trip_ms.max(250);
+            (host.directories.global_etcd(), heartbeat_ms, 10 * heartbeat_ms)
+        }
+        View::Whole | View::Site(..) => (host.directories.etcd(), 100, 1000),
+    };
     let general = json!({
         "name": host.name.0,
-        "data-dir": host.directories.etcd(),
+        "data-dir": data_dir,
         "listen-client-urls": listen_client,
         "advertise-client-urls": client_url,
         "listen-peer-urls": listen_peer,
@@ -63,8 +71,8 @@ pub(super) fn settings(topology: &Topology, host: &Host) -> Settings {
         "initial-cluster": members.join(","),
         "initial-cluster-token": topology.etcd_token(),
         "initial-cluster-state": "new",
-        "heartbeat-interval": 100,
-        "election-timeout": 1000,
+        "heartbeat-interval": heartbeat_ms,
+        "election-timeout": election_timeout_ms,
         "pre-vote": true,
         "strict-reconfig-check": true,
         "enable-v2": false,

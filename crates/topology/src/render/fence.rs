@@ -51,6 +51,9 @@ replication_user = \"shanraq_replication\"
         psql = topology.programs.postgres_directory.join("psql").display(),
         password = host.directories.config.join(PASSWORD_FILE).display(),
     );
+    if topology.has_regions() {
+        let _ = writeln!(text, "region_copies = {}", topology.copies_in_region());
+    }
     // The fence uses PostgreSQL's certificate, because Patroni's does not map to an etcd user.
     text +=
         &ServiceTls::new(topology, host, pki::Role::Postgres).map_or(String::new(), |tls| tls.config_table());

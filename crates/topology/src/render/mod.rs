@@ -35,6 +35,7 @@ mod probe;
 mod projection;
 mod prometheus;
 mod recording_rules;
+mod regions;
 mod rewind;
 mod roles;
 mod rule_file;
@@ -52,8 +53,8 @@ pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
 pub use kubernetes::{KubernetesObjects, PodFiles, manifests, objects, quorum_loss};
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub use nftables::firewall_rules;
-pub use node::KEYS_FILE;
-pub(crate) use node::{FILE as NODE_FILE, LEDGER};
+pub(crate) use node::FILE as NODE_FILE;
+pub use node::{KEYS_FILE, LEDGER};
 pub use passwords::FILE as PASSWORDS_FILE;
 pub(crate) use pgbouncer::METRICS as POOLER_METRICS_FILE;
 pub use postgres::server_settings;
@@ -64,15 +65,21 @@ pub(crate) use prometheus::{
 };
 pub use recording_rules::{INTERVAL_S as RATE_EVERY_S, OBJECTIVES, Objective, probe_increase};
 pub(crate) use shipper::{FILE as SHIPPER_FILE, JOURNAL_FILE as SHIPPER_JOURNAL_FILE};
+pub use sysctl::link_settings;
 pub(crate) use tls::scheme;
 
 /// The files of a host, sorted by path. `measured` supplies the memory and disk sizes that the topology
 /// omits.
 pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Secrets) -> Vec<RenderedFile> {
+    let topology = &*topology.site_of(host);
     let mut files = Vec::new();
     for kind in topology.processes(host) {
         match kind {
             ProcessKind::Etcd => files.push(root_file("etcd.yml", etcd::config(topology, host))),
+            ProcessKind::GlobalEtcd => {
+                let global_etcd = topology.global_etcd();
+                files.extend(global_etcd.map(|it| root_file("global-etcd.yml", etcd::config(&it, host))));
+            }
             ProcessKind::Haproxy if topology.is_relay_only(host) => {
                 files.push(root_file("haproxy.cfg", haproxy_pod::config(topology)))
             }
@@ -197,8 +204,8 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     if let Some(certificates) = secrets.certificates.as_ref() {
         files.extend(tls::files(topology, host, certificates));
     }
-    if host.has(Role::Postgres) || host.has(Role::Etcd) {
-        files.push(sysctl::file(Machine::for_host(host, measured)));
+    if host.has(Role::Postgres) || host.has(Role::Etcd) || host.has(Role::GlobalEtcd) {
+        files.push(sysctl::file(topology, Machine::for_host(host, measured)));
     }
     files.sort_by(|a, b| a.path.cmp(&b.path));
     files

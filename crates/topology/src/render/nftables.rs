@@ -40,7 +40,7 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
 /// The text of a host's `nftables.conf`, if it has one.
 #[must_use]
 pub fn firewall_rules(topology: &Topology, host: &Host) -> Option<String> {
-    Some(rules(topology, host, topology.network.as_ref()?))
+    Some(rules(&topology.site_of(host), host, topology.network.as_ref()?))
 }
 
 /// The ports that the host listens on. Keep the table in `docs/reference/ports.md` in sync.
@@ -108,6 +108,18 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             &cluster_only,
         ),
         (host.has(Role::Postgres), Some(ports.patroni), None, prometheus),
+        (
+            host.has(Role::GlobalEtcd),
+            Some(ports.global_etcd_client),
+            None,
+            &log_viewers,
+        ),
+        (
+            host.has(Role::GlobalEtcd),
+            Some(ports.global_etcd_peer),
+            Some(Role::GlobalEtcd),
+            &cluster_only,
+        ),
         (
             runs(ProcessKind::NodeExporter),
             Some(monitor_ports.host),
@@ -181,6 +193,19 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
         .collect()
 }
 
+/// Whether the hosts of other regions connect to a port.
+fn crosses_regions(topology: &Topology, port: u16) -> bool {
+    let ports = &topology.ports;
+    let members = ports.members.unwrap_or(ports.node);
+    [
+        ports.postgres,
+        members,
+        ports.global_etcd_client,
+        ports.global_etcd_peer,
+    ]
+    .contains(&port)
+}
+
 fn rules(topology: &Topology, host: &Host, network: &Network) -> String {
     let mut text = format!(
         "#!/usr/sbin/nft -f
@@ -222,7 +247,12 @@ table inet shanraq_firewall {{
     }
     text += "    }\n    chain ports {\n";
     for service in port_access(topology, host, network) {
-        let cluster_ranges = other_host_addresses(topology, host, service.allowed_role);
+        let sources = if crosses_regions(topology, service.port) {
+            topology.whole()
+        } else {
+            topology
+        };
+        let cluster_ranges = other_host_addresses(sources, host, service.allowed_role);
         for (family, sources) in sources_by_family(cluster_ranges.chain(service.external_ranges)) {
             let port = service.port;
             let _ = writeln!(

@@ -59,7 +59,7 @@ etcd = [{etcd}]
 advertise = \"{advertise}\"
 {members}{only_reads}lease_s = 5
 silent_after_ms = 1200
-{monitors}{sentinel}
+{monitors}{sentinel}{regions}
 [log]
 level = \"info\"
 format = \"ecs\"
@@ -86,6 +86,7 @@ format = \"ecs\"
         },
         monitors = monitors_line(topology, host),
         sentinel = sentinel_table(topology, host),
+        regions = super::regions::node_table(topology, host),
         for_clients = tls
             .as_ref()
             .filter(|_| has_public)
@@ -211,7 +212,7 @@ fn sentinel_table(topology: &Topology, host: &Host) -> String {
     )
 }
 
-fn quoted_list(words: impl Iterator<Item = String>) -> String {
+pub(super) fn quoted_list(words: impl Iterator<Item = String>) -> String {
     let words: Vec<String> = words.map(|word| format!("\"{word}\"")).collect();
     words.join(", ")
 }

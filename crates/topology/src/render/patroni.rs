@@ -10,7 +10,7 @@ use super::tls::{RSA_ONLY_CIPHER, ServiceTls, tls_mode};
 use super::{patroni_etcd, rewind, stop, yaml};
 use crate::address::{host_port, listen_address, patroni_published_address, source_network};
 use crate::sizing::WAL_SEGMENT_MIB;
-use crate::{DurabilityMode, Host, Machine, Secrets, TlsMode, Topology};
+use crate::{DurabilityMode, Host, Machine, Role, Secrets, TlsMode, Topology};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use serde_saphyr::{DoubleQuoted, SingleQuoted};
@@ -173,7 +173,7 @@ fn bootstrap(topology: &Topology, host: &Host, measured: Machine) -> Bootstrap {
         DurabilityMode::Quorum => ("quorum", true),
         DurabilityMode::Local => ("off", false),
     };
-    let failover = json!({
+    let mut failover = json!({
         "ttl": 20,
         "loop_wait": 1,
         "retry_timeout": 4,
@@ -184,6 +184,9 @@ fn bootstrap(topology: &Topology, host: &Host, measured: Machine) -> Bootstrap {
         "synchronous_node_count": topology.durability.copies.max(1),
         "member_slots_ttl": MEMBER_SLOTS_TTL_S,
     });
+    if let Some(standby_cluster) = super::regions::initial_standby_cluster(topology) {
+        failover["standby_cluster"] = standby_cluster;
+    }
     let postgresql = DcsPostgresql {
         use_pg_rewind: true,
         use_slots: true,
@@ -253,10 +256,19 @@ fn postgresql_section(topology: &Topology, host: &Host, measured: Machine, secre
 /// The `pg_hba.conf` rules. The superuser may log in only over the Unix socket, with peer authentication.
 /// Every other role uses SCRAM from the topology's hosts, and only for its own database.
 fn pg_hba_rules(topology: &Topology, host: &Host) -> Vec<String> {
+    // Of another region, only the servers and the nodes connect.
+    let is_client =
+        |other: &&Host| other.region == host.region || other.has(Role::Postgres) || other.has(Role::Node);
     let networks: BTreeSet<String> = match topology.kubernetes {
         // Pods have no stable addresses; network policies restrict access instead.
         Some(_) => ["all".to_owned()].into(),
-        None => topology.hosts.iter().map(source_network).collect(),
+        None => topology
+            .whole()
+            .hosts
+            .iter()
+            .filter(is_client)
+            .map(source_network)
+            .collect(),
     };
     let mut lines = vec!["local all postgres peer".to_owned()];
     if topology.is_monitored() {

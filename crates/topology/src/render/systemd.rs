@@ -53,6 +53,7 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
 fn mount_dependencies(kind: ProcessKind, dirs: &Directories) -> String {
     let paths = match kind {
         ProcessKind::Etcd => vec![dirs.etcd()],
+        ProcessKind::GlobalEtcd => vec![dirs.global_etcd()],
         ProcessKind::Patroni => [dirs.postgres(), dirs.postgres_log()]
             .into_iter()
             .chain(dirs.postgres_wal())
@@ -89,6 +90,7 @@ fn unit_metadata(kind: ProcessKind) -> (&'static str, &'static str, &'static str
         // etcd reports readiness only once it has a quorum, so `notify` would delay dependent units and time
         // out.
         ProcessKind::Etcd => ("etcd", "exec", ""),
+        ProcessKind::GlobalEtcd => ("global etcd", "exec", ""),
         ProcessKind::Haproxy => ("HAProxy", "notify", ""),
         // Patroni reaches the other servers through HAProxy's relays, even while it stops.
         ProcessKind::Patroni => (

@@ -1,7 +1,7 @@
 //! Validates the topology beyond what its types can express.
 
 use super::{DurabilityMode, Host, HostName, Role, Topology};
-use crate::{HostAddress, LogStore, PgBackRest, TopologyError, Traces};
+use crate::{HostAddress, LogStore, PgBackRest, RegionKind, TopologyError, Traces};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
@@ -24,13 +24,13 @@ impl Topology {
         }
         self.check_distinct()?;
         self.check_address_families()?;
-        self.check_roles()?;
+        crate::regions::check(self)?;
+        self.sites().iter().try_for_each(Self::check_site)?;
+        self.check_host_roles()?;
         self.check_no_unresolved_names()?;
-        self.check_durability()?;
         self.check_ports()?;
         self.check_programs()?;
         self.check_public_url()?;
-        self.check_virtual_ip()?;
         self.limits.check()?;
         self.pgbackrest.iter().try_for_each(PgBackRest::check)?;
         crate::monitor::check(self)?;
@@ -40,6 +40,27 @@ impl Topology {
         self.traces.iter().try_for_each(Traces::check)?;
         crate::network::check(self)?;
         crate::kubernetes::check(self)
+    }
+
+    /// Validates what each region must satisfy by itself.
+    fn check_site(&self) -> Result<(), TopologyError> {
+        let region = self.own_region();
+        if region.is_some_and(|region| region.kind == RegionKind::Witness) {
+            return Ok(());
+        }
+        let checks = [
+            Self::check_roles,
+            Self::check_durability,
+            Self::check_virtual_ip,
+            crate::regions::check_zones,
+        ];
+        match (checks.iter().try_for_each(|check| check(self)), region) {
+            (Err(TopologyError::Field { field, problem }), Some(region)) => Err(TopologyError::field(
+                field,
+                format!("in region {}, {problem}", region.name),
+            )),
+            (result, _) => result,
+        }
     }
 
     fn check_distinct(&self) -> Result<(), TopologyError> {
@@ -109,6 +130,16 @@ impl Topology {
                 "no host has the role postgres",
             ));
         }
+        if self
+            .own_region()
+            .is_some_and(|region| region.kind == RegionKind::Edge)
+        {
+            let problem = "an edge needs one host with the role postgres, and one with the role reader";
+            return match count(Role::Postgres) == 1 && count(Role::Reader) > 0 {
+                true => Ok(()),
+                false => Err(TopologyError::field("hosts[].roles", problem)),
+            };
+        }
         if self.nodes && self.writer_candidates().next().is_none() {
             return Err(TopologyError::field(
                 "nodes",
@@ -119,6 +150,10 @@ impl Topology {
             let problem = "is true, but nodes is false: there is no ledger to project";
             return Err(TopologyError::field("projection", problem));
         }
+        Ok(())
+    }
+
+    fn check_host_roles(&self) -> Result<(), TopologyError> {
         for (index, host) in self.hosts.iter().enumerate() {
             let problems = [
                 (
@@ -351,7 +386,7 @@ fn identifies_one_host(ip: IpAddr) -> bool {
 
 /// Names appear in six configuration formats, so they may contain only characters that need no quoting in any
 /// of them.
-fn check_name(field: &str, name: &str, length_max: usize) -> Result<(), TopologyError> {
+pub(crate) fn check_name(field: &str, name: &str, length_max: usize) -> Result<(), TopologyError> {
     let has_valid_start = name.starts_with(|c: char| c.is_ascii_lowercase());
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if has_valid_start && name.len() <= length_max && name.chars().all(is_allowed) {

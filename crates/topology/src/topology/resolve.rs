@@ -22,7 +22,7 @@ impl Topology {
         let reasons = [
             // etcd accepts `localhost` as its only host name.
             (
-                host.has(Role::Etcd) && !host.address.is_loopback(),
+                (host.has(Role::Etcd) || host.has(Role::GlobalEtcd)) && !host.address.is_loopback(),
                 "etcd listens only on an IP address",
             ),
             (

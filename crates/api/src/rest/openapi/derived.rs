@@ -9,8 +9,8 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
-use crate::rest::{approvals, audit, cases, statements};
-use crate::service::{activity, diagnostics, monitoring};
+use crate::rest::{approvals, audit, cases, regions, statements};
+use crate::service::{activity, diagnostics, monitoring, region_map};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -41,7 +41,7 @@ pub(super) fn all() -> Map<String, Value> {
         accounts::DescribeAccount, accounts::DescribeAccounts, accounts::SearchAccounts,
         payment_files::SetPaymentMapping, transfers::CreateRefund, transfers::CreateReversal,
         approvals::SetApprovalRules, approvals::ProposeChange, approvals::ApproveProposal, approvals::RejectProposal,
-        cases::CloseCase, audit::SetAudit,
+        cases::CloseCase, regions::SetDurability, audit::SetAudit,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -55,7 +55,7 @@ pub(super) fn all() -> Map<String, Value> {
         transfers::HoldStatus, transfers::RefundStatus,
         approvals::ApprovalRulesInForce, approvals::views::ProposalList, cases::CaseList, audit::AuditStatus,
         audit::AuditPage, audit::log::LogProof, statements::IssuedStatement, access::review::AccessReview,
-        access::review::DataKeys,
+        access::review::DataKeys, region_map::RegionMap, regions::DurabilityList,
     ));
     all
 }

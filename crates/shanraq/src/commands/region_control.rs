@@ -1,0 +1,244 @@
+//! An operator's connection to the regions of a cluster, and the steps that move its home.
+
+use anyhow::{Context, Result, bail, ensure};
+use connect::Tls;
+use local_cluster::{LocalCluster, SupervisedHosts};
+use member::{RecordStore, StoreError};
+use node::SystemClock;
+use regions::{FAILOVER_WAIT, Failover, Pairing, Record, RecordError, Standby};
+use rollout::{HostManager, Systemd};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
+use topology::{RegionKind, Role, Secrets, TlsMode, Topology, host_port};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Longer than the slowest way in which a move completes, which is a failover during a switchover.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a switchover waits for the regions to pair after it has a writer.
+const PAIRING_TIMEOUT: Duration = Duration::from_secs(60);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A cluster with regions.
+pub struct RegionControl {
+    pub topology: Topology,
+    pub secrets_dir: PathBuf,
+    pub hosts: Box<dyn HostManager>,
+    pub tls: Tls,
+    store: RecordStore,
+    pub runtime: Runtime,
+}
+
+/// The result of moving the home.
+pub struct Move {
+    /// `None` if the region was the home already.
+    pub failover: Option<Failover>,
+    pub home: String,
+    /// From the request until the new writer had a permit.
+    pub duration: Duration,
+}
+
+/// The client URLs of an etcd cluster.
+pub fn etcd_urls(topology: &Topology) -> Vec<String> {
+    let scheme = if topology.tls == Some(TlsMode::On) {
+        "https"
+    } else {
+        "http"
+    };
+    let members = topology.hosts_with(Role::Etcd);
+    members
+        .map(|host| format!("{scheme}://{}", host_port(host, topology.ports.etcd_client)))
+        .collect()
+}
+
+impl RegionControl {
+    pub fn open(directory: &Path, topology_file: Option<&Path>) -> Result<Self> {
+        let (topology, secrets_dir, hosts): (_, _, Box<dyn HostManager>) = match topology_file {
+            Some(file) => (
+                Topology::read(file)?,
+                Secrets::directory_for(file),
+                Box::new(Systemd),
+            ),
+            None => {
+                let cluster = LocalCluster::open(directory)
+                    .context("no local cluster found; use --dir or --topology")?;
+                let hosts = SupervisedHosts(cluster.directory().to_owned());
+                (cluster.topology().clone(), cluster.secrets_dir(), Box::new(hosts))
+            }
+        };
+        let global_etcd = topology
+            .global_etcd()
+            .context("this cluster has no [[regions]]")?;
+        let tls = rollout::operator_credentials(&secrets_dir, &topology)?.map_or(Tls::Off, Tls::On);
+        let runtime = server::build_runtime()?;
+        let store =
+            runtime.block_on(async { RecordStore::new(&etcd_urls(&global_etcd), &tls, topology::LEDGER) })?;
+        Ok(Self {
+            topology,
+            secrets_dir,
+            hosts,
+            tls,
+            store,
+            runtime,
+        })
+    }
+
+    fn read(&self) -> Result<(Record, i64), StoreError> {
+        self.runtime
+            .block_on(self.store.read())?
+            .ok_or(StoreError::Missing)
+    }
+
+    pub fn record(&self) -> Result<Record> {
+        Ok(self.read()?.0)
+    }
+
+    /// Applies an idempotent change to the record.
+    pub fn change(&self, change: impl Fn(&mut Record) -> Result<(), RecordError>) -> Result<Record> {
+        Ok(self.runtime.block_on(self.store.change(change))?)
+    }
+
+    /// The full region that is not `name`.
+    pub fn other_full_region(&self, name: &str) -> String {
+        let other = self.topology.full_regions().find(|region| region.name != name);
+        other.expect("a valid topology has two full regions").name.clone()
+    }
+
+    /// Polls the record until `check` returns a value. A read that fails is repeated.
+    pub fn wait_for<T>(
+        &self,
+        goal: &str,
+        timeout: Duration,
+        mut check: impl FnMut(Record, i64) -> Result<Option<T>>,
+    ) -> Result<T> {
+        let started = Instant::now();
+        let mut reported_at = started;
+        eprintln!("waiting for {goal}");
+        loop {
+            if let Ok((record, revision)) = self.read()
+                && let Some(value) = check(record, revision)?
+            {
+                return Ok(value);
+            }
+            let seconds = started.elapsed().as_secs();
+            ensure!(
+                started.elapsed() < timeout,
+                "timed out after {seconds} s waiting for {goal}; see `shanraq region status`"
+            );
+            if reported_at.elapsed().as_secs() >= 15 {
+                reported_at = Instant::now();
+                eprintln!("still waiting for {goal} after {seconds} s");
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Waits until the writer has seen the last change.
+    pub fn wait_for_renewal(&self) -> Result<()> {
+        let (_, changed) = self.read()?;
+        self.wait_for(
+            "the writer to apply the change",
+            RENEWAL_TIMEOUT,
+            |_, revision| Ok((revision > changed).then_some(())),
+        )
+    }
+
+    fn require_full(&self, name: &str) -> Result<()> {
+        let kind = self.topology.region(name)?.kind;
+        ensure!(
+            kind == RegionKind::Full,
+            "--to: {name} has the kind {}, so it cannot be the home",
+            kind.as_str()
+        );
+        Ok(())
+    }
+
+    pub fn switch_over(&self, to: &str) -> Result<Move> {
+        self.require_full(to)?;
+        let (before, started) = (self.record()?, Instant::now());
+        if before.lets_write(to) {
+            return Ok(Move::none(to));
+        }
+        self.change(|record| match record.generation == before.generation {
+            true => record.request_switchover(to),
+            false => Ok(()),
+        })?;
+        let completed = self.wait_for_writer(to, before.generation, started)?;
+        let is_paired = |record: Record, _| Ok((record.pairing == Pairing::Paired).then_some(()));
+        self.wait_for("the regions to pair", PAIRING_TIMEOUT, is_paired)
+            .with_context(|| format!("{to} is the home, but its partner does not replicate"))?;
+        Ok(completed)
+    }
+
+    pub fn fail_over(&self, to: &str, accepts_loss: bool) -> Result<Move> {
+        self.require_full(to)?;
+        let (before, revision) = self.read()?;
+        let is_bounded =
+            before.pairing == Pairing::Handed || before.pairing == Pairing::Paired && before.home != to;
+        if before.home == to && !accepts_loss && !is_bounded {
+            return Ok(Move::none(to));
+        }
+        ensure!(
+            is_bounded || accepts_loss,
+            "the regions are not paired, so {to} may lack acknowledged writes of any age; add --accept-loss to promote it all the same"
+        );
+        let (mut standby, started) = (Standby::default(), Instant::now());
+        standby.observe(revision, Duration::ZERO);
+        self.wait_for("the writer's permit to end", MOVE_TIMEOUT, |mut record, current| {
+            if record.generation > before.generation {
+                return Ok(Some(()));
+            }
+            ensure!(
+                current == revision,
+                "the writer in {} is still running; use `shanraq region switchover`, or stop its nodes first",
+                before.home
+            );
+            if standby.unchanged_for(started.elapsed()) < FAILOVER_WAIT {
+                return Ok(None);
+            }
+            record.fail_over(to, &self.other_full_region(to), SystemClock::wall_clock_now().0);
+            // The next read shows whether it was stored.
+            let _ = self.runtime.block_on(self.store.swap(revision, &record));
+            Ok(None)
+        })?;
+        self.wait_for_writer(to, before.generation, started)
+    }
+
+    /// Waits until a generation after `generation` has a writer in `to`, and that writer has validated it.
+    fn wait_for_writer(&self, to: &str, generation: u64, started: Instant) -> Result<Move> {
+        let mut duration = None;
+        self.wait_for(&format!("a writer in {to}"), MOVE_TIMEOUT, |record, _| {
+            if record.generation == generation {
+                ensure!(
+                    record.switchover_to.is_some(),
+                    "the switchover was abandoned, because {to} stopped replicating"
+                );
+                return Ok(None);
+            }
+            if record.home != to {
+                bail!("{} has become the home instead", record.home);
+            }
+            let duration = record
+                .writer
+                .as_ref()
+                .map(|_| *duration.get_or_insert_with(|| started.elapsed()));
+            Ok(duration
+                .filter(|_| record.unvalidated_failover().is_none())
+                .map(|duration| Move {
+                    failover: record.failovers.last().cloned(),
+                    home: record.home,
+                    duration,
+                }))
+        })
+    }
+}
+
+impl Move {
+    fn none(home: &str) -> Self {
+        Self {
+            failover: None,
+            home: home.to_owned(),
+            duration: Duration::ZERO,
+        }
+    }
+}

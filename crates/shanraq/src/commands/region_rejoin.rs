@@ -1,0 +1,198 @@
+//! `shanraq region rejoin`: salvages a deposed region's lost writes, sets its data aside, and copies it again.
+//!
+//! The data is never rewound, because both regions may have reached the same PostgreSQL timeline number. Every step
+//! can be repeated, so an interrupted command is simply run again.
+
+use super::region_control::{RegionControl, etcd_urls};
+use super::region_salvage::Summary;
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use member::{PatroniKeys, Site};
+use regions::{Failover, Pairing, Record, Salvage};
+use serde_json::json;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tempfile::NamedTempFile;
+use topology::{Host, KEYS_FILE, RegionKind, Role, Topology};
+
+/// Runs a command as the user that owns PostgreSQL and the key file.
+const AS_POSTGRES: &str = r#"cd / && exec runuser --user postgres -- "$@""#;
+
+/// Bring a deposed region back as the partner, or copy an edge again.
+///
+/// First the writes that were lost with the region are saved to a file, for `shanraq transfer replay`. Then its
+/// data is moved to a directory named `deposed-TIME` on each host, and copied from the home. All hosts of the region
+/// must be running; dedicated hosts are reached over `ssh` as root.
+#[derive(Debug, Args)]
+pub struct RejoinArgs {
+    /// The region.
+    region: String,
+    /// The new file for the lost writes. Default: `lost-writes-GENERATION.jsonl`.
+    #[arg(long, value_name = "FILE")]
+    salvage_to: Option<PathBuf>,
+    /// Continue although no server of the region can be read, as when it was rebuilt.
+    #[arg(long, conflicts_with = "salvage_to")]
+    without_salvage: bool,
+    /// Copy a region that is not deposed, as when it has fallen too far behind to catch up.
+    #[arg(long)]
+    recopy: bool,
+    /// Seconds to wait for the copy. After that the command fails, but the copy continues.
+    #[arg(long, default_value_t = 3_600)]
+    within_seconds: u64,
+}
+
+pub fn run(control: &RegionControl, args: &RejoinArgs, json: bool) -> Result<()> {
+    let (name, region) = (&args.region, control.topology.region(&args.region)?);
+    ensure!(
+        region.kind != RegionKind::Witness,
+        "{name} is a witness, which holds no ledger data"
+    );
+    let (site, is_partner) = (control.topology.site(region), region.kind == RegionKind::Full);
+    let record = control.change(|record| match args.recopy || record.home == *name {
+        true => record.depose(name, is_partner),
+        false => Ok(()),
+    })?;
+    let mut salvaged = None;
+    if record.deposed.contains(name) {
+        ensure!(
+            record.writer.is_some() && record.unvalidated_failover().is_none(),
+            "the home region has no validated writer yet"
+        );
+        rollout::require_reachable(&site, &*control.hosts)?;
+        if let Some(failover) = unsalvaged_failover(&record, name).filter(|_| !args.without_salvage) {
+            salvaged = Some(salvage(control, &site, failover, args.salvage_to.as_deref())?);
+        }
+        eprintln!("stopping {name} and setting its data aside");
+        rollout::set_data_aside(&site, &*control.hosts)?;
+        let mut rejoined = record.clone();
+        rejoined.deposed.remove(name);
+        control.runtime.block_on(async {
+            let patroni = PatroniKeys::new(&etcd_urls(&site), &control.tls, &site.name)?;
+            patroni.apply(&rejoined, name, &sites(&control.topology)).await?;
+            patroni.forget_cluster().await
+        })?;
+        control.change(|record| {
+            record.deposed.remove(name);
+            Ok(())
+        })?;
+    }
+    rollout::start_data_services(&site, &*control.hosts)?;
+    let goal = format!("{name} to copy the ledger");
+    control.wait_for(&goal, Duration::from_secs(args.within_seconds), |record, _| {
+        let is_serving = rollout::observe_region(&site, &control.secrets_dir)?.are_all_nodes_ready;
+        std::thread::sleep(Duration::from_millis(500));
+        Ok((is_serving && (!is_partner || record.pairing == Pairing::Paired)).then_some(()))
+    })?;
+    match (json, salvaged) {
+        (true, salvaged) => {
+            let (file, transfers) = salvaged.map(|(file, salvage)| (file, salvage.transfers)).unzip();
+            println!(
+                "{}",
+                json!({ "region": name, "salvage_file": file, "salvaged_transfers": transfers })
+            );
+        }
+        (false, Some((file, salvage))) => println!(
+            "{name} has rejoined. {} lost transfers are in {file}; review them, then run `shanraq transfer replay {file}`",
+            salvage.transfers,
+            file = file.display()
+        ),
+        (false, None) => println!("{name} has rejoined"),
+    }
+    Ok(())
+}
+
+/// The failover that deposed the region, if it left a gap that has not been salvaged.
+fn unsalvaged_failover<'a>(record: &'a Record, region: &str) -> Option<&'a Failover> {
+    let failover = record
+        .failovers
+        .iter()
+        .rfind(|it| it.from == region || it.to == region)?;
+    let is_unsalvaged = failover.gap.as_ref().is_some_and(|gap| gap.salvage.is_none());
+    (failover.to != region && is_unsalvaged).then_some(failover)
+}
+
+/// Writes the longest tail that any of the region's servers holds to a new file, and records that in the gap.
+fn salvage(
+    control: &RegionControl,
+    site: &Topology,
+    failover: &Failover,
+    file: Option<&Path>,
+) -> Result<(PathBuf, Salvage)> {
+    let file = file.map_or_else(
+        || format!("lost-writes-{}.jsonl", failover.generation).into(),
+        Path::to_owned,
+    );
+    ensure!(!file.exists(), "--salvage-to: {} already exists", file.display());
+    let after_height = failover.gap.as_ref().map_or(0, |gap| gap.after.height);
+    let (mut longest, mut errors) = (None::<(Summary, String)>, Vec::new());
+    for host in site.hosts_with(Role::Postgres) {
+        match read_tail(control, host, after_height) {
+            Ok(tail) => longest = longest.max(Some(tail)),
+            Err(error) => errors.push(format!("{}: {error:#}", host.name)),
+        }
+    }
+    // Any acknowledged block is on `copies` servers, so it is on one of those that were read.
+    let Some((summary, lines)) = longest.filter(|_| errors.len() < site.copies_in_region()) else {
+        bail!(
+            "too few servers of the region can be read; start them, or give up its lost writes with --without-salvage. {}",
+            errors.join("; ")
+        );
+    };
+    let directory = file
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
+    let write = || -> Result<()> {
+        let mut temporary = NamedTempFile::new_in(directory)?;
+        temporary.write_all(lines.as_bytes())?;
+        temporary.persist_noclobber(&file)?.sync_all()?;
+        Ok(std::fs::File::open(directory)?.sync_all()?)
+    };
+    write().with_context(|| format!("--salvage-to: cannot write {}", file.display()))?;
+    let salvage = Salvage {
+        blocks: summary.blocks,
+        transfers: summary.transfers,
+    };
+    eprintln!("saved {} lost transfers to {}", salvage.transfers, file.display());
+    control.change(|record| {
+        record.gap_mut(failover.generation)?.salvage = Some(salvage);
+        Ok(())
+    })?;
+    Ok((file, salvage))
+}
+
+fn read_tail(control: &RegionControl, host: &Host, after_height: u64) -> Result<(Summary, String)> {
+    let topology = &control.topology;
+    let command = [
+        topology.programs.shanraq.display().to_string(),
+        "region".to_owned(),
+        "salvage".to_owned(),
+        format!("--socket={}", host.directories.run.display()),
+        format!("--port={}", topology.ports.postgres),
+        format!("--key-file={}", host.directories.config.join(KEYS_FILE).display()),
+        format!("--after-height={after_height}"),
+    ];
+    let mut lines = control.hosts.run(host, AS_POSTGRES, &command, &[])?;
+    let summary = lines.split_off(lines.trim_end().rfind('\n').map_or(0, |end| end + 1));
+    Ok((
+        serde_json::from_str(&summary).context("the output is incomplete")?,
+        lines,
+    ))
+}
+
+fn sites(topology: &Topology) -> Vec<Site> {
+    let site = |region: &topology::Region| {
+        let servers = topology
+            .hosts_in(&region.name)
+            .filter(|host| host.has(Role::Postgres));
+        Site {
+            name: region.name.clone(),
+            is_full: region.kind == RegionKind::Full,
+            postgres: servers
+                .map(|host| (host.address.to_string(), topology.ports.postgres))
+                .collect(),
+        }
+    };
+    topology.regions.iter().map(site).collect()
+}

@@ -648,6 +648,8 @@ mod tests {
             "API-0009 429 ResourceExhausted urn:shanraq:problem:overloaded",
             "API-0010 503 Unavailable urn:shanraq:problem:unavailable",
             "API-0011 503 Unavailable urn:shanraq:problem:storage-full",
+            "API-0065 503 Unavailable urn:shanraq:problem:partner-unavailable",
+            "API-0066 422 FailedPrecondition urn:shanraq:problem:no-regions",
             "API-0012 504 DeadlineExceeded urn:shanraq:problem:deadline-exceeded",
             "API-0013 504 DeadlineExceeded urn:shanraq:problem:outcome-unknown",
             "API-0013 504 DeadlineExceeded urn:shanraq:problem:outcome-unknown",

@@ -15,7 +15,7 @@ const REORDER_MAX: SignedDuration = SignedDuration::from_secs(5);
 /// Longer lines are read in parts.
 const LINE_BYTES_MAX: u64 = 1 << 20;
 /// The services that have a log. Each has a file with its name, except PostgreSQL, which has a directory.
-pub const SERVICES: [&str; 18] = [
+pub const SERVICES: [&str; 19] = [
     "alertmanager",
     "etcd",
     "haproxy",
@@ -34,6 +34,7 @@ pub const SERVICES: [&str; 18] = [
     "prometheus",
     "prometheus-history",
     "shipper",
+    "global-etcd",
 ];
 
 /// Lists the log files in a host's log directory, each with its service. Rotated files come before current

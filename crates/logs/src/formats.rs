@@ -89,7 +89,7 @@ fn parse_line(service: &str, line: &str) -> ParsedLine {
         false => None,
     };
     let parsed = match service {
-        "etcd" => json_fields().map(parse_etcd),
+        "etcd" | "global-etcd" => json_fields().map(parse_etcd),
         "postgres" => json_fields().map(postgres::parse_line),
         "haproxy" => parse_haproxy(line),
         "patroni" => parse_patroni(line),

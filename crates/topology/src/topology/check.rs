@@ -25,9 +25,9 @@ impl Topology {
         self.check_distinct()?;
         self.check_address_families()?;
         crate::regions::check(self)?;
+        self.check_no_unresolved_names()?;
         self.sites().iter().try_for_each(Self::check_site)?;
         self.check_host_roles()?;
-        self.check_no_unresolved_names()?;
         self.check_ports()?;
         self.check_programs()?;
         self.check_public_url()?;

@@ -246,6 +246,32 @@ pub fn campaign(options: &CampaignOptions) -> Result<()> {
     run(&mut command)
 }
 
+/// Options of the regions' campaign.
+#[derive(clap::Args)]
+pub struct RegionsOptions {
+    /// Test the release build.
+    #[arg(long)]
+    pub release: bool,
+    /// Further options, such as `--faults home-kill` or `--measure`; `-- --help` lists them.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub arguments: Vec<String>,
+}
+
+/// Injects faults into two regions under load, or measures them.
+pub fn regions(options: &RegionsOptions, scope: BuildScope) -> Result<()> {
+    let binary = match options.release {
+        true => binary::build_release("shanraq")?,
+        false => binary::build_debug("shanraq", scope)?,
+    };
+    crate::setup::install_dns_client()?;
+    let mut command = Command::new(binary::build_debug("checks", scope)?);
+    run(command
+        .arg("regions")
+        .arg("--binary")
+        .arg(binary)
+        .args(&options.arguments))
+}
+
 /// Injects each fault into a cluster and checks that its alert fires in time and then resolves.
 pub fn alerts(options: &AlertsOptions) -> Result<()> {
     let build = |name| match options.release {

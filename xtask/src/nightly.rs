@@ -28,6 +28,8 @@ enum Suite {
     Kubernetes,
     /// Inject every fault into a cluster under load.
     Campaign,
+    /// Inject every fault into two regions under load.
+    Regions,
 }
 
 /// Runs every selected suite, even after a failure.
@@ -56,6 +58,7 @@ impl Suite {
             Self::Hosts => &["hosts"],
             Self::Kubernetes => &["kubernetes"],
             Self::Campaign => &["campaign", "--release"],
+            Self::Regions => &["regions", "--release", "--targets"],
         }
     }
 }

@@ -51,6 +51,14 @@ pub fn install(tiers: &[Tier]) -> Result<()> {
     install_object_store().map(drop)
 }
 
+/// Installs `dig`.
+pub fn install_dns_client() -> Result<()> {
+    match find_program("dig") {
+        Some(_) => Ok(()),
+        None => apt_install(&["bind9-dnsutils"]),
+    }
+}
+
 /// Installs a transparency log witness, and the `ssh-agent` that holds its key. It takes too long to build for CI.
 pub fn install_witness() -> Result<()> {
     if find_program("ssh-agent").is_none() {

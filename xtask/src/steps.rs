@@ -1,6 +1,6 @@
 //! The steps of `cargo xtask test`, which is the merge gate.
 
-use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, ScaleOptions};
+use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, RegionsOptions, ScaleOptions};
 use crate::report::{StepOutcome, run_timed, summarize};
 use crate::supply_chain::SbomOptions;
 use crate::tier::{self, Tier};
@@ -16,7 +16,7 @@ use tooling::process::{cargo, run as run_command, run_buffered, run_parallel};
 /// Clippy checks everything that `cargo test` builds.
 const CLIPPY_ARGS: &[&str] = &["clippy", "--workspace", "--all-targets", "--locked", "--quiet"];
 
-/// How many of the steps after [`Step::Test`] run at once. Each has its own directories and ports, and
+/// How many of the steps after [`Step::RegionFailover`] run at once. Each has its own directories and ports, and
 /// everything is built by then.
 const PARALLEL_STEPS: usize = 2;
 
@@ -49,6 +49,8 @@ enum Step {
     Lint,
     /// Install what the tests need, and run the Rust tests.
     Test,
+    /// Lose a whole region under load, fail over, and bring it back.
+    RegionFailover,
     /// Send requests generated from the OpenAPI specification to a node.
     Schemathesis,
     /// Compare every kind of query over 50,000 transfers with the reference model.
@@ -63,7 +65,7 @@ enum Step {
     Sbom,
     /// Run the quick start twice in the same directory.
     Up,
-    /// Simulate 1,000 seeds of a node, 3,000 of a cluster, and the regression seeds.
+    /// Simulate 1,000 seeds of a node, 3,000 of a cluster, 2,000 of regions, and the regression seeds.
     Simulate,
     /// Run the fuzzers briefly.
     Fuzz,
@@ -82,7 +84,7 @@ impl Step {
         match self {
             Self::Test => true,
             Self::Format | Self::Edges | Self::Documents => tier == Tier::Fast,
-            Self::FullDisk | Self::Crash => tier == Tier::System,
+            Self::FullDisk | Self::Crash | Self::RegionFailover => tier == Tier::System,
             _ => tier == Tier::Integration,
         }
     }
@@ -116,7 +118,7 @@ pub fn run(options: &Options) -> Result<()> {
     );
     let serial_count = match steps.len() {
         1 => 1,
-        _ => steps.partition_point(|&step| step as usize <= Step::Test as usize),
+        _ => steps.partition_point(|&step| step as usize <= Step::RegionFailover as usize),
     };
     let (serial, parallel) = steps.split_at(serial_count);
     let started = Instant::now();
@@ -151,12 +153,21 @@ fn execute(step: Step, options: &Options) -> Result<()> {
             setup::install(options.tiers())?;
             tier::test(options.tiers(), options.filter.as_deref())
         }
+        Step::RegionFailover => {
+            let arguments = ["--faults", "home-kill", "--local-failover", "no", "--edges", "0"];
+            let options = RegionsOptions {
+                release: false,
+                arguments: arguments.map(str::to_owned).to_vec(),
+            };
+            campaigns::regions(&options, BuildScope::Workspace)
+        }
         Step::NewerPostgres => tier::test_newer_postgres(),
         Step::Sbom => supply_chain::sbom(&SbomOptions::default()),
         Step::Up => run_quick_start_twice(),
         Step::Simulate => {
             let simulator = binary::build_debug("simulator", BuildScope::Workspace)?;
             run_command(Command::new(&simulator).args(["--seeds", "1000"]))?;
+            run_command(Command::new(&simulator).args(["--regions", "--seeds", "2000"]))?;
             run_command(Command::new(&simulator).args(["--cluster", "--seeds", "3000"]))
         }
         Step::Fuzz => campaigns::fuzz(

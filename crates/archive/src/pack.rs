@@ -67,7 +67,7 @@ fn parse_block_header(bytes: &[u8], expected: Height, may_skip: bool) -> Result<
     if header.height < expected || header.height > expected && !may_skip {
         return Err(Damage::WrongHeight(header.height));
     }
-    let end = HEADER_BYTES + header.body_bytes as usize;
+    let end = HEADER_BYTES + header.stored_bytes();
     match end <= bytes.len() {
         true => Ok((header, end)),
         false => Err(Damage::Truncated),

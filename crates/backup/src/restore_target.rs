@@ -83,6 +83,7 @@ impl DurabilityArgs {
         };
         durability.check().map_err(PostgresError::from)?;
         Ok(JournalLocation::Postgres(Box::new(PostgresOptions {
+            compresses: false,
             connect,
             durability,
             shard: ShardId(0),

@@ -16,6 +16,9 @@ const AUTHOR_CHARS_MAX: usize = 200;
 /// The maximum length of a change's reason, in characters.
 const REASON_CHARS_MAX: usize = 500;
 
+/// A timestamp further ahead than this comes from a wrong clock. It does not spread to later changes or other regions.
+const AHEAD_MAX_MS: u64 = 60_000;
+
 /// A document's version number. It starts at 1 and increases by one with each change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub u64);
@@ -35,7 +38,8 @@ pub struct AttemptId(pub u64);
 pub struct Change {
     /// The author as given, such as `user@host`. It is not authenticated.
     pub author: String,
-    /// Milliseconds since the Unix epoch, by the author's clock.
+    /// Milliseconds since the Unix epoch, by the author's clock. It is a hybrid logical clock: a change is always
+    /// later than the one that it replaces.
     pub timestamp_ms: u64,
     /// The reason, as given.
     pub reason: String,
@@ -77,6 +81,16 @@ impl Change {
 }
 
 impl Document {
+    /// Orders the changes of all regions. The random id breaks ties.
+    pub(crate) fn stamp(&self) -> (u64, u64) {
+        (self.change.timestamp_ms, self.id.0)
+    }
+
+    /// Whether the change's time is too far after `now_ms` to be right.
+    pub(crate) fn is_ahead_of(&self, now_ms: u64) -> bool {
+        self.change.timestamp_ms > now_ms.saturating_add(AHEAD_MAX_MS)
+    }
+
     /// Serializes the document as it is stored.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {

@@ -6,6 +6,7 @@
 //! watch or a compaction therefore loses nothing. Two changes in quick succession may be applied as one, but
 //! an older version is never applied after a newer one.
 
+use crate::exchange::{Exchange, ExchangeOptions};
 use crate::keys::Keys;
 use crate::store::parse_document;
 use crate::{
@@ -25,7 +26,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// How often the settings are polled without a watch event. This bounds the delay if a watch stalls.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(1_500);
+/// The interval after a failure, and while a document waits for its approval.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for one etcd endpoint.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The TTL of the node's state key, which is how long the key can outlive the node.
@@ -48,6 +51,8 @@ pub struct FollowOptions {
     pub node_name: String,
     /// The file that caches the last valid document.
     pub cache_file: PathBuf,
+    /// How the settings reach other regions; `None` without regions.
+    pub exchange: Option<ExchangeOptions>,
 }
 
 /// A handle to the thread that follows the settings. Dropping it stops the thread.
@@ -97,9 +102,17 @@ impl Follower {
                 }
             };
             runtime.block_on(async move {
-                match Watcher::new(options, keys, is_approved, Box::new(on_change)) {
-                    Ok(watcher) => {
+                let started = Exchange::new(&options).and_then(|exchange| {
+                    Ok((
+                        exchange,
+                        Watcher::new(options, keys, is_approved, Box::new(on_change))?,
+                    ))
+                });
+                match started {
+                    Ok((exchange, watcher)) => {
                         let _ = startup_sender.send(Ok(()));
+                        // The task ends with the runtime.
+                        let _task = exchange.map(|exchange| tokio::spawn(exchange.run()));
                         watcher.run(stop_receiver).await;
                     }
                     Err(error) => {
@@ -211,10 +224,14 @@ impl Watcher {
             {
                 Ok(mut events) => loop {
                     self.sync_once().await;
+                    let interval = match self.last_seen_revision.is_none() || self.is_etcd_failing {
+                        true => RETRY_INTERVAL,
+                        false => POLL_INTERVAL,
+                    };
                     let is_watch_alive = tokio::select! {
                         event = events.message() => matches!(event, Ok(Some(event)) if !event.canceled),
                         _ = endpoint_changes.changed() => false,
-                        () = sleep(POLL_INTERVAL) => true,
+                        () = sleep(interval) => true,
                     };
                     if !is_watch_alive {
                         break;

@@ -7,6 +7,7 @@
 mod cache;
 mod document;
 mod error;
+mod exchange;
 mod follow;
 mod keys;
 mod level;
@@ -18,6 +19,7 @@ pub use document::{
     AttemptId, Change, Document, EMERGENCY_PREFIX, HISTORY_VERSIONS_MAX, SCHEMA_VERSION, Version,
 };
 pub use error::{ConfigurationError, ValidationError};
+pub use exchange::ExchangeOptions;
 pub use follow::{ApprovalCheck, FollowOptions, Follower};
 pub use keys::check_ledger_name;
 pub use level::LogLevel;

@@ -103,10 +103,30 @@ impl Store {
         expected_active: Option<&ActiveDocument>,
         settings: Settings,
         restored_version: Option<Version>,
-        change: Change,
+        mut change: Change,
     ) -> Result<(Document, Revision), ConfigurationError> {
         settings.check()?;
         change.check()?;
+        let replaced = expected_active.and_then(|it| it.document.as_ref().ok());
+        if let Some(replaced) = replaced.filter(|it| !it.is_ahead_of(change.timestamp_ms)) {
+            change.timestamp_ms = change.timestamp_ms.max(replaced.change.timestamp_ms + 1);
+        }
+        let document = |version| Document {
+            version,
+            id: AttemptId(rand::random()),
+            change,
+            restored_version,
+            settings,
+        };
+        self.activate(expected_active, document).await
+    }
+
+    /// Stores a document under the next version number, provided that `expected_active` is still the active one.
+    pub(crate) async fn activate(
+        &self,
+        expected_active: Option<&ActiveDocument>,
+        document: impl FnOnce(Version) -> Document,
+    ) -> Result<(Document, Revision), ConfigurationError> {
         let retained: Vec<Version> = self
             .history()
             .await?
@@ -119,13 +139,7 @@ impl Store {
         // A hand-edited document may have any number, and a number must never be reused.
         let highest_version = active_version.into_iter().chain(retained.iter().copied()).max();
         let version = Version(highest_version.map_or(1, |last| last.0.saturating_add(1)));
-        let document = Document {
-            version,
-            id: AttemptId(rand::random()),
-            change,
-            restored_version,
-            settings,
-        };
+        let document = document(version);
         let (bytes, key) = (document.encode(), self.keys.version(version));
         let mut operations = vec![
             put(&self.keys.current, bytes.clone(), None),

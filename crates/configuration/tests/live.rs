@@ -99,6 +99,7 @@ impl Node {
             ledger: "main".into(),
             node_name: name.into(),
             cache_file: cache_path(directory, name),
+            exchange: None,
         };
         let recorded = updates.clone();
         let follower = Follower::start(options, move |state, settings| {

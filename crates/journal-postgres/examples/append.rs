@@ -132,6 +132,7 @@ fn open_journal(servers: &Servers) -> PostgresJournal {
     let shard = ShardId(0);
     let keys = KeyRing::new(DataKey::new(KeyId(1), [42; 32]));
     let options = PostgresOptions {
+        compresses: false,
         connect,
         durability,
         shard,

@@ -128,7 +128,7 @@ impl PostgresJournal {
             final_head.advance(final_marker);
         }
         Ok(Self {
-            encryptor: BlockEncryptor::new(&keys, options.shard),
+            encryptor: BlockEncryptor::new(&keys, options.shard).with_compression(options.compresses),
             session: Some(session),
             term: None,
             importer: None,

@@ -15,6 +15,8 @@ pub struct PostgresOptions {
     pub durability: Durability,
     /// The journal's shard. Blocks of other shards are rejected.
     pub shard: ShardId,
+    /// Whether large blocks are compressed before they are encrypted.
+    pub compresses: bool,
 }
 
 /// The connection options for a `postgresql://` URL and an optional file that holds the password.

@@ -191,6 +191,7 @@ fn final_blocks_are_not_read_from_a_diverged_server() {
     let _ = standby.sql("select pg_promote()");
     let new_primary = fixture.user_options_at(standby, "reader");
     let new_writer = PostgresOptions {
+        compresses: false,
         connect: fixture.user_options_at(standby, "writer"),
         durability: Durability::Local,
         shard: SHARD,

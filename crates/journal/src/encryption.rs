@@ -5,7 +5,11 @@
 use crate::header::{HEADER_BYTES, Header, SALT_BYTES};
 use crate::{Block, BlockHash, Damage, Draft, Head, ShardId, Term};
 use ledger::Height;
+use std::num::NonZeroU32;
 use storage::{DataKey, KeyError, KeyId, KeyRing, NONCE_BYTES};
+
+/// Smaller bodies are never compressed: they gain little, and their size would reveal the most about one request.
+const COMPRESSED_BODY_BYTES_MIN: usize = 4 << 10;
 
 /// Encrypts blocks. Each instance derives its own key from the data key and a random salt, and uses a counter
 /// as the nonce. No retry, restart or copy can therefore reuse a nonce with the same key.
@@ -18,6 +22,7 @@ pub struct BlockEncryptor {
     key: DataKey,
     salt: [u8; SALT_BYTES],
     nonce_counter: u64,
+    compresses: bool,
 }
 
 impl BlockEncryptor {
@@ -36,7 +41,14 @@ impl BlockEncryptor {
             key: derive_block_key(&keys.current(), &salt),
             salt,
             nonce_counter: 0,
+            compresses: false,
         }
+    }
+
+    /// Sets whether large bodies are compressed before they are encrypted. The blocks' hashes stay the same.
+    #[must_use]
+    pub fn with_compression(self, compresses: bool) -> Self {
+        Self { compresses, ..self }
     }
 
     /// Encrypts the draft as the successor of `previous_head`, and appends its header and ciphertext to `out`.
@@ -50,8 +62,11 @@ impl BlockEncryptor {
             "the draft is too large"
         );
         if self.keys.generation() != self.key_generation {
-            *self = Self::new(&self.keys, self.shard);
+            *self = Self::new(&self.keys, self.shard).with_compression(self.compresses);
         }
+        let compressed = (self.compresses && draft.body_bytes() >= COMPRESSED_BODY_BYTES_MIN)
+            .then(|| lz4_flex::compress(draft.body()))
+            .filter(|compressed| compressed.len() < draft.body_bytes());
         let mut nonce = [0; NONCE_BYTES];
         nonce[4..].copy_from_slice(&self.nonce_counter.to_be_bytes());
         self.nonce_counter += 1;
@@ -67,6 +82,9 @@ impl BlockEncryptor {
             entry_count: draft.entry_count(),
             event_count: draft.event_count(),
             body_bytes: draft.body_bytes() as u32,
+            compressed_bytes: compressed
+                .as_ref()
+                .and_then(|it| NonZeroU32::new(it.len() as u32)),
             nonce,
             salt: self.salt,
             previous_hash: previous_head.hash,
@@ -76,7 +94,7 @@ impl BlockEncryptor {
         header.hash = header.block_hash(&draft.merkle_root());
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_BYTES]);
-        out.extend_from_slice(draft.body());
+        out.extend_from_slice(compressed.as_deref().unwrap_or(draft.body()));
         let ciphertext = &mut out[start + HEADER_BYTES..];
         header.tag = self.key.encrypt(nonce, &header.associated_data(), ciphertext);
         out[start..start + HEADER_BYTES].copy_from_slice(&header.encode());
@@ -107,13 +125,20 @@ impl BlockDecryptor {
     /// [`Damage::Truncated`] if the length of `ciphertext` differs from the header's; otherwise
     /// [`Damage::DecryptionFailed`], [`Damage::InvalidBody`] or [`Damage::HashMismatch`].
     pub fn decrypt(&mut self, header: &Header, ciphertext: &mut [u8]) -> Result<Block, Damage> {
-        if ciphertext.len() != header.body_bytes as usize {
+        if ciphertext.len() != header.stored_bytes() {
             return Err(Damage::Truncated);
         }
         let key = self.key_for(header).map_err(Damage::DecryptionFailed)?;
         key.decrypt(header.nonce, &header.associated_data(), ciphertext, &header.tag)
             .map_err(Damage::DecryptionFailed)?;
-        header.decode_body(ciphertext)
+        if header.compressed_bytes.is_none() {
+            return header.decode_body(ciphertext);
+        }
+        let body_bytes = (header.body_bytes as usize).min(crate::BODY_BYTES_MAX);
+        match lz4_flex::decompress(ciphertext, body_bytes) {
+            Ok(body) if body.len() == header.body_bytes as usize => header.decode_body(&body),
+            _ => Err(Damage::InconsistentParts("the body cannot be decompressed")),
+        }
     }
 
     /// Verifies the ciphertext's authentication tag without decoding the body.
@@ -121,7 +146,7 @@ impl BlockDecryptor {
     /// # Errors
     /// [`Damage::Truncated`], [`Damage::DecryptionFailed`].
     pub fn authenticate(&mut self, header: &Header, ciphertext: &[u8]) -> Result<(), Damage> {
-        if ciphertext.len() != header.body_bytes as usize {
+        if ciphertext.len() != header.stored_bytes() {
             return Err(Damage::Truncated);
         }
         let mut plaintext = ciphertext.to_vec();

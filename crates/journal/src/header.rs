@@ -6,10 +6,13 @@ use crate::codec::{BODY_VERSION, BODY_VERSION_FIRST};
 use crate::{BlockHash, Damage, Head, ShardId, WriterId};
 use aws_lc_rs::digest::{SHA256, digest};
 use ledger::{Height, TimestampNs};
+use std::num::NonZeroU32;
 use storage::{KeyId, NONCE_BYTES, Nonce, TAG_BYTES};
 
 /// The format version of the header and the data that follows it.
 pub const FORMAT_VERSION: u16 = 1;
+/// The format version of a block whose body was compressed before it was encrypted.
+const COMPRESSED_FORMAT_VERSION: u16 = 2;
 /// The length of a header.
 pub const HEADER_BYTES: usize = 200;
 /// The length of an encryption session's salt; see [`Header::salt`].
@@ -43,8 +46,10 @@ pub struct Header {
     pub entry_count: u32,
     /// The total number of events in those entries.
     pub event_count: u32,
-    /// The length of the body, which is also the length of the ciphertext.
+    /// The length of the body.
     pub body_bytes: u32,
+    /// The body's length after compression, or `None` if it is stored uncompressed.
+    pub compressed_bytes: Option<NonZeroU32>,
     /// The AEAD nonce, which is unique per derived key.
     pub nonce: Nonce,
     /// A random value per encryption session. The block's key is derived from the data key and this salt.
@@ -58,6 +63,12 @@ pub struct Header {
 }
 
 impl Header {
+    /// The length of the ciphertext that follows the header.
+    #[must_use]
+    pub fn stored_bytes(&self) -> usize {
+        self.compressed_bytes.map_or(self.body_bytes, NonZeroU32::get) as usize
+    }
+
     /// The bytes that the tag authenticates.
     pub(crate) fn associated_data(&self) -> [u8; ASSOCIATED_BYTES] {
         let mut writer = Writer {
@@ -65,9 +76,13 @@ impl Header {
             position: 0,
         };
         writer.put(&MAGIC);
-        writer.put(&FORMAT_VERSION.to_le_bytes());
+        let (format, compressed_bytes) = match self.compressed_bytes {
+            Some(bytes) => (COMPRESSED_FORMAT_VERSION, bytes.get()),
+            None => (FORMAT_VERSION, 0),
+        };
+        writer.put(&format.to_le_bytes());
         writer.put(&(HEADER_BYTES as u16).to_le_bytes());
-        writer.put(&0_u32.to_le_bytes());
+        writer.put(&compressed_bytes.to_le_bytes());
         writer.put(&self.body_version.to_le_bytes());
         writer.put(&0_u16.to_le_bytes());
         writer.put(&self.rules_version.to_le_bytes());
@@ -120,17 +135,19 @@ impl Header {
                 Err(Damage::UnsupportedVersion { what, found })
             }
         };
-        expect_value(
-            "block format",
-            u16::from_le_bytes(reader.take()).into(),
-            FORMAT_VERSION.into(),
-        )?;
+        let format = u16::from_le_bytes(reader.take());
+        if format != COMPRESSED_FORMAT_VERSION {
+            expect_value("block format", format.into(), FORMAT_VERSION.into())?;
+        }
         expect_value(
             "header length",
             u16::from_le_bytes(reader.take()).into(),
             HEADER_BYTES as u32,
         )?;
-        expect_value("block flags", u32::from_le_bytes(reader.take()), 0)?;
+        let compressed_bytes = match (format, u32::from_le_bytes(reader.take())) {
+            (FORMAT_VERSION, flags) => expect_value("block flags", flags, 0).map(|()| None)?,
+            (_, bytes) => Some(NonZeroU32::new(bytes).ok_or(Damage::CorruptHeader)?),
+        };
         let body_version = u16::from_le_bytes(reader.take());
         if !(BODY_VERSION_FIRST..=BODY_VERSION).contains(&body_version) {
             return Err(Damage::UnsupportedVersion {
@@ -151,6 +168,7 @@ impl Header {
             entry_count: u32::from_le_bytes(reader.take()),
             event_count: u32::from_le_bytes(reader.take()),
             body_bytes: u32::from_le_bytes(reader.take()),
+            compressed_bytes,
             nonce: reader.take::<NONCE_BYTES>(),
             salt: reader.take(),
             previous_hash: BlockHash(reader.take()),

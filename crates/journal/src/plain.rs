@@ -120,6 +120,7 @@ impl Header {
             body_bytes: u32::from_le_bytes(take(rest)),
             previous_hash: BlockHash(take(rest)),
             hash,
+            compressed_bytes: None,
             key_id: KeyId(0),
             nonce: Default::default(),
             salt: Default::default(),

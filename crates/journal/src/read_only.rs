@@ -74,7 +74,7 @@ impl ReadOnlyJournal {
                 Err(error @ JournalError::Io { .. }) => return Err(error),
                 _ => break,
             };
-            offset += disk_extent(header.body_bytes as usize);
+            offset += disk_extent(header.stored_bytes());
             next_height = Height(next_height.0 + 1);
             last = Some(header);
         }

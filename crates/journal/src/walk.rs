@@ -198,7 +198,7 @@ impl Walker<'_> {
             offset,
             expected_height: expected,
             header: Some(header),
-            disk_bytes: disk_extent(header.body_bytes as usize),
+            disk_bytes: disk_extent(header.stored_bytes()),
             block: block.as_ref(),
             problem: problem.as_ref(),
         };
@@ -207,7 +207,7 @@ impl Walker<'_> {
 
     /// Returns the offset after a block, or the next page if the block's length exceeds the file.
     fn next_block_offset(segment: &Segment, offset: u64, header: &Header) -> Result<u64, JournalError> {
-        let length = disk_extent(header.body_bytes as usize);
+        let length = disk_extent(header.stored_bytes());
         let fits = length <= segment.length - offset;
         Ok(offset + if fits { length } else { PAGE_BYTES })
     }
@@ -257,7 +257,7 @@ impl Walker<'_> {
         };
         let disk_bytes = header
             .as_ref()
-            .map_or(0, |header| disk_extent(header.body_bytes as usize));
+            .map_or(0, |header| disk_extent(header.stored_bytes()));
         let flow = self.report_problem(&path, offset, header.as_ref(), Some(disk_bytes), problem);
         // Skip to the next page that starts with a valid header, or to the end.
         let mut next_offset = offset + PAGE_BYTES;

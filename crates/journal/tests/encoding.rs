@@ -561,6 +561,7 @@ fn decode_error(body: &[u8], entries: u32, events: u32) -> DecodeError {
         entry_count: entries,
         event_count: events,
         body_bytes: body.len() as u32,
+        compressed_bytes: None,
         nonce: [0; 12],
         salt: [0; 16],
         previous_hash: BlockHash::default(),

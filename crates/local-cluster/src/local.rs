@@ -492,6 +492,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         network: None,
         shared_address: None,
         link: None,
+        dns: None,
         regions: Vec::new(),
         hosts: Vec::new(),
         view: View::Whole,

@@ -2,7 +2,8 @@
 //! Signals go through a pidfd that is opened before the start time is compared.
 
 use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, getpid, pidfd_open, pidfd_send_signal, set_child_subreaper, waitpid,
+    Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, pidfd_open, pidfd_send_signal,
+    set_child_subreaper, waitid, waitpid,
 };
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -109,6 +110,12 @@ pub fn reap_orphans() {
             let _ = waitpid(Pid::from_raw(id), WaitOptions::NOHANG);
         }
     }
+}
+
+/// Whether any child waits to be reaped. This is much cheaper than finding out which one.
+pub fn has_exited_child() -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    matches!(waitid(WaitId::All, options), Ok(Some(_)))
 }
 
 /// All processes with the given working directory. For PostgreSQL, these are the postmaster and its children.

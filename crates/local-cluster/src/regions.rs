@@ -4,7 +4,7 @@ use crate::links;
 use rollout::ClusterError;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use topology::{Directories, Host, HostName, Link, Region, RegionKind, Role, Topology, VirtualIp};
+use topology::{Directories, Dns, Host, HostName, Link, Region, RegionKind, Role, Topology, VirtualIp};
 
 /// Each edge is another PostgreSQL server on this machine.
 pub const EDGES_MAX: u8 = 4;
@@ -27,10 +27,15 @@ pub(crate) fn extend(
     let (host_count, model) = (topology.hosts.len(), topology.hosts.clone());
     if !topology.has_regions() {
         topology.link = Some(layout.link);
+        topology.dns = Some(Dns {
+            name: "ledger.localhost".to_owned(),
+            ttl_s: 5,
+        });
         topology.regions.push(Region {
             name: "east".to_owned(),
             kind: RegionKind::Full,
             virtual_ip: topology.shared_address.take(),
+            client_networks: Vec::new(),
         });
         for host in &mut topology.hosts {
             host.region = Some("east".to_owned());
@@ -87,6 +92,7 @@ fn add_region(
     topology.regions.push(Region {
         name: name.to_owned(),
         kind,
+        client_networks: Vec::new(),
         virtual_ip: first_virtual_ip.map(|first| VirtualIp {
             address: Ipv4Addr::new(a, b, c, 100).into(),
             ..first

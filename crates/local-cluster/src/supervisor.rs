@@ -143,7 +143,9 @@ impl Supervisor {
             .map_err(|e| ClusterError::io("adopt orphans in", Path::new("/proc/self"), e))?;
         while !stop.load(Ordering::Acquire) {
             self.handle_requests();
-            process::reap_orphans();
+            if process::has_exited_child() {
+                process::reap_orphans();
+            }
             self.reconcile();
             self.try_save();
             std::thread::sleep(TICK);

@@ -68,6 +68,8 @@ pub(crate) fn stop_all(cluster: &LocalCluster, table: &ProcessTable) -> Result<(
     };
     let client_facing = [
         ProcessKind::Keepalived,
+        ProcessKind::Dns,
+        ProcessKind::LinkCap,
         ProcessKind::Haproxy,
         ProcessKind::Pgbouncer,
         ProcessKind::Node,

@@ -58,10 +58,13 @@ pub(crate) fn create(cluster: &LocalCluster) -> Result<(), ClusterError> {
         }
         for host in &site.hosts {
             let namespace = links::namespace(directory, &host.name);
-            links::set_kernel_settings(
-                &namespace,
-                topology::link_settings(topology).iter().map(String::as_str),
-            )?;
+            let settings = topology::link_settings(topology);
+            // The DNS server listens on port 53 without root.
+            let settings = settings
+                .iter()
+                .map(String::as_str)
+                .chain(["net.ipv4.ip_unprivileged_port_start=53"]);
+            links::set_kernel_settings(&namespace, settings)?;
             for other in sites.iter().filter(|other| other.hosts != site.hosts) {
                 let network = format!("{}/24", links::address_in(other, 0));
                 run(

@@ -15,7 +15,7 @@ const REORDER_MAX: SignedDuration = SignedDuration::from_secs(5);
 /// Longer lines are read in parts.
 const LINE_BYTES_MAX: u64 = 1 << 20;
 /// The services that have a log. Each has a file with its name, except PostgreSQL, which has a directory.
-pub const SERVICES: [&str; 19] = [
+pub const SERVICES: [&str; 21] = [
     "alertmanager",
     "etcd",
     "haproxy",
@@ -35,6 +35,8 @@ pub const SERVICES: [&str; 19] = [
     "prometheus-history",
     "shipper",
     "global-etcd",
+    "dns",
+    "link-cap",
 ];
 
 /// Lists the log files in a host's log directory, each with its service. Rotated files come before current

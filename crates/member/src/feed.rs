@@ -32,6 +32,8 @@ const KEEP_ALIVE: Duration = Duration::from_millis(500);
 const REMOTE_TIMEOUT_FACTOR: u32 = 6;
 /// How often the writer is polled for its height.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval while nothing is written and no read needs the bound. An idle writer asks etcd for each poll.
+const IDLE_CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout of that poll.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often to check whether the writer has changed.
@@ -140,6 +142,7 @@ impl WriterFeed {
         timeout_factor: u32,
     ) -> StreamEnd {
         let mut client = MembersClient::new(channel);
+        let mut last_heights = None;
         loop {
             // Every write acknowledged before this time is at or below the returned height.
             let sent_at = BootTime::now();
@@ -148,9 +151,13 @@ impl WriterFeed {
                 client.confirm(ConfirmRequest {}),
             )
             .await;
+            let mut is_idle = false;
             match confirmed {
                 Ok(Ok(reply)) => {
                     let reply = reply.into_inner();
+                    let heights = Some((reply.height, reply.publishable_height));
+                    is_idle = std::mem::replace(&mut last_heights, heights) == heights
+                        && reply.publishable_height >= reply.height;
                     let height = Height(reply.height);
                     self.node.allow_publishing(Height(reply.publishable_height));
                     match (remote_region, reply.hash.try_into()) {
@@ -171,8 +178,19 @@ impl WriterFeed {
                 // A writer that cannot reach a majority still streams blocks.
                 Ok(Err(_)) | Err(_) => {}
             }
+            let height = self.node.last_received_height();
             tokio::time::sleep(CONFIRM_INTERVAL).await;
+            while is_idle && self.may_poll_later(sent_at, height) {
+                tokio::time::sleep(CONFIRM_INTERVAL).await;
+            }
         }
+    }
+
+    fn may_poll_later(&self, polled_at: BootTime, height: Height) -> bool {
+        let now = BootTime::now();
+        Duration::from_nanos(now.0 - polled_at.0) < IDLE_CONFIRM_INTERVAL
+            && !self.freshness.is_in_demand(now)
+            && self.node.last_received_height() == height
     }
 
     async fn wait_for_writer_change(&self, address: &str) {

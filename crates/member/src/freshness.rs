@@ -3,12 +3,30 @@
 
 use election::BootTime;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// How long a read that needed a tight bound keeps the bound tight.
+const DEMAND_DURATION: Duration = Duration::from_secs(60);
+
 #[derive(Default)]
-pub(crate) struct Freshness(Mutex<Option<BootTime>>);
+pub(crate) struct Freshness {
+    as_of: Mutex<Option<BootTime>>,
+    /// A [`BootTime`].
+    in_demand_until: AtomicU64,
+}
 
 impl Freshness {
+    /// Notes a read that depends on the bound.
+    pub(crate) fn note_demand(&self, now: BootTime) {
+        let until = now.0 + DEMAND_DURATION.as_nanos() as u64;
+        self.in_demand_until.store(until, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_in_demand(&self, now: BootTime) -> bool {
+        now.0 < self.in_demand_until.load(Ordering::Relaxed)
+    }
+
     /// Records that this node has every write acknowledged before `as_of`.
     pub(crate) fn record(&self, as_of: BootTime) {
         let mut latest = self.lock();
@@ -27,6 +45,6 @@ impl Freshness {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<BootTime>> {
-        self.0.lock().expect("the freshness mutex is not poisoned")
+        self.as_of.lock().expect("the freshness mutex is not poisoned")
     }
 }

@@ -370,6 +370,11 @@ impl ClusterView for Member {
         self.freshness.staleness(BootTime::now())
     }
 
+    fn is_fresher_than(&self, max_age: Duration) -> bool {
+        self.freshness.note_demand(BootTime::now());
+        self.staleness().is_some_and(|staleness| staleness <= max_age)
+    }
+
     fn lease_remaining(&self) -> Option<Duration> {
         self.leader_info.elector.lease_remaining()
     }

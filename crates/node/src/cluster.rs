@@ -49,6 +49,10 @@ pub trait ClusterView: Send + Sync + 'static {
     fn confirm_writer(&self) -> BoxFuture<'_, bool>;
     /// An upper bound on the staleness of this node's state, or `None` if unknown.
     fn staleness(&self) -> Option<Duration>;
+    /// Whether this node may serve a read whose state may be at most `max_age` old.
+    fn is_fresher_than(&self, max_age: Duration) -> bool {
+        self.staleness().is_some_and(|staleness| staleness <= max_age)
+    }
     /// Steps down once all accepted requests have been answered, handing over to the member `to` if given.
     /// The error explains why that member cannot take over.
     fn handover(&self, to: Option<String>) -> BoxFuture<'_, Result<(), String>>;

@@ -8,11 +8,13 @@
 //! This crate must not perform I/O or read clocks. Every `now` is the time on the caller's monotonic clock, which
 //! must keep running while the machine is suspended.
 
+mod drill;
 mod record;
 mod release;
 mod standby;
 mod writer;
 
+pub use drill::Drill;
 pub use record::{
     Failover, FailoverKind, Gap, Pairing, Position, Record, RecordError, Salvage, Validation, WriterAddress,
 };

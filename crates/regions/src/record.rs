@@ -2,6 +2,7 @@
 //!
 //! Every change is stored by compare-and-swap. The JSON form is a stored format.
 
+use crate::Drill;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -39,6 +40,8 @@ pub struct Record {
     /// Oldest first.
     #[serde(default)]
     pub failovers: Vec<Failover>,
+    #[serde(default)]
+    pub drill: Option<Drill>,
 }
 
 /// How the home region relates to its partner.
@@ -210,6 +213,7 @@ impl Record {
             switchover_to: None,
             deposed: BTreeSet::new(),
             failovers: Vec::new(),
+            drill: None,
         }
     }
 

@@ -199,8 +199,9 @@ impl Rollout<'_> {
             for (host, files) in hosts {
                 let action = files.iter().filter_map(|file| reload_action(kind, file));
                 // A running Patroni may not have loaded its password, and would be locked out.
+                let gains_auth = self.enables_etcd_auth && self.etcd_of(host).is_none();
                 let forced_restart =
-                    (self.enables_etcd_auth && kind == ProcessKind::Patroni).then_some(ReloadAction::Restart);
+                    (gains_auth && kind == ProcessKind::Patroni).then_some(ReloadAction::Restart);
                 let key_restart = self.needs_restart_for_keys(host, kind, files);
                 let action = action
                     .chain(forced_restart)
@@ -319,9 +320,7 @@ impl Rollout<'_> {
 
     /// The root session with the etcd of a host's own region.
     fn etcd_of(&self, host: &Host) -> Option<&EtcdAccess<'_>> {
-        self.etcd
-            .iter()
-            .find(|etcd| etcd.has_member(host, ProcessKind::Etcd))
+        self.etcd.iter().find(|etcd| etcd.serves_region_of(host))
     }
 
     /// Updates a member's peer URL in etcd. Its scheme tells the other members whether to use TLS.

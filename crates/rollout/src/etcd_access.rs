@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 use topology::{
-    ETCD_PASSWORD_FILE, ETCD_ROOT, EtcdPasswords, EtcdPermission, EtcdUser, Host, ProcessKind, Role, Secrets,
-    TlsMode, Topology, View, etcd_roles, etcd_users, host_port,
+    ETCD_PASSWORD_FILE, ETCD_ROOT, EtcdPasswords, EtcdPermission, EtcdUser, Host, Role, Secrets, TlsMode,
+    Topology, View, etcd_roles, etcd_users, host_port,
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,14 +111,9 @@ impl<'a> EtcdAccess<'a> {
         Ok(access)
     }
 
-    /// Whether a host has a member of this etcd that runs as `kind`.
-    pub(crate) fn has_member(&self, host: &Host, kind: ProcessKind) -> bool {
-        let is_global = matches!(self.topology.view, View::GlobalEtcd(_));
-        is_global == (kind == ProcessKind::GlobalEtcd)
-            && self
-                .topology
-                .hosts_with(Role::Etcd)
-                .any(|it| it.name == host.name)
+    /// Whether this is the etcd of a host's own region.
+    pub(crate) fn serves_region_of(&self, host: &Host) -> bool {
+        !matches!(self.topology.view, View::GlobalEtcd(_)) && self.topology.host(&host.name).is_ok()
     }
 
     /// Whether etcd requires authentication.

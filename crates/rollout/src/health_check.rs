@@ -59,6 +59,8 @@ impl<'a> HealthChecker<'a> {
             ProcessKind::Postgres
             | ProcessKind::Postmaster
             | ProcessKind::Keepalived
+            | ProcessKind::Dns
+            | ProcessKind::LinkCap
             | ProcessKind::Maintenance
             | ProcessKind::Shipper => return None,
         })

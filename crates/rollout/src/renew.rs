@@ -19,12 +19,14 @@ use topology::{Host, HostName, ProcessKind, Secrets, Topology};
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Third-party services in restart order. PostgreSQL follows them.
-const THIRD_PARTY_SERVICES: [ProcessKind; 11] = [
+const THIRD_PARTY_SERVICES: [ProcessKind; 13] = [
     ProcessKind::Etcd,
+    ProcessKind::GlobalEtcd,
     ProcessKind::Patroni,
     ProcessKind::Haproxy,
     ProcessKind::Pgbouncer,
     ProcessKind::Keepalived,
+    ProcessKind::Dns,
     ProcessKind::NodeExporter,
     ProcessKind::PostgresExporter,
     ProcessKind::Alertmanager,

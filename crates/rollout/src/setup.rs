@@ -47,6 +47,8 @@ impl Dependencies {
                 ProcessKind::Haproxy => ("haproxy", programs.haproxy.clone()),
                 ProcessKind::Pgbouncer => ("pgbouncer", programs.pgbouncer.clone()),
                 ProcessKind::Keepalived => ("keepalived", programs.keepalived.clone()),
+                ProcessKind::Dns => ("gdnsd", topology::processes::GDNSD.into()),
+                ProcessKind::LinkCap => ("iproute2", "/sbin/tc".into()),
                 ProcessKind::Shipper => ("rsyslog", programs.rsyslogd.clone()),
                 ProcessKind::Postgres => ("postgresql-15", programs.postgres_directory.join("postgres")),
                 ProcessKind::Patroni if programs.patroni == tools::patroni_path() => {
@@ -80,6 +82,9 @@ impl Dependencies {
         }
         if topology.network.is_some() {
             packages.insert(("nftables", "/usr/sbin/nft".into()));
+        }
+        if topology.dns.is_some() {
+            packages.insert(("curl", "/usr/bin/curl".into()));
         }
         if topology.pgbackrest.is_some() {
             packages.insert(("pgbackrest", "/usr/bin/pgbackrest".into()));

@@ -158,6 +158,12 @@ pub(crate) fn write_metrics(member: &Member, exposition: &mut Exposition) {
         .value(open_gaps as f64);
     exposition
         .gauge(
+            "shanraq_region_drill_failed",
+            "Whether the last scheduled switchover drill failed.",
+        )
+        .value(flag(record.drill.is_some_and(|drill| drill.has_failed)));
+    exposition
+        .gauge(
             "shanraq_region_validation_failed",
             "Whether the last region failover failed its validation.",
         )

@@ -106,6 +106,14 @@ pub fn follow(
         ledger: cluster.ledger.clone(),
         node_name: cluster.name.clone(),
         cache_file: config.node.directory.join(CACHE_FILE),
+        exchange: cluster
+            .regions
+            .as_ref()
+            .map(|regions| configuration::ExchangeOptions {
+                global_etcd: regions.global_etcd.clone(),
+                may_publish: !cluster.only_reads,
+                is_edge: regions.is_edge(),
+            }),
     };
     let components = Components {
         config: config.clone(),

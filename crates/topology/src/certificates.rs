@@ -175,6 +175,13 @@ fn all_subjects(topology: &Topology, has_public: bool) -> Result<Vec<Subject>, T
             // If there is a public certificate, clients that use the public name get that one instead.
             if role == pki::Role::Node && !has_public {
                 subject.names.extend(public_name(topology));
+                let dns_name = topology
+                    .dns
+                    .as_ref()
+                    .map(|dns| SubjectAltName::Dns(dns.name.clone()));
+                subject
+                    .names
+                    .extend(dns_name.filter(|name| Some(name) != public_name(topology).as_ref()));
             }
             subjects.push(subject);
         }

@@ -136,10 +136,13 @@ pub fn etcd_roles(topology: &Topology) -> Vec<EtcdRole> {
         },
     ];
     if topology.has_regions() {
-        // A node that promotes its region removes the list of synchronous standbys from when it was last the home.
-        roles[0]
-            .permissions
-            .push(single_key(format!("{patroni_prefix}sync")));
+        roles[0].permissions.extend([
+            // A node that promotes its region removes the list of synchronous standbys from when it was last the home.
+            single_key(format!("{patroni_prefix}sync")),
+            // Nodes adopt the settings of other regions.
+            single_key(format!("{settings_prefix}current")),
+            prefix(format!("{settings_prefix}history/")),
+        ]);
     }
     roles
 }

@@ -13,6 +13,7 @@ mod address;
 mod archive;
 mod certificates;
 mod data_keys;
+mod dns;
 mod error;
 mod etcd_access;
 mod external;
@@ -41,6 +42,7 @@ pub use address::host_port;
 pub use archive::{Archive, DrillPlan, Drills, Interval, RetentionPolicy, TimeOfDay};
 pub use certificates::{Certificates, OPERATOR_CERT_DIR, TlsMode, gateway_cert_dir};
 pub use data_keys::{install_host_files, key_file_text, require_data_keys_kept};
+pub use dns::Dns;
 pub use error::TopologyError;
 pub use etcd_access::{
     EtcdPasswords, EtcdPermission, EtcdRole, EtcdUser, ROOT as ETCD_ROOT, etcd_roles, etcd_users,

@@ -31,6 +31,9 @@ pub struct ProcessSpec {
     pub groups: &'static [&'static str],
 }
 
+/// The DNS server of Debian's package.
+pub const GDNSD: &str = "/usr/sbin/gdnsd";
+
 /// The collectors enabled in the node exporter.
 const NODE_EXPORTER_COLLECTORS: [&str; 12] = [
     "cpu",
@@ -103,6 +106,15 @@ pub fn process_spec(
             }
             (&programs.keepalived, arguments, "root")
         }
+        ProcessKind::Dns => {
+            let arguments = ["-c", &config_path(render::DNS_DIRECTORY), "start"].map(str::to_owned);
+            (&PathBuf::from(GDNSD), arguments.to_vec(), "gdnsd")
+        }
+        ProcessKind::LinkCap => (
+            &PathBuf::from("/bin/sh"),
+            vec![config_path(render::LINK_CAP_FILE)],
+            "root",
+        ),
         ProcessKind::Node => {
             let arguments = ["serve", "--config"].map(str::to_owned).to_vec();
             let arguments = arguments
@@ -367,6 +379,7 @@ pub fn required_directories(topology: &Topology, host: &Host) -> Vec<RequiredDir
             ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
                 required.push(directory(dirs.monitoring_data(kind), 0o700, "prometheus"));
             }
+            ProcessKind::Dns => required.push(directory(dirs.dns(), 0o700, "gdnsd")),
             ProcessKind::Shipper => required.push(directory(dirs.shipper(), 0o700, "root")),
             _ => {}
         }

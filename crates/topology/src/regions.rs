@@ -4,7 +4,9 @@
 //! with only that region's hosts, and everything that is rendered for a host uses that view.
 
 use crate::topology::check_name;
-use crate::{Durability, DurabilityMode, Host, Ports, Role, Topology, TopologyError, VirtualIp};
+use crate::{
+    AddressRange, Durability, DurabilityMode, Host, Ports, Role, Topology, TopologyError, VirtualIp,
+};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -22,6 +24,9 @@ pub struct Region {
     /// The virtual IP of this region's balancers. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub virtual_ip: Option<VirtualIp>,
+    /// The networks of clients and resolvers that DNS sends to this region while it is healthy. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_networks: Vec<AddressRange>,
 }
 
 /// What a region is for.
@@ -48,6 +53,11 @@ pub struct Link {
     /// How long a node serves requests without contact with the writer, in seconds. A revoked right can be used
     /// there for this long. Default: 60.
     pub isolation_limit_s: u32,
+    /// The most that a PostgreSQL server sends to other regions, in Mbit/s. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication_cap_mbit: Option<u32>,
+    /// Whether large blocks are compressed. Their sizes then reveal something about their content. Default: false.
+    pub compression: bool,
 }
 
 /// What a topology is a view of. It is not part of the file.
@@ -68,6 +78,8 @@ impl Default for Link {
             round_trip_ms: 100,
             bandwidth_mbit: 1_000,
             isolation_limit_s: 60,
+            replication_cap_mbit: None,
+            compression: false,
         }
     }
 }
@@ -180,6 +192,13 @@ impl Topology {
         }
     }
 
+    /// The client URLs of this topology's etcd members, for operators.
+    pub fn etcd_urls(&self) -> Vec<String> {
+        let (scheme, members) = (crate::render::scheme(self), self.hosts_with(Role::Etcd));
+        let url = |host| format!("{scheme}://{}", crate::host_port(host, self.ports.etcd_client));
+        members.map(url).collect()
+    }
+
     /// The global etcd, presented so that the code for a region's etcd configures and manages it too. `None`
     /// without regions.
     pub fn global_etcd(&self) -> Option<Self> {
@@ -279,6 +298,12 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
             link.bandwidth_mbit == 0,
             "link.bandwidth_mbit",
             "must be at least 1",
+        ),
+        (
+            link.replication_cap_mbit
+                .is_some_and(|cap| cap == 0 || cap > link.bandwidth_mbit),
+            "link.replication_cap_mbit",
+            "must be from 1 to link.bandwidth_mbit",
         ),
         (
             link.isolation_limit_s < 5,

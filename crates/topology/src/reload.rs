@@ -5,9 +5,9 @@
 
 use crate::{ProcessKind, TlsMode};
 use ProcessKind::{
-    Alertmanager, Etcd, GlobalEtcd, Haproxy, Keepalived, LogReader, Maintenance, Node, NodeExporter, Patroni,
-    Pgbouncer, PgbouncerExporter, PostgresExporter, Probe, Projection, Prometheus, PrometheusHistory,
-    Shipper,
+    Alertmanager, Dns, Etcd, GlobalEtcd, Haproxy, Keepalived, LinkCap, LogReader, Maintenance, Node,
+    NodeExporter, Patroni, Pgbouncer, PgbouncerExporter, PostgresExporter, Probe, Projection, Prometheus,
+    PrometheusHistory, Shipper,
 };
 use ReloadAction::{Automatic, Reload, Restart};
 use std::path::Path;
@@ -30,6 +30,8 @@ const FILE_READERS: &[(&str, ProcessKind, ReloadAction)] = &[
     ("tls/authorities.pem", Etcd, Restart),
     ("global-etcd.yml", GlobalEtcd, Restart),
     ("tls/authorities.pem", GlobalEtcd, Restart),
+    ("dns/", Dns, Restart),
+    ("link-cap.sh", LinkCap, Restart),
     ("haproxy.cfg", Haproxy, Reload),
     ("tls/balancer/", Haproxy, Reload),
     ("tls/authorities.pem", Haproxy, Reload),
@@ -91,6 +93,8 @@ const FILE_READERS: &[(&str, ProcessKind, ReloadAction)] = &[
     ("shipper-journal.conf", Shipper, Restart),
     ("systemd/shanraq-etcd.service", Etcd, Restart),
     ("systemd/shanraq-global-etcd.service", GlobalEtcd, Restart),
+    ("systemd/shanraq-dns.service", Dns, Restart),
+    ("systemd/shanraq-link-cap.service", LinkCap, Restart),
     ("systemd/shanraq-haproxy.service", Haproxy, Restart),
     ("systemd/shanraq-patroni.service", Patroni, Restart),
     ("systemd/shanraq-node.service", Node, Restart),
@@ -166,6 +170,8 @@ const ORDER_TO_BOTH: &[(ProcessKind, HostSelection)] = &[
     (Projection, HostSelection::All),
     (Pgbouncer, HostSelection::All),
     (Keepalived, HostSelection::All),
+    (Dns, HostSelection::All),
+    (LinkCap, HostSelection::All),
     (Maintenance, HostSelection::All),
     (NodeExporter, HostSelection::All),
     (LogReader, HostSelection::All),
@@ -192,6 +198,8 @@ const ORDER_TO_TLS: &[(ProcessKind, HostSelection)] = &[
     (Projection, HostSelection::All),
     (Pgbouncer, HostSelection::All),
     (Keepalived, HostSelection::All),
+    (Dns, HostSelection::All),
+    (LinkCap, HostSelection::All),
     (Maintenance, HostSelection::All),
     (NodeExporter, HostSelection::All),
     (LogReader, HostSelection::All),

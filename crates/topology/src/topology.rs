@@ -11,8 +11,8 @@ mod resolve;
 pub(crate) use check::{check_name, check_path};
 
 use crate::{
-    Archive, HostAddress, Kubernetes, Limits, Link, LogStore, Monitor, Network, PgBackRest, Region, TlsMode,
-    TopologyError, Traces, View,
+    Archive, Dns, HostAddress, Kubernetes, Limits, Link, LogStore, Monitor, Network, PgBackRest, Region,
+    TlsMode, TopologyError, Traces, View,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -99,6 +99,9 @@ pub struct Topology {
     /// The network between the regions. Default: [`Link::default`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<Link>,
+    /// The name that leads clients to a healthy region. Default: no DNS is served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dns: Option<Dns>,
     /// The data centres. Default: all hosts are in one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<Region>,
@@ -352,6 +355,11 @@ pub enum ProcessKind {
     /// The etcd that spans the regions.
     #[serde(rename = "global-etcd")]
     GlobalEtcd,
+    /// gdnsd, which sends clients to a healthy region.
+    Dns,
+    /// The limit on replication to other regions.
+    #[serde(rename = "link-cap")]
+    LinkCap,
 }
 
 impl fmt::Display for HostName {
@@ -368,7 +376,7 @@ impl fmt::Display for ProcessKind {
 
 impl ProcessKind {
     /// Every kind.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::Etcd,
         Self::Patroni,
         Self::Postgres,
@@ -389,6 +397,8 @@ impl ProcessKind {
         Self::Probe,
         Self::Shipper,
         Self::GlobalEtcd,
+        Self::Dns,
+        Self::LinkCap,
     ];
 
     /// The name used on the command line.
@@ -414,6 +424,8 @@ impl ProcessKind {
             Self::Probe => "probe",
             Self::Shipper => "shipper",
             Self::GlobalEtcd => "global-etcd",
+            Self::Dns => "dns",
+            Self::LinkCap => "link-cap",
         }
     }
 }
@@ -507,6 +519,11 @@ impl Directories {
     /// The global etcd's data directory.
     pub fn global_etcd(&self) -> PathBuf {
         self.data.join("global-etcd")
+    }
+
+    /// The directory with gdnsd's control socket and state.
+    pub fn dns(&self) -> PathBuf {
+        self.data.join("dns")
     }
 
     /// The data directory of a monitoring service.
@@ -642,6 +659,10 @@ impl Topology {
         let candidates = [
             (ProcessKind::Etcd, host.has(Role::Etcd)),
             (ProcessKind::GlobalEtcd, host.has(Role::GlobalEtcd)),
+            (
+                ProcessKind::LinkCap,
+                host.has(Role::Postgres) && self.link().replication_cap_mbit.is_some(),
+            ),
             (ProcessKind::Haproxy, host.has(Role::Balancer) || needs_relay),
             (ProcessKind::Patroni, host.has(Role::Postgres)),
             (ProcessKind::Postgres, host.has(Role::Postgres)),
@@ -650,6 +671,7 @@ impl Topology {
                 ProcessKind::Keepalived,
                 host.has(Role::Balancer) && self.shared_address.is_some(),
             ),
+            (ProcessKind::Dns, host.has(Role::Balancer) && self.dns.is_some()),
             (ProcessKind::Node, host.has(Role::Node) && self.nodes),
             (ProcessKind::Projection, self.runs_projection(host)),
             (ProcessKind::Maintenance, host.has(Role::Postgres) && self.nodes),

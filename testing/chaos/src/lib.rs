@@ -15,6 +15,7 @@ pub mod gaps;
 pub mod history;
 pub mod load;
 mod process;
+pub mod regions;
 pub mod report;
 pub mod round;
 pub mod scale;

@@ -2,8 +2,9 @@
 
 use clap::Parser;
 use simulator::{
-    Canary, ClusterCanary, ClusterOptions, ClusterStatistics, Options, ScheduleFailure, Statistics,
-    cluster_regression_seeds, regression_seeds, run, run_cluster,
+    Canary, ClusterCanary, ClusterOptions, ClusterStatistics, Options, RegionCanary, RegionOptions,
+    RegionStatistics, ScheduleFailure, Statistics, cluster_regression_seeds, regression_seeds, run,
+    run_cluster, run_regions,
 };
 use std::fmt::Display;
 use std::ops::AddAssign;
@@ -16,13 +17,19 @@ struct Arguments {
     /// Simulate three nodes with a faulty journal and election instead of one node with a faulty disk.
     #[arg(long)]
     cluster: bool,
+    /// Simulate two regions and a witness.
+    #[arg(long, conflicts_with_all = ["cluster", "canary"])]
+    regions: bool,
+    /// Inject a deliberate bug into the simulation of regions.
+    #[arg(long, value_enum, requires = "regions")]
+    region_canary: Option<RegionCanary>,
     /// Number of schedules to run after the regression seeds.
     #[arg(long, default_value_t = 200)]
     seeds: u64,
     /// First seed; later schedules use consecutive seeds.
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// Steps per schedule; defaults to 600 for a node and 3,000 for a cluster.
+    /// Steps per schedule; defaults to 600 for a node, 3,000 for a cluster and 8,000 for regions.
     #[arg(long)]
     steps: Option<u64>,
     /// Number of final steps to print after a failure.
@@ -41,7 +48,17 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if arguments.cluster {
+    if arguments.regions {
+        let options = RegionOptions {
+            steps: arguments.steps.unwrap_or(RegionOptions::default().steps),
+            canary: arguments.region_canary,
+            trace_lines: arguments.trace_lines,
+        };
+        let replay_flags = format!("--regions --steps {}", options.steps);
+        run_all::<RegionStatistics>(&arguments, Vec::new(), &replay_flags, |seed| {
+            run_regions(seed, options)
+        })
+    } else if arguments.cluster {
         let defaults = ClusterOptions::default();
         let options = ClusterOptions {
             steps: arguments.steps.unwrap_or(defaults.steps),

@@ -97,10 +97,7 @@ impl Cluster {
                 return WriterLocation::Local;
             }
             (RequiredNode::Reader, Consistency::Bounded(max_age))
-                if self
-                    .members
-                    .staleness()
-                    .is_some_and(|staleness| staleness <= max_age) =>
+                if self.members.is_fresher_than(max_age) =>
             {
                 return WriterLocation::Local;
             }

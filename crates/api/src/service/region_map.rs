@@ -36,7 +36,7 @@ pub struct MapRegion {
 pub struct RegionState {
     /// Increases whenever the home region changes.
     pub generation: Uint64,
-    /// Only a `paired` partner takes over by itself. `handed` means that a switchover is under way.
+    /// Only a `paired` partner takes over by itself. `handed` means that a switchover is in progress.
     #[schemars(extend("enum" = ["paired", "alone", "handed"]))]
     pub pairing: &'static str,
     /// Whether an operator has turned automatic failover off.

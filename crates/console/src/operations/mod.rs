@@ -5,6 +5,7 @@ mod backups;
 mod cluster;
 pub(crate) mod confirmation;
 mod logs;
+mod regions;
 mod settings;
 
 pub(crate) use backups::is_archive_late;

@@ -82,6 +82,7 @@ impl Fixture {
     pub fn options(&self) -> PostgresOptions {
         let names = self.servers.standbys.iter().map(|it| it.name.as_str());
         PostgresOptions {
+            compresses: false,
             connect: self.user_options("writer"),
             durability: if self.servers.standbys.is_empty() {
                 Durability::Local

@@ -102,7 +102,7 @@ impl BlockCursor<'_> {
     }
 
     fn advance(&mut self, segment: Segment, header: &Header, head: Head) {
-        self.offset += disk_extent(header.body_bytes as usize);
+        self.offset += disk_extent(header.stored_bytes());
         self.segment = Some(segment);
         self.previous_head = Some(head);
         self.next_height = Height(self.next_height.0 + 1);
@@ -154,7 +154,7 @@ impl BlockCursor<'_> {
             if height == self.next_height {
                 return Ok((segment, *header));
             }
-            offset += disk_extent(header.body_bytes as usize);
+            offset += disk_extent(header.stored_bytes());
             height = Height(height.0 + 1);
         }
     }

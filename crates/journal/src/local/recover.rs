@@ -229,7 +229,7 @@ impl RecoveryScan<'_> {
         header
             .check_follows(self.shard, &self.head)
             .map_err(|damage| segment.damage_error(offset, height, damage))?;
-        let length = disk_extent(header.body_bytes as usize);
+        let length = disk_extent(header.stored_bytes());
         if length > segment.length - offset {
             return Err(segment.damage_error(offset, height, Damage::Truncated));
         }
@@ -251,13 +251,10 @@ impl RecoveryScan<'_> {
             .file
             .read_exact_at(&mut bytes, offset)
             .map_err(|source| io_error("read", &segment.path, source))?;
-        let verified =
-            Header::decode(&bytes).and_then(|header| match disk_extent(header.body_bytes as usize) {
-                needed if needed == length => {
-                    decrypt_extent(&mut bytes.clone(), &header, &mut self.decryptor)
-                }
-                _ => Err(Damage::CorruptHeader),
-            });
+        let verified = Header::decode(&bytes).and_then(|header| match disk_extent(header.stored_bytes()) {
+            needed if needed == length => decrypt_extent(&mut bytes.clone(), &header, &mut self.decryptor),
+            _ => Err(Damage::CorruptHeader),
+        });
         if let Err(damage) = verified.and_then(|block| match Head::from_block(&block) == self.head {
             true => Ok(()),
             false => Err(Damage::HashMismatch),
@@ -348,7 +345,7 @@ fn looks_torn(segment: &mut Segment, offset: u64, head: &Head, shard: ShardId) -
     let page = segment.read_bytes(offset, PAGE_BYTES.min(remaining_bytes))?;
     match Header::decode(page) {
         Ok(header) => {
-            let extent = disk_extent(header.body_bytes as usize);
+            let extent = disk_extent(header.stored_bytes());
             if header.check_follows(shard, head).is_err() || extent > remaining_bytes {
                 return Ok(false);
             }

@@ -101,7 +101,7 @@ pub(crate) fn decrypt_extent(
     header: &Header,
     decryptor: &mut BlockDecryptor,
 ) -> Result<Block, Damage> {
-    let (body, padding) = bytes[HEADER_BYTES..].split_at_mut(header.body_bytes as usize);
+    let (body, padding) = bytes[HEADER_BYTES..].split_at_mut(header.stored_bytes());
     if padding.iter().all(|&byte| byte == PADDING) {
         decryptor.decrypt(header, body)
     } else {
@@ -189,7 +189,7 @@ impl Segment {
         decryptor: &mut BlockDecryptor,
     ) -> Result<EncryptedBlock, JournalError> {
         let extent = self.checked_extent(offset, header)?;
-        let stored_bytes = HEADER_BYTES + header.body_bytes as usize;
+        let stored_bytes = HEADER_BYTES + header.stored_bytes();
         let bytes = self.read_bytes(offset, extent)?[..stored_bytes].to_vec();
         decryptor
             .authenticate(header, &bytes[HEADER_BYTES..])
@@ -200,7 +200,7 @@ impl Segment {
 
     /// Returns the on-disk size of the block at `offset`, after checking that it fits in the file.
     fn checked_extent(&self, offset: u64, header: &Header) -> Result<u64, JournalError> {
-        let body_bytes = header.body_bytes as usize;
+        let body_bytes = header.stored_bytes();
         if body_bytes > crate::BODY_BYTES_MAX {
             return Err(self.damage_error(offset, header.height, Damage::CorruptHeader));
         }

@@ -12,6 +12,7 @@ use journal_postgres::{PostgresOptions, holds_height};
 use ledger::Height;
 use node::SystemClock;
 use regions::{FailoverKind, Pairing, Record, Standby, StandbyAction};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval while the home is moving.
 const MOVING_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often Patroni's configuration is checked for changes that others have made.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of the controller thread.
 pub(crate) struct Controller {
@@ -28,6 +31,26 @@ pub(crate) struct Controller {
     patroni: PatroniKeys,
     standby: Standby,
     last_action: StandbyAction,
+    /// What Patroni's configuration was last derived from, and when.
+    applied: Option<(Placement, Duration)>,
+}
+
+/// The part of the record on which Patroni's configuration depends.
+#[derive(PartialEq)]
+struct Placement {
+    generation: u64,
+    is_handed: bool,
+    deposed: BTreeSet<String>,
+}
+
+impl Placement {
+    fn of(record: &Record) -> Self {
+        Self {
+            generation: record.generation,
+            is_handed: record.pairing == Pairing::Handed,
+            deposed: record.deposed.clone(),
+        }
+    }
 }
 
 impl Controller {
@@ -42,6 +65,7 @@ impl Controller {
                 postgres,
                 standby: Standby::default(),
                 last_action: StandbyAction::Follow,
+                applied: None,
             };
             let mut last_error = String::new();
             loop {
@@ -65,7 +89,13 @@ impl Controller {
         };
         self.standby.observe(revision, now());
         let options = &self.region.options;
-        self.patroni.apply(&record, &options.own, &options.sites).await?;
+        let placement = Placement::of(&record);
+        let is_applied =
+            |(applied, at): &(Placement, Duration)| *applied == placement && now() < *at + RECHECK_INTERVAL;
+        if !self.applied.as_ref().is_some_and(is_applied) {
+            self.patroni.apply(&record, &options.own, &options.sites).await?;
+            self.applied = Some((placement, now()));
+        }
         let time_ns = SystemClock::wall_clock_now().0;
         let action = match options.own_site().is_full {
             true => self.standby.decide(&record, &options.own, now()),
@@ -94,6 +124,8 @@ impl Controller {
             && self.patroni.is_demoted().await?
         {
             record.complete_switchover(time_ns);
+            self.store.swap(revision, &record).await?;
+        } else if record.home == options.own && record.advance_drill(&options.partner().name, time_ns) {
             self.store.swap(revision, &record).await?;
         }
         let is_moving = record.switchover_to.is_some() || record.writer.is_none();

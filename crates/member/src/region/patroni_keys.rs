@@ -1,6 +1,7 @@
 //! Reads and changes Patroni's keys in a region's own etcd.
 
 use super::patroni::RegionConfig;
+use super::store::CONFLICTS_MAX;
 use super::{Site, StoreError};
 use connect::Tls;
 use etcd::proto::TxnRequest;
@@ -56,12 +57,22 @@ impl PatroniKeys {
     /// # Errors
     /// etcd is unreachable, or the configuration is not JSON.
     pub async fn apply(&self, record: &Record, own: &str, sites: &[Site]) -> Result<(), StoreError> {
+        for _ in 0..CONFLICTS_MAX {
+            if self.try_apply(record, own, sites).await? {
+                return Ok(());
+            }
+        }
+        Err(StoreError::Contended)
+    }
+
+    /// Returns false if another change came first.
+    async fn try_apply(&self, record: &Record, own: &str, sites: &[Site]) -> Result<bool, StoreError> {
         let Some((current, revision)) = self.config().await? else {
-            return Ok(());
+            return Ok(true);
         };
         let wanted = current.for_record(record, own, sites);
         if wanted == current {
-            return Ok(());
+            return Ok(true);
         }
         let key = format!("{}config", self.prefix);
         let value = serde_json::to_vec(&wanted).expect("a JSON object serializes");
@@ -76,10 +87,7 @@ impl PatroniKeys {
             .etcd
             .txn("change Patroni's configuration", TxnRequest { compare, success })
             .await?;
-        match response.succeeded {
-            true => Ok(()),
-            false => Box::pin(self.apply(record, own, sites)).await,
-        }
+        Ok(response.succeeded)
     }
 
     /// Removes all keys but the configuration, so that Patroni bootstraps the region again. It must be stopped.

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// The timeout for one endpoint. A request crosses the link up to three times.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The writer changes the record once a second, so a change rarely has to be repeated.
-const CONFLICTS_MAX: usize = 20;
+pub(super) const CONFLICTS_MAX: usize = 20;
 
 /// Why the record cannot be read or changed.
 #[derive(Debug, thiserror::Error)]

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each service, with the packages that install it directly or as a dependency.
-const SERVICES: [(&str, &[&str]); 9] = [
+const SERVICES: [(&str, &[&str]); 10] = [
     (
         "postgresql.service",
         &["postgresql-15", "postgresql-common", "pgbouncer", "pgbackrest"],
@@ -18,6 +18,7 @@ const SERVICES: [(&str, &[&str]); 9] = [
     ("haproxy.service", &["haproxy"]),
     ("pgbouncer.service", &["pgbouncer"]),
     ("keepalived.service", &["keepalived"]),
+    ("gdnsd.service", &["gdnsd"]),
     ("prometheus.service", &["prometheus"]),
     ("prometheus-alertmanager.service", &["prometheus-alertmanager"]),
     ("prometheus-node-exporter.service", &["prometheus-node-exporter"]),

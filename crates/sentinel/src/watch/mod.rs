@@ -168,6 +168,8 @@ struct Watcher {
     /// When the primary started refusing new sessions.
     refused_since: Option<Instant>,
     etcd_read: Option<EtcdRead>,
+    /// When the last read of the other nodes' observations started.
+    observations_read_at: Option<Instant>,
     /// For each node, the revision of its published observation and what the observation proves.
     peer_reports: BTreeMap<ServerName, (i64, PeerReport)>,
     lease: Option<(LeaseId, Instant)>,
@@ -191,6 +193,7 @@ impl Watcher {
             streak_tracker: StreakTracker::default(),
             refused_since: None,
             etcd_read: None,
+            observations_read_at: None,
             peer_reports: BTreeMap::new(),
             lease: None,
             has_published: false,
@@ -286,7 +289,6 @@ impl Watcher {
     /// observations. In this order the term is always known before the probe, and the observations are as
     /// fresh as possible.
     async fn run_round(&mut self) -> Result<(), SentinelError> {
-        let previous_read_at = self.etcd_read.as_ref().map(|it| it.started_at);
         match self.probe_primary().await {
             Some(probe_result) => {
                 self.refused_since =
@@ -297,13 +299,43 @@ impl Watcher {
             None => (self.streak_tracker, self.refused_since) = (StreakTracker::default(), None),
         }
         self.publish_observation().await?;
+        if self.is_quiet().await? {
+            return Ok(());
+        }
         let etcd_read = self.read_etcd().await?;
+        let previous_read_at = self.observations_read_at.replace(etcd_read.started_at);
         self.update_peer_reports(&etcd_read, previous_read_at);
         self.etcd_read = Some(etcd_read);
         self.act().await?;
         self.replace_unfit_primary().await?;
         self.move_etcd_leader_away().await;
         Ok(())
+    }
+
+    /// Whether the rest of a round can be skipped: the primary is healthy, Patroni's keys were read recently, and
+    /// no node reports a failure. The last condition is checked in every round, so that a veto is never late.
+    async fn is_quiet(&mut self) -> Result<bool, SentinelError> {
+        let Some(etcd_read) = &self.etcd_read else {
+            return Ok(false);
+        };
+        let is_healthy = etcd_read.snapshot.term.is_some()
+            && etcd_read.observations.is_empty()
+            && self.refused_since.is_none()
+            && (self.append_status)().unfit_reason.is_none();
+        if !is_healthy || etcd_read.started_at.elapsed() >= self.options.window() {
+            return Ok(false);
+        }
+        let (started, keys) = (Instant::now(), prefix_range(&self.paths.prefix));
+        let is_quiet = self
+            .etcd
+            .range("read the sentinel's keys", &keys)
+            .await?
+            .kvs
+            .is_empty();
+        if is_quiet {
+            self.observations_read_at = Some(started);
+        }
+        Ok(is_quiet)
     }
 
     /// Moves etcd's leader off this host if the primary is here and healthy.
@@ -341,10 +373,18 @@ impl Watcher {
         let member = etcd_read.members.get(&term.leader)?;
         let probe_timeout = self.options.probe_timeout();
         let started = Instant::now();
-        let (responded, reported_as_primary) = tokio::join!(
-            postgres::answers(&member.postgres, probe_timeout),
-            probe::reports_primary(&member.patroni, probe_timeout, &self.options.tls)
-        );
+        let mut probe = std::pin::pin!(postgres::answers(&member.postgres, probe_timeout));
+        let ask_patroni = || probe::reports_primary(&member.patroni, probe_timeout, &self.options.tls);
+        // Patroni's view matters only if PostgreSQL does not respond, which a healthy one does at once.
+        let head_start = match self.refused_since {
+            None => probe_timeout / 8,
+            Some(_) => Duration::ZERO,
+        };
+        let (responded, reported_as_primary) = match timeout(head_start, &mut probe).await {
+            Ok(true) => (true, true),
+            Ok(false) => (false, ask_patroni().await),
+            Err(_) => tokio::join!(probe, ask_patroni()),
+        };
         Some(ProbeResult {
             term,
             started_at: started,

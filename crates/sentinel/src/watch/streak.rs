@@ -33,7 +33,7 @@ pub struct ProbeResult {
     pub ended_at: Instant,
     /// Whether PostgreSQL responded to a new connection, even if only with an error.
     pub responded: bool,
-    /// Whether Patroni reports the server as a running primary.
+    /// Whether Patroni reports the server as a running primary. Ignored if PostgreSQL responded.
     pub reported_as_primary: bool,
     /// When the last append was acknowledged, as far as this node knows.
     pub last_acknowledged_at: Option<Instant>,

@@ -38,6 +38,9 @@ pub struct PostgresConfig {
     /// With `durability = "standbys"`: how many of them must have flushed a block. Default: 1.
     #[serde(default = "one")]
     pub flushed: NonZeroU32,
+    /// Whether blocks of 4 KiB or more are compressed before they are encrypted. Default: false.
+    #[serde(default)]
+    pub compression: bool,
     /// TLS settings, derived from `[tls]`.
     #[serde(skip)]
     pub tls: Tls,
@@ -89,6 +92,7 @@ impl PostgresConfig {
             connect,
             durability,
             shard: journal::ShardId(0),
+            compresses: self.compression,
         })
     }
 }

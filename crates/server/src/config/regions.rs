@@ -36,6 +36,14 @@ pub struct SiteConfig {
     pub postgres: Vec<String>,
 }
 
+impl RegionsConfig {
+    /// Whether this node's region can never be the home.
+    pub fn is_edge(&self) -> bool {
+        let mut sites = self.sites.iter();
+        sites.any(|site| site.name == self.own && site.kind == RegionKind::Edge)
+    }
+}
+
 impl ClusterConfig {
     /// Returns the options for the regions, if there are any.
     pub fn region_options(&self) -> Result<Option<RegionOptions>> {

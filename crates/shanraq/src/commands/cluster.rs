@@ -139,7 +139,7 @@ struct TargetArgs {
     #[command(flatten)]
     place: ClusterDirArgs,
     /// HOST, REGION, HOST/PROCESS or REGION/PROCESS. The processes are etcd, global-etcd, patroni, postgres, postmaster, node, projection, maintenance, haproxy, pgbouncer,
-    /// keepalived, prometheus, prometheus-history, alertmanager, node-exporter, postgres-exporter, pgbouncer-exporter, log-reader,
+    /// keepalived, dns, link-cap, prometheus, prometheus-history, alertmanager, node-exporter, postgres-exporter, pgbouncer-exporter, log-reader,
     /// probe, shipper.
     target: String,
 }

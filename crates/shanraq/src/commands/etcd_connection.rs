@@ -10,7 +10,7 @@ use service::tls_config::TlsArgs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use topology::{Role, TlsMode, Topology, host_port};
+use topology::Topology;
 
 /// Timeout for one attempt against one endpoint.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,6 +28,9 @@ pub struct EtcdArgs {
     /// --topology.
     #[arg(long, value_delimiter = ',')]
     etcd: Vec<String>,
+    /// With regions: the one whose etcd is used. Default: the first.
+    #[arg(long, conflicts_with = "etcd")]
+    region: Option<String>,
     #[command(flatten)]
     tls: TlsArgs,
     /// The ledger's name.
@@ -63,20 +66,12 @@ impl EtcdArgs {
             return Ok((self.etcd.clone(), "shanraq".to_owned()));
         }
         let (topology, _) = self.read_topology()?;
-        let ledger = topology.ports.etcd_client;
-        let scheme = if topology.tls == Some(TlsMode::On) {
-            "https"
-        } else {
-            "http"
+        let region = match &self.region {
+            Some(name) => Some(topology.region(name)?),
+            None => topology.full_regions().next(),
         };
-        let endpoints: Vec<String> = topology
-            .hosts_with(Role::Etcd)
-            .map(|host| format!("{scheme}://{}", host_port(host, ledger)))
-            .collect();
-        ensure!(
-            !endpoints.is_empty(),
-            "the topology has no host with the role etcd"
-        );
+        let endpoints = region.map_or_else(|| topology.etcd_urls(), |it| topology.site(it).etcd_urls());
+        ensure!(!endpoints.is_empty(), "no host there has the role etcd");
         Ok((endpoints, topology.name))
     }
 

@@ -5,6 +5,7 @@ use super::region_control::RegionControl;
 use super::{region_rejoin, region_salvage, region_status};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
+use regions::Drill;
 use std::path::PathBuf;
 
 /// Show and move the home region of a cluster that spans regions.
@@ -40,6 +41,19 @@ enum Action {
         /// The longest acceptable time without a writer, in seconds.
         #[arg(long, default_value_t = 15)]
         within_seconds: u64,
+    },
+    /// Let the nodes run the drill by themselves at regular times. A drill that cannot start and return within an
+    /// hour is given up, and raises an alert.
+    ScheduleDrill {
+        /// The time of the first drill, such as 2027-01-03T02:00:00Z.
+        #[arg(long, value_name = "TIME", required_unless_present = "off")]
+        at: Option<jiff::Timestamp>,
+        /// The number of days between drills.
+        #[arg(long, default_value_t = 91, value_parser = clap::value_parser!(u16).range(1..=366))]
+        every_days: u16,
+        /// Remove the schedule.
+        #[arg(long, conflicts_with_all = ["at", "every_days"])]
+        off: bool,
     },
     /// Make a region the home although the current home does not hand over. It waits until no writer can hold a
     /// permit, which takes 25 s.
@@ -97,6 +111,7 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
             ];
             return region_status::print_moves(&moves, args.json, Some(*within_seconds));
         }
+        Action::ScheduleDrill { at, every_days, .. } => schedule_drill(&control, *at, *every_days)?,
         Action::Rejoin(rejoin) => return region_rejoin::run(&control, rejoin, args.json).map(|()| true),
         Action::Degrade { undo } => {
             control.change(|record| record.allow_degrading(!undo))?;
@@ -140,4 +155,30 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
         false => println!("{message}"),
     }
     Ok(true)
+}
+
+fn schedule_drill(
+    control: &RegionControl,
+    at: Option<jiff::Timestamp>,
+    every_days: u16,
+) -> Result<&'static str> {
+    let drill = |at: jiff::Timestamp| {
+        let days_ahead = at.duration_since(jiff::Timestamp::now()).as_secs_f64() / 86_400.0;
+        ensure!(
+            (0.0..=366.0).contains(&days_ahead),
+            "--at: {at} is not within the next 366 days"
+        );
+        Ok(Drill {
+            due_ns: at.as_nanosecond() as u64,
+            every_days,
+            started_in: None,
+            has_failed: false,
+        })
+    };
+    let drill = at.map(drill).transpose()?;
+    control.change(|record| {
+        record.drill = drill;
+        Ok(())
+    })?;
+    Ok(drill.map_or("no drill is scheduled", |_| "the drill is scheduled"))
 }

@@ -10,7 +10,7 @@ use rollout::{HostManager, Systemd};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
-use topology::{RegionKind, Role, Secrets, TlsMode, Topology, host_port};
+use topology::{RegionKind, Secrets, Topology};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longer than the slowest way in which a move completes, which is a failover during a switchover.
@@ -38,19 +38,6 @@ pub struct Move {
     pub duration: Duration,
 }
 
-/// The client URLs of an etcd cluster.
-pub fn etcd_urls(topology: &Topology) -> Vec<String> {
-    let scheme = if topology.tls == Some(TlsMode::On) {
-        "https"
-    } else {
-        "http"
-    };
-    let members = topology.hosts_with(Role::Etcd);
-    members
-        .map(|host| format!("{scheme}://{}", host_port(host, topology.ports.etcd_client)))
-        .collect()
-}
-
 impl RegionControl {
     pub fn open(directory: &Path, topology_file: Option<&Path>) -> Result<Self> {
         let (topology, secrets_dir, hosts): (_, _, Box<dyn HostManager>) = match topology_file {
@@ -72,7 +59,7 @@ impl RegionControl {
         let tls = rollout::operator_credentials(&secrets_dir, &topology)?.map_or(Tls::Off, Tls::On);
         let runtime = server::build_runtime()?;
         let store =
-            runtime.block_on(async { RecordStore::new(&etcd_urls(&global_etcd), &tls, topology::LEDGER) })?;
+            runtime.block_on(async { RecordStore::new(&global_etcd.etcd_urls(), &tls, topology::LEDGER) })?;
         Ok(Self {
             topology,
             secrets_dir,

@@ -3,7 +3,7 @@
 //! The data is never rewound, because both regions may have reached the same PostgreSQL timeline number. Every step
 //! can be repeated, so an interrupted command is simply run again.
 
-use super::region_control::{RegionControl, etcd_urls};
+use super::region_control::RegionControl;
 use super::region_salvage::Summary;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
@@ -68,7 +68,7 @@ pub fn run(control: &RegionControl, args: &RejoinArgs, json: bool) -> Result<()>
         let mut rejoined = record.clone();
         rejoined.deposed.remove(name);
         control.runtime.block_on(async {
-            let patroni = PatroniKeys::new(&etcd_urls(&site), &control.tls, &site.name)?;
+            let patroni = PatroniKeys::new(&site.etcd_urls(), &control.tls, &site.name)?;
             patroni.apply(&rejoined, name, &sites(&control.topology)).await?;
             patroni.forget_cluster().await
         })?;

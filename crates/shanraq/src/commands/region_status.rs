@@ -72,11 +72,15 @@ fn problems(record: &Record, sites: &[SiteStatus]) -> Vec<String> {
     );
     report(
         record.switchover_to.is_some(),
-        "a switchover is under way".to_owned(),
+        "a switchover is in progress".to_owned(),
     );
     report(
         record.is_paused,
         "automatic failover is off; run `shanraq region resume`".to_owned(),
+    );
+    report(
+        record.drill.is_some_and(|drill| drill.has_failed),
+        "the last scheduled drill failed; schedule the next one to clear this".to_owned(),
     );
     for site in sites {
         let (name, has_nodes) = (&site.name, site.role != "witness");
@@ -138,6 +142,7 @@ pub fn run(control: &RegionControl, json: bool) -> Result<bool> {
             "lag_seconds": lag_seconds,
             "failover_paused": record.is_paused,
             "degrading_allowed": record.is_degrading_allowed,
+            "next_drill": record.drill.map(|drill| time(drill.due_ns)),
             "regions": sites,
             "failovers": record.failovers.iter().rev().map(failover_json).collect::<Vec<_>>(),
         });
@@ -166,6 +171,13 @@ pub fn run(control: &RegionControl, json: bool) -> Result<bool> {
         println!(
             "{}",
             format!("{:<16} {:<8} {nodes}", site.name, site.role).trim_end()
+        );
+    }
+    if let Some(drill) = record.drill {
+        println!(
+            "next drill at {}, then every {} days",
+            time(drill.due_ns),
+            drill.every_days
         );
     }
     record.failovers.iter().rev().for_each(print_failover);

@@ -14,6 +14,22 @@ use super::recording_rules::starting_within;
 const HOLD_LINGER: &str = "90s";
 /// The alerts that report an unavailable ledger. The first one to fire suppresses the others.
 const OUTAGE_ALERTS: [&str; 3] = ["LedgerIsDown", "WritesWaitForStandbys", "NobodyWrites"];
+/// The alerts that describe the normal state of a region that is not the home: it has no writer, primary or
+/// archiver, and its writes cross the link.
+const HOME_ALERTS: [&str; 10] = [
+    "NobodyWrites",
+    "WritesWaitForStandbys",
+    "StandbyMissing",
+    "NobodyMovesTheTables",
+    "TablesAreOld",
+    "RequestsAreSlow",
+    "RequestsAreSlowNowAndThen",
+    "BackupIsOld",
+    "NoBackup",
+    "DrillOverdue",
+];
+/// Whether this region is not the home, or became it only just now.
+const WAS_NOT_HOME: &str = "(min_over_time(shanraq_region_is_home[30s]) < 1)";
 /// Hosts on which every frequently scraped service is down. This is known up to 15 s before `HostLost`.
 const UNREACHABLE_HOSTS: &str = "(max by (host) (up{job=~\"host|node|etcd|patroni|haproxy|probe\"}) < 1)";
 /// Whether any probe succeeded recently, because `shanraq_probe_up` misses successes between two scrapes. If
@@ -39,11 +55,14 @@ pub fn interrupted_hosts() -> String {
 }
 
 /// The lines of a rule's expression: its condition, one line per hold, and the clauses that keep it firing.
-pub fn expression(name: &str, condition: &str) -> Vec<String> {
+pub fn expression(name: &str, condition: &str, has_regions: bool) -> Vec<String> {
     let alert_labels = "alertname, alertstate, severity";
     let firing = format!("ALERTS{{alertname=\"{name}\", alertstate=\"firing\"}}");
     let mut lines = vec![format!("({condition})")];
     lines.extend(holds_for(name).iter().map(|hold| format!("unless {hold}")));
+    if has_regions && HOME_ALERTS.contains(&name) {
+        lines.push(format!("unless {}", cluster_wide(WAS_NOT_HOME)));
+    }
     if lines.len() > 1 {
         lines.push(format!("or ({condition}) and ignoring ({alert_labels}) {firing}"));
     }
@@ -98,7 +117,7 @@ fn holds_for(name: &str) -> Vec<String> {
             outage(),
             cluster_wide("(shanraq:requests:rate1m{operations=\"book\"} < 5)"),
         ],
-        "HostLost" => vec![starting()],
+        "HostLost" | "RegionIsAlone" | "GlobalEtcdMemberIsDown" | "NodeIsIsolated" => vec![starting()],
         // A host with any service up does not count as lost, so no other alert would report the services that
         // are down.
         "ProcessDown" => vec![starting(), same_host(&fired_within("HostLost", HOLD_LINGER))],

@@ -6,6 +6,7 @@
 //! `alert_holds.rs` defines which alert suppresses which.
 
 mod audit;
+mod regions;
 
 use super::recording_rules::OBJECTIVES;
 use super::{alert_budgets, alert_holds, log_reader, rule_file};
@@ -68,6 +69,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("budgets", "30s", budget_alerts(topology)),
         ("ledger", "5s", ledger_alerts(topology)),
         ("audit", "15s", audit::alerts(topology)),
+        ("regions", "5s", regions::alerts(topology)),
         ("copies", "15s", backup_alerts(topology)),
         ("programs", "5s", service_alerts(topology)),
         ("interruptions", "5s", interruption_alerts()),
@@ -76,16 +78,18 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("outlook", "1m", forecast_alerts(topology)),
     ];
     rule_file::render(groups.map(|(name, interval, alerts)| {
-        let rules = alerts.iter().map(|alert| rule(alert, runbooks, &cause_pages_url));
+        let rules = alerts
+            .iter()
+            .map(|alert| rule(alert, topology.has_regions(), runbooks, &cause_pages_url));
         rule_file::group(name, interval, rules.collect())
     }))
 }
 
 /// Builds an alerting rule. The two URLs are the bases of its runbook link and its cause link.
-fn rule(alert: &Alert, runbooks_url: &str, cause_pages_url: &str) -> Value {
+fn rule(alert: &Alert, has_regions: bool, runbooks_url: &str, cause_pages_url: &str) -> Value {
     json!({
         "alert": alert.name,
-        "expr": alert_holds::expression(alert.name, &alert.condition).join("\n"),
+        "expr": alert_holds::expression(alert.name, &alert.condition, has_regions).join("\n"),
         "for": alert.pending_for,
         "keep_firing_for": KEEP_FIRING,
         "labels": { "severity": alert.severity.as_str() },
@@ -662,6 +666,7 @@ mod tests {
         let summary = r#"{{ $labels.host }}'s disk: "data" is full # 100%"#;
         let rule = rule(
             &alert("Test", Page, "0s", "vector(1)", summary, "disk-full"),
+            false,
             "docs",
             "",
         );

@@ -17,10 +17,11 @@ macro_rules! dashboard {
 }
 
 /// The file name and JSON of each dashboard.
-const DASHBOARDS: [(&str, &str); 6] = [
+const DASHBOARDS: [(&str, &str); 7] = [
     dashboard!("operations.json"),
     dashboard!("ledger.json"),
     dashboard!("postgresql.json"),
+    dashboard!("regions.json"),
     dashboard!("security.json"),
     dashboard!("capacity.json"),
     dashboard!("directors.json"),

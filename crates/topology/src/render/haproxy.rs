@@ -361,7 +361,7 @@ listen patroni-{name}
         {
             let _ = writeln!(
                 text,
-                "    server {}{suffix} {} check inter 250ms fall 2 rise 1{check}",
+                "    server {}{suffix} {} check inter 500ms fastinter 100ms downinter 250ms fall 2 rise 1{check}",
                 host.name,
                 host_port(host, topology.ports.patroni),
             );

@@ -10,6 +10,7 @@ mod alertmanager;
 mod alerts;
 mod capacity;
 mod dashboards;
+mod dns;
 mod etcd;
 mod fence;
 mod haproxy;
@@ -22,6 +23,7 @@ mod haproxy_readers;
 mod haproxy_tls;
 mod keepalived;
 mod kubernetes;
+mod link_cap;
 mod log_reader;
 mod nftables;
 mod node;
@@ -50,7 +52,9 @@ use crate::files::{FileOwner, RenderedFile};
 use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 
 pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
+pub(crate) use dns::DIRECTORY as DNS_DIRECTORY;
 pub use kubernetes::{KubernetesObjects, PodFiles, manifests, objects, quorum_loss};
+pub(crate) use link_cap::FILE as LINK_CAP_FILE;
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub use nftables::firewall_rules;
 pub(crate) use node::FILE as NODE_FILE;
@@ -137,6 +141,8 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
                 check.mode = 0o755;
                 files.push(check);
             }
+            ProcessKind::Dns => files.extend(dns::files(topology, host)),
+            ProcessKind::LinkCap => files.push(root_file(link_cap::FILE, link_cap::script(topology, host))),
             ProcessKind::Node => {
                 files.push(root_file(node::FILE, node::config(topology, host, secrets)));
                 files.push(postgres_file(node::KEYS_FILE, 0o600, secrets.ledger_keys.clone()));

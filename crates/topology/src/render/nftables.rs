@@ -204,6 +204,8 @@ fn crosses_regions(topology: &Topology, port: u16) -> bool {
         ports.global_etcd_peer,
     ]
     .contains(&port)
+        // The DNS servers check the health of every region.
+        || topology.dns.is_some() && port == ports.balancer_api
 }
 
 fn rules(topology: &Topology, host: &Host, network: &Network) -> String {

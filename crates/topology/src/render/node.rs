@@ -51,7 +51,7 @@ hosts = [{servers}]
 database = \"shanraq\"
 user = \"shanraq_writer\"
 password_file = \"{password}\"
-{durability}
+{durability}{compression}
 [cluster]
 ledger = \"{LEDGER}\"
 name = \"{name}\"
@@ -65,6 +65,11 @@ level = \"info\"
 format = \"ecs\"
 {access}{archive}{traces}{tls}",
         advertise = host_port(host, topology.ports.node),
+        compression = if topology.link().compression {
+            "compression = true\n"
+        } else {
+            ""
+        },
         access = access_table(topology, secrets),
         archive = optional_table(
             "archive",

@@ -159,6 +159,7 @@ pub fn config(topology: &Topology, host: &Host) -> String {
     let jobs = scrape_jobs(topology, host).into_iter();
     config["scrape_configs"] = jobs
         .filter_map(|job| scrape_config(topology, host, job))
+        .chain(global_etcd_config(topology, host))
         .collect();
     yaml::file(&config)
 }
@@ -190,6 +191,24 @@ fn scrape_config(topology: &Topology, monitor: &Host, job: ScrapeJob) -> Option<
     }
     section["static_configs"] = targets.into();
     Some(section)
+}
+
+/// Checks only whether the global etcd's members respond. They have no `host` label, because the alerts about hosts
+/// belong to each host's own region.
+fn global_etcd_config(topology: &Topology, monitor: &Host) -> Option<Value> {
+    let members = topology.whole().hosts_with(Role::GlobalEtcd);
+    let targets: Vec<String> = members
+        .map(|host| host_port(host, topology.ports.global_etcd_client))
+        .collect();
+    let section = json!({
+        "job_name": "global-etcd",
+        "scheme": scheme(topology),
+        "metric_relabel_configs": [{ "source_labels": ["__name__"], "regex": ".+", "action": "drop" }],
+        "static_configs": [{ "targets": targets }],
+    });
+    topology
+        .has_regions()
+        .then(|| with_client_tls(topology, monitor, section))
 }
 
 /// Adds the `tls_config` for outgoing connections to a section, once the whole cluster uses TLS.

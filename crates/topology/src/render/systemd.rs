@@ -62,6 +62,7 @@ fn mount_dependencies(kind: ProcessKind, dirs: &Directories) -> String {
         ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
             vec![dirs.monitoring_data(kind)]
         }
+        ProcessKind::Dns => vec![dirs.dns()],
         ProcessKind::Shipper => vec![dirs.shipper(), dirs.log.clone()],
         _ => return String::new(),
     };
@@ -91,6 +92,8 @@ fn unit_metadata(kind: ProcessKind) -> (&'static str, &'static str, &'static str
         // out.
         ProcessKind::Etcd => ("etcd", "exec", ""),
         ProcessKind::GlobalEtcd => ("global etcd", "exec", ""),
+        ProcessKind::Dns => ("DNS server", "exec", " shanraq-haproxy.service"),
+        ProcessKind::LinkCap => ("limit on replication to other regions", "exec", ""),
         ProcessKind::Haproxy => ("HAProxy", "notify", ""),
         // Patroni reaches the other servers through HAProxy's relays, even while it stops.
         ProcessKind::Patroni => (
@@ -151,7 +154,16 @@ User={user}
         program = spec.program.display(),
         arguments = spec.arguments.join(" "),
     );
+    if spec.kind == ProcessKind::LinkCap {
+        let _ = writeln!(
+            text,
+            "ExecStopPost={} {} stop",
+            spec.program.display(),
+            spec.arguments.join(" ")
+        );
+    }
     text += match spec.kind {
+        ProcessKind::Dns => "AmbientCapabilities=CAP_NET_BIND_SERVICE\n",
         ProcessKind::Haproxy => {
             "ExecReload=/bin/kill -USR2 $MAINPID\nKillMode=mixed\nSuccessExitStatus=143\n"
         }

@@ -27,6 +27,7 @@ impl Topology {
         crate::regions::check(self)?;
         self.check_no_unresolved_names()?;
         self.sites().iter().try_for_each(Self::check_site)?;
+        crate::dns::check(self)?;
         self.check_host_roles()?;
         self.check_ports()?;
         self.check_programs()?;

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail};
 use chaos::faults::Fault;
-use chaos::{alerts, crash, full_disk, fuzz, history, scale, steady, units, update};
+use chaos::{alerts, crash, full_disk, fuzz, history, regions, scale, steady, units, update};
 use clap::{Parser, Subcommand};
 use rand::TryRng;
 use rand::rngs::SysRng;
@@ -31,6 +31,8 @@ enum Check {
     Scale(ScaleOptions),
     /// Inject each fault into a cluster and check that its alert fires in time and then resolves.
     Alerts(AlertsOptions),
+    /// Inject faults into two regions under load, or measure them.
+    Regions(regions::Options),
     /// Upgrade a cluster under load from an earlier version.
     Update(UpdateOptions),
     /// Write until standard input closes. For each input line, print client statistics since the previous
@@ -166,6 +168,7 @@ fn main() -> ExitCode {
         Check::FullDisk(options) => run_full_disk(&options),
         Check::Scale(options) => run_scale(&options),
         Check::Alerts(options) => run_alerts(options),
+        Check::Regions(options) => regions::run(&options),
         Check::Update(options) => run_update(&options),
         Check::Steady(args) => run_steady(&args),
         Check::Install => install_services(),

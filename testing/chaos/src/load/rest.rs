@@ -24,6 +24,8 @@ pub struct RestResponse {
     pub status: u16,
     /// The retry delay that the server requested, if any.
     pub retry_after: Option<Duration>,
+    /// The value of the durability header, if any.
+    pub durability: Option<String>,
     /// The JSON body, or null if there is none.
     pub body: Value,
 }
@@ -43,6 +45,8 @@ pub struct RestClient {
     address_index: usize,
     connection: Option<BufReader<TcpStream>>,
     timeout: Duration,
+    /// Header lines that every request has.
+    headers: String,
 }
 
 impl RestClient {
@@ -54,7 +58,15 @@ impl RestClient {
             address_index: first_index % addresses.len(),
             connection: None,
             timeout,
+            headers: String::new(),
         }
+    }
+
+    /// Adds a header to every request.
+    #[must_use]
+    pub fn with_header(mut self, name: &str, value: &str) -> Self {
+        self.headers += &format!("{name}: {value}\r\n");
+        self
     }
 
     /// Sends a request once. The body, if any, must be JSON.
@@ -114,7 +126,8 @@ impl RestClient {
             Consistency::Any => format!("{CONSISTENCY}: any\r\n"),
         };
         let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {address}\r\n{consistency_header}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            "{method} {path} HTTP/1.1\r\nHost: {address}\r\n{consistency_header}{}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            self.headers,
             body.len()
         );
         let (response, keep_alive) = exchange(&mut connection, &request)
@@ -133,6 +146,7 @@ async fn exchange(connection: &mut BufReader<TcpStream>, request: &str) -> Resul
     connection.read_line(&mut line).await?;
     let status = line.split(' ').nth(1).context("no status")?.parse()?;
     let (mut length, mut chunked, mut retry_after, mut keep_alive) = (None, false, None, true);
+    let mut durability = None;
     loop {
         line.clear();
         if connection.read_line(&mut line).await? == 0 {
@@ -147,6 +161,7 @@ async fn exchange(connection: &mut BufReader<TcpStream>, request: &str) -> Resul
             "connection" => keep_alive = !value.eq_ignore_ascii_case("close"),
             "transfer-encoding" => chunked = value.eq_ignore_ascii_case("chunked"),
             "retry-after-ms" => retry_after = Some(Duration::from_millis(value.parse()?)),
+            wire::DURABILITY => durability = Some(value.to_owned()),
             _ => {}
         }
     }
@@ -161,6 +176,7 @@ async fn exchange(connection: &mut BufReader<TcpStream>, request: &str) -> Resul
     let response = RestResponse {
         status,
         retry_after,
+        durability,
         body,
     };
     Ok((response, keep_alive))

@@ -1,34 +1,9 @@
 //! Counters of what happened in cluster schedules, and their display. This module is pure.
 
-use std::fmt;
-use std::ops::AddAssign;
-
-macro_rules! counts {
-    ($($(#[$doc:meta])* $name:ident: $text:literal,)*) => {
-        /// Counters for one or more schedules. They are printed after every run, because a fault that never
-        /// occurs proves nothing.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-        pub struct ClusterStatistics {
-            $($(#[$doc])* pub $name: u64,)*
-        }
-
-        impl ClusterStatistics {
-            /// Each counter with its label.
-            #[must_use]
-            pub fn all(&self) -> Vec<(&'static str, u64)> {
-                vec![$(($text, self.$name),)*]
-            }
-        }
-
-        impl AddAssign for ClusterStatistics {
-            fn add_assign(&mut self, other: Self) {
-                $(self.$name += other.$name;)*
-            }
-        }
-    };
-}
+use crate::counts::counts;
 
 counts! {
+    ClusterStatistics,
     seeds: "schedules",
     /// Steps taken.
     steps: "steps",
@@ -86,15 +61,4 @@ counts! {
     cancelled: "commits cancelled",
     /// Times that `synchronous_standby_names` was cleared.
     sync_disabled: "times synchronous replication was disabled",
-}
-
-impl fmt::Display for ClusterStatistics {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts: Vec<_> = self
-            .all()
-            .iter()
-            .map(|(what, count)| format!("{count} {what}"))
-            .collect();
-        f.write_str(&parts.join(", "))
-    }
 }

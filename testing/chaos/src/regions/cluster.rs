@@ -1,0 +1,205 @@
+//! The cluster under test, which is driven only through the product's commands and API.
+
+use super::runbook;
+use crate::history::Consistency;
+use crate::load::RestClient;
+use crate::test_cluster::{remove_cluster, run_command, stop_cluster};
+use anyhow::{Context, Result, anyhow, ensure};
+use local_cluster::{LocalCluster, RegionLayout};
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use topology::{Link, RegionKind, Role, Secrets};
+
+/// The longest wait for anything. It is far above every target, so that a slow machine fails no test.
+const TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub(super) struct RegionCluster {
+    program: PathBuf,
+    pub(super) local: LocalCluster,
+}
+
+/// Polls until `check` succeeds. At the deadline, its last error is returned.
+pub(super) async fn eventually<T>(goal: &str, mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
+    loop {
+        match check().await {
+            Err(_) if started.elapsed() < TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
+            result => return result.with_context(|| format!("timed out waiting for {goal}")),
+        }
+    }
+}
+
+impl RegionCluster {
+    /// Starts a cluster without monitoring and poolers, which two cores cannot carry beside the load.
+    pub(super) fn up(directory: &Path, program: &Path, edges: u8, reuses: bool) -> Result<Self> {
+        if !(reuses && directory.join("cluster.toml").exists()) {
+            remove_cluster(directory, program)?;
+            let link = Link {
+                compression: true,
+                ..Link::default()
+            };
+            let local = local_cluster::prepare_regions(directory, RegionLayout { edges, link }, program)?;
+            let mut topology = local.topology().clone();
+            for host in &mut topology.hosts {
+                host.roles
+                    .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
+            }
+            // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
+            Secrets::open(&directory.join("secrets"))?;
+            std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
+        }
+        let cluster = Self {
+            program: program.to_owned(),
+            local: LocalCluster::open(directory)?,
+        };
+        if !local_cluster::observe(&cluster.local)?.supervised {
+            let started = cluster.run("cluster up --detach");
+            started.inspect_err(|_| _ = stop_cluster(program, directory))?;
+        }
+        Ok(cluster)
+    }
+
+    pub(super) fn down(&self, removes_files: bool) -> Result<()> {
+        match removes_files {
+            true => remove_cluster(self.local.directory(), &self.program),
+            false => stop_cluster(&self.program, self.local.directory()),
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(&self.program);
+        command
+            .args(line.split_whitespace())
+            .current_dir(self.local.directory());
+        if !line.starts_with("transfer ") {
+            command.arg("--dir").arg(self.local.directory());
+        }
+        command
+    }
+
+    /// Runs a `shanraq` command on this cluster, and returns its output.
+    pub(super) fn run(&self, line: &str) -> Result<String> {
+        run_command(&mut self.command(line)).with_context(|| format!("shanraq {line}"))
+    }
+
+    /// Runs the commands under a heading of the runbook, with values for their placeholders.
+    pub(super) fn follow_runbook(&self, heading: &str, values: &[(&str, &str)]) -> Result<()> {
+        for command in runbook::commands(heading)? {
+            let command = command.replace("--topology cluster.toml", "");
+            self.run(
+                &values
+                    .iter()
+                    .fold(command, |text, (name, value)| text.replace(name, value)),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The regions that serve clients, each with the address of its API.
+    pub(super) fn sites(&self) -> Vec<(String, String)> {
+        let topology = self.local.topology();
+        let sites = topology.regions.iter().filter_map(|region| {
+            let address = SocketAddr::new(
+                *topology.client_addresses(region).first()?,
+                topology.ports.balancer_api,
+            );
+            Some((region.name.clone(), address.to_string()))
+        });
+        sites.collect()
+    }
+
+    pub(super) fn address_of(&self, region: &str) -> String {
+        let site = self.sites().into_iter().find(|(name, _)| name == region);
+        site.expect("the region serves clients").1
+    }
+
+    pub(super) fn edges(&self) -> impl Iterator<Item = &str> {
+        let regions = self.local.topology().regions.iter();
+        regions
+            .filter(|it| it.kind == RegionKind::Edge)
+            .map(|it| it.name.as_str())
+    }
+
+    /// Sends a request to a region, and returns the body of a successful response.
+    pub(super) async fn request(
+        &self,
+        region: &str,
+        method: &str,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value> {
+        let mut client = RestClient::new(&[self.address_of(region)], 0, REQUEST_TIMEOUT);
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        let response = client.send(method, path, Consistency::Linearizable, &body).await;
+        let response = response.map_err(|failure| anyhow!("{method} {path} in {region}: {failure:?}"))?;
+        ensure!(
+            response.status < 300,
+            "{method} {path} in {region}: {}",
+            response.body
+        );
+        Ok(response.body)
+    }
+
+    /// `/cluster/regions`, as a node of this region sees it.
+    pub(super) async fn map(&self, region: &str) -> Result<Value> {
+        self.request(region, "GET", "/cluster/regions", &Value::Null)
+            .await
+    }
+
+    /// Waits until the cluster and its regions have no problem. Returns the home and its partner.
+    pub(super) async fn wait_until_paired(&self) -> Result<(String, String)> {
+        let home = eventually("a healthy cluster", async || {
+            let status = local_cluster::observe(&self.local)?;
+            ensure!(status.problems.is_empty(), "{}", status.problems.join("; "));
+            self.follow_runbook("Diagnosis", &[])?;
+            status.home_region.context("no region is the home")
+        });
+        let home = home.await?;
+        let partner = self
+            .local
+            .topology()
+            .full_regions()
+            .find(|region| region.name != home);
+        Ok((home, partner.context("there is no partner")?.name.clone()))
+    }
+
+    /// The host of a region's PostgreSQL primary or standby leader.
+    pub(super) fn postgres_leader(&self, region: &str) -> Result<String> {
+        let status = local_cluster::observe(&self.local)?;
+        let leader = status.hosts.iter().find(|host| {
+            let is_leader = host
+                .postgres
+                .as_ref()
+                .is_some_and(|server| server.role != "replica");
+            host.region.as_deref() == Some(region) && is_leader
+        });
+        Ok(leader
+            .with_context(|| format!("{region} has no PostgreSQL leader"))?
+            .name
+            .to_string())
+    }
+
+    /// The region that a DNS server in `region` sends clients to.
+    pub(super) fn resolve(&self, region: &str) -> Result<String> {
+        let topology = self.local.topology();
+        let server = topology.hosts_in(region).find(|host| host.has(Role::Balancer));
+        let server = format!("@{}", server.context("the region has no balancer")?.address);
+        let name = &topology.dns.as_ref().context("the topology has no [dns]")?.name;
+        let answer =
+            run_command(Command::new("dig").args(["-r", "+short", "+time=1", "+tries=1", &server, name]))?;
+        let site = self
+            .sites()
+            .into_iter()
+            .find(|(_, address)| address.starts_with(&format!("{answer}:")));
+        Ok(site.with_context(|| format!("{server} answered {answer:?}"))?.0)
+    }
+}

@@ -1,0 +1,254 @@
+//! The clients of a round. Each stays with one region, so that both regions are asked to write throughout.
+//!
+//! A writer books transfers of 1 between its own two accounts, and repeats an id until it is acknowledged. An account's
+//! total is therefore the number of its transfers.
+
+use super::cluster::{RegionCluster, eventually};
+use crate::history::Consistency;
+use crate::load::RestClient;
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::task::JoinSet;
+
+const THINK_TIME: Duration = Duration::from_millis(100);
+const BACKOFF: Duration = Duration::from_millis(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const STALENESS_BOUND: Duration = Duration::from_secs(3);
+const BOUNDED: Consistency = Consistency::Bounded(STALENESS_BOUND.as_nanos() as u64);
+
+/// The durability that a writer needs, and how it asks for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Local,
+    Region,
+    MayDegrade,
+    /// A `local` ledger, with the durability header.
+    Header,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 4] = [Self::Local, Self::Region, Self::MayDegrade, Self::Header];
+
+    pub(super) fn ledger(self) -> u32 {
+        match self {
+            Self::Local | Self::Header => 1,
+            Self::Region => 2,
+            Self::MayDegrade => 3,
+        }
+    }
+}
+
+/// An acknowledged transfer. All times are since the Unix epoch; every process shares this machine's clock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ack {
+    pub(super) id: u128,
+    pub(super) kind: Kind,
+    pub(super) account: u128,
+    /// Whether the response said `region`.
+    pub(super) is_region: bool,
+    pub(super) sent: Duration,
+    pub(super) booked: Duration,
+    pub(super) received: Duration,
+}
+
+/// A successful read of the first writer's account.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Read {
+    pub(super) consistency: Consistency,
+    pub(super) sent: Duration,
+    pub(super) total: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct History {
+    pub(super) acks: Vec<Ack>,
+    pub(super) reads: Vec<Read>,
+    /// Each writer's debit account. Its transfers have the ids that follow.
+    pub(super) accounts: Vec<u128>,
+}
+
+pub(super) struct Load {
+    shared: Arc<Shared>,
+    tasks: JoinSet<Result<()>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    history: Mutex<History>,
+    is_stopped: AtomicBool,
+}
+
+pub(super) fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+pub(super) fn number(value: &Value) -> Result<u128> {
+    value
+        .as_str()
+        .and_then(|text| text.parse().ok())
+        .with_context(|| format!("{value} is not a decimal string"))
+}
+
+pub(super) fn time(nanoseconds: &Value) -> Result<Duration> {
+    Ok(Duration::from_nanos(number(nanoseconds)? as u64))
+}
+
+/// Sets a ledger's durability.
+pub(super) async fn set_durability(
+    cluster: &RegionCluster,
+    home: &str,
+    kind: Kind,
+    durability: &str,
+) -> Result<()> {
+    let path = format!("/v1/ledgers/{}/durability", kind.ledger());
+    let body = json!({ "durability": durability, "may_degrade": kind == Kind::MayDegrade && durability == "region" });
+    eventually("the setting", async || {
+        cluster.request(home, "PUT", &path, &body).await.map(drop)
+    })
+    .await
+}
+
+/// Creates the accounts `first` and `first + 1`.
+pub(super) async fn create_accounts(
+    cluster: &RegionCluster,
+    home: &str,
+    first: u128,
+    kind: Kind,
+) -> Result<()> {
+    let account = |id: u128| json!({ "id": id.to_string(), "ledger": kind.ledger(), "code": 1 });
+    let body = json!({ "accounts": [account(first), account(first + 1)] });
+    eventually("accounts", async || {
+        cluster
+            .request(home, "POST", "/v1/accounts", &body)
+            .await
+            .map(drop)
+    })
+    .await
+}
+
+impl Load {
+    /// Starts writers in both full regions, and readers in every region.
+    pub(super) async fn start(cluster: &RegionCluster, home: &str, partner: &str) -> Result<Self> {
+        let (shared, mut tasks) = (Arc::new(Shared::default()), JoinSet::new());
+        for kind in [Kind::Region, Kind::MayDegrade] {
+            set_durability(cluster, home, kind, "region").await?;
+        }
+        let client = |address: String| RestClient::new(&[address], 0, REQUEST_TIMEOUT);
+        let writers = [home, partner]
+            .into_iter()
+            .flat_map(|region| Kind::ALL.map(|kind| (region, kind)));
+        let first_account = now().as_millis() << 64;
+        for ((region, kind), index) in writers.zip(0..) {
+            let account = first_account | index << 32;
+            create_accounts(cluster, home, account, kind).await?;
+            shared.history().accounts.push(account);
+            let mut client = client(cluster.address_of(region));
+            if kind == Kind::Header {
+                client = client.with_header(wire::DURABILITY, "region");
+            }
+            tasks.spawn(write(shared.clone(), client, kind, account));
+        }
+        for (_, address) in cluster.sites() {
+            tasks.spawn(read(shared.clone(), client(address), first_account));
+        }
+        Ok(Self { shared, tasks })
+    }
+
+    pub(super) fn history(&self) -> MutexGuard<'_, History> {
+        self.shared.history()
+    }
+
+    /// Stops the clients once each writer's last transfer is acknowledged.
+    pub(super) async fn stop(mut self) -> Result<History> {
+        self.shared.is_stopped.store(true, Ordering::Relaxed);
+        eventually("the clients to finish", async || {
+            while let Some(result) = self.tasks.try_join_next() {
+                if let Err(error) = result? {
+                    return Ok(Err(error));
+                }
+            }
+            ensure!(self.tasks.is_empty(), "{} are still running", self.tasks.len());
+            Ok(Ok(()))
+        })
+        .await??;
+        Ok(self.history().clone())
+    }
+}
+
+impl Shared {
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().expect("the history's mutex is not poisoned")
+    }
+}
+
+async fn write(shared: Arc<Shared>, mut client: RestClient, kind: Kind, account: u128) -> Result<()> {
+    let mut id = account + 1;
+    loop {
+        let transfer = json!({
+            "id": id.to_string(),
+            "debit_account_id": account.to_string(),
+            "credit_account_id": (account + 1).to_string(),
+            "amount": "1",
+            "ledger": kind.ledger(),
+            "code": 1,
+        });
+        let (sent, body) = (now(), json!({ "transfers": [transfer] }).to_string());
+        let response = client
+            .send("POST", "/v1/transfers", Consistency::Linearizable, &body)
+            .await;
+        let Some(response) = response
+            .ok()
+            .filter(|it| !matches!(it.status, 429 | 500 | 502..=504))
+        else {
+            tokio::time::sleep(BACKOFF).await;
+            continue;
+        };
+        let result = &response.body["results"][0];
+        ensure!(
+            result["result"] == "created" || result["result"] == "exists",
+            "transfer {id}: {}",
+            response.body
+        );
+        let durability = response.durability.context("a response names no durability")?;
+        shared.history().acks.push(Ack {
+            id,
+            kind,
+            account,
+            is_region: durability == "region",
+            sent,
+            booked: time(&result["timestamp"])?,
+            received: now(),
+        });
+        if shared.is_stopped.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        id += 1;
+        tokio::time::sleep(THINK_TIME).await;
+    }
+}
+
+async fn read(shared: Arc<Shared>, mut client: RestClient, account: u128) -> Result<()> {
+    let levels = [Consistency::Linearizable, BOUNDED, Consistency::Any]
+        .into_iter()
+        .cycle();
+    for consistency in levels.take_while(|_| !shared.is_stopped.load(Ordering::Relaxed)) {
+        let sent = now();
+        if let Ok(response) = client
+            .send("GET", &format!("/v1/accounts/{account}"), consistency, "")
+            .await
+            && matches!(response.status, 200 | 404)
+        {
+            let total = number(&response.body["debits_posted"]).unwrap_or(0) as u64;
+            shared.history().reads.push(Read {
+                consistency,
+                sent,
+                total,
+            });
+        }
+        tokio::time::sleep(BACKOFF).await;
+    }
+    Ok(())
+}

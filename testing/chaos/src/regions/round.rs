@@ -1,0 +1,306 @@
+//! One round: load, fault, the checks during the fault, recovery, and the checks of the history.
+
+use super::cluster::{RegionCluster, eventually};
+use super::fault::{self, Fault};
+use super::load::{self, History, Kind, Load, now};
+use super::{checker, runbook};
+use crate::history::Consistency;
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+pub(super) const TABLE_HEAD: &str = "| Fault | Longest pause of `local` writes | Acknowledged | Lost and rebooked | Period of the loss | Recovery |\n| --- | --- | --- | --- | --- | --- |";
+/// An operation counts as not working after this long without a success.
+const SILENCE: Duration = Duration::from_secs(5);
+const LOOKUP_IDS_MAX: usize = 1_000;
+
+pub(super) struct Report {
+    pause: Duration,
+    acknowledged: usize,
+    lost: usize,
+    /// From the first lost write to the last.
+    loss_period: Duration,
+    /// From the end of the fault until the regions were paired and healthy.
+    recovery: Duration,
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [pause, period, recovery] =
+            [self.pause, self.loss_period, self.recovery].map(|it| it.as_secs_f64());
+        write!(
+            f,
+            "{pause:.1} s | {} | {} | {period:.1} s | {recovery:.0} s",
+            self.acknowledged, self.lost
+        )
+    }
+}
+
+impl Report {
+    pub(super) fn missed_targets(&self, fault: Fault) -> impl Iterator<Item = String> {
+        let (pause_max_s, loss_max_s) = match fault {
+            Fault::Switchover => (15, 0),
+            Fault::HomeKill | Fault::HomeFreeze => (60, 1),
+            Fault::NoMajority | Fault::Forced => (u64::MAX, u64::MAX),
+            _ => (60, 10),
+        };
+        let targets = [
+            ("the pause", self.pause, pause_max_s),
+            ("the loss", self.loss_period, loss_max_s),
+        ];
+        let missed = targets
+            .into_iter()
+            .filter(|(_, time, max_s)| *time > Duration::from_secs(*max_s));
+        missed.map(|(name, time, max_s)| format!("{name} of {time:.1?} exceeds {max_s} s"))
+    }
+}
+
+pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failover: bool) -> Result<Report> {
+    let (home, partner) = cluster.wait_until_paired().await?;
+    let load = Load::start(cluster, &home, &partner).await?;
+    wait_for_state(&load, "Paired").await?;
+    let generation = load::number(&cluster.map(&home).await?["state"]["generation"])?;
+    let (survivor, other) = if fault.moves_home() {
+        (&partner, &home)
+    } else {
+        (&home, &partner)
+    };
+
+    fault.inject(cluster, &home, &partner)?;
+    if fault == Fault::Forced {
+        wait_for_state(&load, "Alone").await?;
+        cluster.run(&format!("cluster kill {home}"))?;
+        cluster.run(&format!("cluster start {partner}"))?;
+        let promote =
+            async || cluster.follow_runbook("Promote a partner that was not paired", &[("REGION", &partner)]);
+        eventually("the forced failover", promote).await?;
+    }
+    let expected_generation = generation + u128::from(fault.moves_home());
+    if fault.moves_home() {
+        wait_for_generation(cluster, survivor, expected_generation).await?;
+    }
+    if has_local_failover {
+        let leader = eventually("a leader", async || cluster.postgres_leader(survivor)).await?;
+        for process in ["postgres", "node"] {
+            cluster.run(&format!("cluster kill {leader}/{process}"))?;
+        }
+    }
+    if fault == Fault::PartnerAhead {
+        let primary = cluster.postgres_leader(&home)?;
+        eventually("another primary", async || {
+            ensure!(
+                cluster.postgres_leader(&home)? != primary,
+                "{primary} is still the primary"
+            );
+            Ok(())
+        })
+        .await?;
+    }
+    wait_for_state(&load, fault.state()).await?;
+    let mut degraded_at = Duration::MAX;
+    if matches!(fault.state(), "Alone" | "Failed over") {
+        degraded_at = now();
+        cluster.follow_runbook("Let region ledgers write without the partner", &[])?;
+        wait_for_state(&load, "Degraded").await?;
+    }
+    if fault.state() == "Failed over" && fault != Fault::Forced {
+        for region in cluster.edges().chain([survivor.as_str()]) {
+            expect_route(cluster, region, region).await?;
+        }
+    }
+    if fault == Fault::HomeCut && !has_local_failover {
+        change_settings_in_both(cluster, other, survivor)?;
+    }
+
+    fault::heal(cluster)?;
+    let healed_at = now();
+    let file = format!("lost-writes-{expected_generation}.jsonl");
+    let generation_text = expected_generation.to_string();
+    let values = [
+        ("REGION", other.as_str()),
+        ("FILE", &file),
+        ("GENERATION", &generation_text),
+        ("ADDRESS", &cluster.address_of(survivor)),
+    ];
+    let mut gap = None;
+    if fault.state() == "Failed over" {
+        // The deposed region is running again, and DNS must not send anyone there.
+        expect_route(cluster, other, survivor).await?;
+        let failover =
+            wait_for_generation(cluster, survivor, expected_generation).await?["failovers"][0].take();
+        ensure!(
+            failover["validated"] == true,
+            "the failover is not validated: {failover}"
+        );
+        gap = Some(load::time(&failover["gap"]["after_time"])?..=load::time(&failover["time"])?);
+        eventually("the rejoin", async || rejoin(cluster, &values, &file)).await?;
+    }
+    wait_for_state(&load, "Paired").await?;
+    let history = load.stop().await?;
+    let lost = find_lost(cluster, survivor, &history).await?;
+    checker::check(&history, &lost, gap.as_ref(), degraded_at)?;
+    if gap.is_some() {
+        // The second time must book nothing.
+        for _ in 0..2 {
+            cluster.follow_runbook("Book the lost writes", &values)?;
+        }
+    }
+    check_totals(cluster, survivor, &history).await?;
+    let (last_home, _) = cluster.wait_until_paired().await?;
+    let recovery = now() - healed_at;
+    ensure!(last_home == *survivor, "the home is {last_home}");
+    wait_for_generation(cluster, survivor, expected_generation).await?;
+    eventually("equal settings", async || have_equal_settings(cluster)).await?;
+    let lost_times = || {
+        history
+            .acks
+            .iter()
+            .filter(|ack| lost.contains(&ack.id))
+            .map(|ack| ack.booked)
+    };
+    Ok(Report {
+        pause: checker::longest_pause(&history),
+        acknowledged: history.acks.len(),
+        lost: lost.len(),
+        loss_period: lost_times().max().unwrap_or_default() - lost_times().min().unwrap_or_default(),
+        recovery,
+    })
+}
+
+/// Repeats the command as an operator would while the region's servers are still starting.
+fn rejoin(cluster: &RegionCluster, values: &[(&str, &str)], file: &str) -> Result<()> {
+    cluster.follow_runbook("Rejoin the lost region", values)?;
+    ensure!(
+        cluster.local.directory().join(file).exists(),
+        "{file} was not written"
+    );
+    Ok(())
+}
+
+/// Waits until exactly those operations work that the runbook lists for a state.
+async fn wait_for_state(load: &Load, state: &str) -> Result<()> {
+    let started = now();
+    let columns = [
+        (Kind::Local, runbook::works(state, "`local` writes")?),
+        (Kind::Region, runbook::works(state, "`region` writes")?),
+        (Kind::MayDegrade, runbook::works(state, "With `--may-degrade`")?),
+        (Kind::Header, state == "Paired"),
+    ];
+    let levels = [
+        (
+            Consistency::Linearizable,
+            runbook::works(state, "Linearizable reads")?,
+        ),
+        (Consistency::Any, runbook::works(state, "`any` reads")?),
+    ];
+    let matches = |last_sent: Option<Duration>, should_work| match should_work {
+        true => last_sent.is_some_and(|sent| sent > started.max(now() - SILENCE)),
+        false => now() > last_sent.unwrap_or_default().max(started) + SILENCE,
+    };
+    eventually(&format!("the state {state:?}"), async || {
+        let history = load.history();
+        for (kind, should_work) in columns {
+            let last = history
+                .acks
+                .iter()
+                .rfind(|ack| ack.kind == kind)
+                .map(|ack| ack.sent);
+            ensure!(
+                matches(last, should_work),
+                "{kind:?} writes should work: {should_work}"
+            );
+        }
+        for (level, should_work) in levels {
+            let last = history
+                .reads
+                .iter()
+                .rfind(|read| read.consistency == level)
+                .map(|read| read.sent);
+            ensure!(
+                matches(last, should_work),
+                "{level:?} reads should work: {should_work}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn wait_for_generation(cluster: &RegionCluster, region: &str, generation: u128) -> Result<Value> {
+    eventually(&format!("generation {generation}"), async || {
+        let map = cluster.map(region).await?;
+        ensure!(
+            load::number(&map["state"]["generation"])? == generation,
+            "{}",
+            map["state"]
+        );
+        Ok(map)
+    })
+    .await
+}
+
+async fn expect_route(cluster: &RegionCluster, from: &str, to: &str) -> Result<()> {
+    eventually(&format!("DNS in {from} to name {to}"), async || {
+        let answer = cluster.resolve(from)?;
+        ensure!(answer == to, "it names {answer}");
+        Ok(())
+    })
+    .await
+}
+
+/// Gives two regions that cannot reach each other different settings.
+fn change_settings_in_both(cluster: &RegionCluster, first: &str, second: &str) -> Result<()> {
+    for (region, offset) in [(first, 1_000), (second, 2_000)] {
+        let setting = format!("server.slow_read_ms={}", offset + now().as_secs() % 1_000);
+        cluster.run(&format!(
+            "cluster config set {setting} --reason test --wait-seconds 60 --region {region}"
+        ))?;
+    }
+    Ok(())
+}
+
+fn have_equal_settings(cluster: &RegionCluster) -> Result<()> {
+    let mut documents = BTreeSet::new();
+    for (region, _) in cluster.sites() {
+        let shown: Value =
+            serde_json::from_str(&cluster.run(&format!("cluster config show --json --region {region}"))?)?;
+        documents.insert(shown["document"]["settings"].to_string());
+    }
+    ensure!(documents.len() == 1, "{documents:?}");
+    Ok(())
+}
+
+async fn find_lost(cluster: &RegionCluster, home: &str, history: &History) -> Result<BTreeSet<u128>> {
+    let mut lost: BTreeSet<u128> = history.acks.iter().map(|ack| ack.id).collect();
+    for acks in history.acks.chunks(LOOKUP_IDS_MAX) {
+        let body = json!({ "ids": acks.iter().map(|ack| ack.id.to_string()).collect::<Vec<_>>() });
+        let lookup = async || cluster.request(home, "POST", "/v1/transfers/lookup", &body).await;
+        for transfer in eventually("a lookup", lookup).await?["transfers"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
+            lost.remove(&load::number(&transfer["id"])?);
+        }
+    }
+    Ok(lost)
+}
+
+/// Checks that every acknowledged transfer is booked exactly once.
+async fn check_totals(cluster: &RegionCluster, home: &str, history: &History) -> Result<()> {
+    for account in &history.accounts {
+        let path = format!("/v1/accounts/{account}");
+        let found = eventually("an account", async || {
+            cluster.request(home, "GET", &path, &Value::Null).await
+        })
+        .await?;
+        let expected = history.acks.iter().filter(|ack| ack.account == *account).count() as u128;
+        ensure!(
+            load::number(&found["debits_posted"])? == expected,
+            "{expected} were acknowledged, but {found}"
+        );
+    }
+    Ok(())
+}

@@ -430,6 +430,12 @@ pub struct WritableServer {
 }
 
 impl WritableServer {
+    /// The server's IP address.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        self.name.split([' ', '/']).next().unwrap_or_default()
+    }
+
     /// Whether this server has replaced `other`, so that anything stuck there will never complete. A former
     /// primary that still accepts sessions is on an earlier timeline than its successor.
     #[must_use]

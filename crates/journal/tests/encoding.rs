@@ -308,6 +308,30 @@ fn pushing_a_command_and_pushing_its_entry_give_the_same_bytes() {
 }
 
 #[test]
+fn compression_shrinks_a_large_block_and_keeps_its_hash_and_entries() {
+    let encrypt = |count, compresses| {
+        let (mut bytes, mut draft, (command, outcome)) = (Vec::new(), Draft::new(), request(1, count));
+        draft.push(TimestampNs(5), &command, &outcome);
+        let mut encryptor = BlockEncryptor::new(&keys(), ShardId(3)).with_compression(compresses);
+        encryptor.encrypt(&Head::default(), TERM, &draft, &mut bytes);
+        bytes
+    };
+    let decrypt = |bytes: &mut [u8]| {
+        let header = Header::decode(bytes)?;
+        assert_eq!(bytes.len(), HEADER_BYTES + header.stored_bytes());
+        BlockDecryptor::new(keys()).decrypt(&header, &mut bytes[HEADER_BYTES..])
+    };
+    let (mut plain, mut compressed) = (encrypt(1_000, false), encrypt(1_000, true));
+    assert!(compressed.len() < plain.len() * 3 / 4);
+    let mut damaged = compressed.clone();
+    damaged[HEADER_BYTES] ^= 1;
+    assert!(matches!(decrypt(&mut damaged), Err(Damage::DecryptionFailed(_))));
+    let (expected, found) = (decrypt(&mut plain).unwrap(), decrypt(&mut compressed).unwrap());
+    assert_eq!((found.hash, found.entries), (expected.hash, expected.entries));
+    assert_eq!(encrypt(10, true).len(), encrypt(10, false).len());
+}
+
+#[test]
 fn a_cleared_draft_behaves_like_a_new_one() {
     let mut reused = draft(1, 100);
     reused.clear();

@@ -114,7 +114,8 @@ pub fn prepare_regions(
     program: &Path,
 ) -> Result<LocalCluster, ClusterError> {
     let file = directory.join("cluster.toml");
-    if !file.exists() {
+    let is_new = !file.exists();
+    if is_new {
         prepare(directory, Some(HostMode::Netns), program)?;
     }
     require_root("changes file owners and creates networks")?;
@@ -123,6 +124,9 @@ pub fn prepare_regions(
         mut topology,
         ..
     } = LocalCluster::open(directory)?;
+    if is_new {
+        regions::keep_one_balancer(&mut topology);
+    }
     if regions::extend(&mut topology, &directory, layout)? {
         topology.check()?;
         if let Some(supervisor) = ProcessTable::read(&directory)?.supervisor {

@@ -17,6 +17,15 @@ pub struct RegionLayout {
     pub link: Link,
 }
 
+/// Removes all balancers but the first. With two in each region, their health checks saturate a small machine.
+pub(crate) fn keep_one_balancer(topology: &mut Topology) {
+    topology.shared_address = None;
+    for host in topology.hosts.iter_mut().skip(1) {
+        host.roles
+            .retain(|role| !matches!(role, Role::Balancer | Role::Pooler));
+    }
+}
+
 /// Adds the regions that the topology lacks, and returns whether there were any. The existing hosts become `east`.
 pub(crate) fn extend(
     topology: &mut Topology,

@@ -30,10 +30,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
 /// Both timeouts are this much longer for a writer in another region, whose link may be congested.
 const REMOTE_TIMEOUT_FACTOR: u32 = 6;
-/// How often the writer is polled for its height.
+/// How often the writer is polled for its height while reads need a tight bound. It asks etcd for each poll.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval while nothing is written and no read needs the bound. An idle writer asks etcd for each poll.
-const IDLE_CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval otherwise. With regions it is shorter, because the poll also releases blocks.
+const RELAXED_CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
+const RELAXED_CONFIRM_INTERVAL_WITH_REGIONS: Duration = Duration::from_millis(300);
 /// The timeout of that poll.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often to check whether the writer has changed.
@@ -142,7 +143,6 @@ impl WriterFeed {
         timeout_factor: u32,
     ) -> StreamEnd {
         let mut client = MembersClient::new(channel);
-        let mut last_heights = None;
         loop {
             // Every write acknowledged before this time is at or below the returned height.
             let sent_at = BootTime::now();
@@ -151,13 +151,9 @@ impl WriterFeed {
                 client.confirm(ConfirmRequest {}),
             )
             .await;
-            let mut is_idle = false;
             match confirmed {
                 Ok(Ok(reply)) => {
                     let reply = reply.into_inner();
-                    let heights = Some((reply.height, reply.publishable_height));
-                    is_idle = std::mem::replace(&mut last_heights, heights) == heights
-                        && reply.publishable_height >= reply.height;
                     let height = Height(reply.height);
                     self.node.allow_publishing(Height(reply.publishable_height));
                     match (remote_region, reply.hash.try_into()) {
@@ -178,19 +174,20 @@ impl WriterFeed {
                 // A writer that cannot reach a majority still streams blocks.
                 Ok(Err(_)) | Err(_) => {}
             }
-            let height = self.node.last_received_height();
             tokio::time::sleep(CONFIRM_INTERVAL).await;
-            while is_idle && self.may_poll_later(sent_at, height) {
+            while self.may_poll_later(sent_at) {
                 tokio::time::sleep(CONFIRM_INTERVAL).await;
             }
         }
     }
 
-    fn may_poll_later(&self, polled_at: BootTime, height: Height) -> bool {
+    fn may_poll_later(&self, polled_at: BootTime) -> bool {
+        let interval = match self.leader_info.region {
+            Some(_) => RELAXED_CONFIRM_INTERVAL_WITH_REGIONS,
+            None => RELAXED_CONFIRM_INTERVAL,
+        };
         let now = BootTime::now();
-        Duration::from_nanos(now.0 - polled_at.0) < IDLE_CONFIRM_INTERVAL
-            && !self.freshness.is_in_demand(now)
-            && self.node.last_received_height() == height
+        Duration::from_nanos(now.0 - polled_at.0) < interval && !self.freshness.is_in_demand(now)
     }
 
     async fn wait_for_writer_change(&self, address: &str) {

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// How long a read that needed a tight bound keeps the bound tight.
 const DEMAND_DURATION: Duration = Duration::from_secs(60);
+/// A read with a longer bound is served well by infrequent polls.
+const TIGHT_BOUND_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Freshness {
@@ -17,12 +19,15 @@ pub(crate) struct Freshness {
 }
 
 impl Freshness {
-    /// Notes a read that depends on the bound.
-    pub(crate) fn note_demand(&self, now: BootTime) {
-        let until = now.0 + DEMAND_DURATION.as_nanos() as u64;
-        self.in_demand_until.store(until, Ordering::Relaxed);
+    /// Notes a read whose state may be at most `max_age` old.
+    pub(crate) fn note_read(&self, max_age: Duration, now: BootTime) {
+        if max_age <= TIGHT_BOUND_MAX {
+            let until = now.0 + DEMAND_DURATION.as_nanos() as u64;
+            self.in_demand_until.store(until, Ordering::Relaxed);
+        }
     }
 
+    /// Whether a read has needed a tight bound recently.
     pub(crate) fn is_in_demand(&self, now: BootTime) -> bool {
         now.0 < self.in_demand_until.load(Ordering::Relaxed)
     }

@@ -106,6 +106,7 @@ impl LeadershipTask {
                 self.primary_damaged.store(false, Ordering::Relaxed);
                 if !self.node.can_write() || !self.region_may_elect() {
                     self.elector.suspend_campaign(ELECTION_BACKOFF);
+                    std::thread::sleep(RETRY_DELAY);
                 }
                 std::thread::sleep(POLL_INTERVAL);
                 continue;
@@ -203,7 +204,8 @@ impl LeadershipTask {
         let Some(region) = &self.region else {
             return Ok(None);
         };
-        let record = permit::read_record(region)?;
+        let mut record = permit::read_record(region)?;
+        record.primary = journal.server().map(|server| server.address().to_owned());
         record.check_candidate(&region.options.own, journal.postgres_reader().visible_height()?.0)?;
         journal.skip_epochs_through(record.epoch);
         Ok(Some(record))

@@ -371,7 +371,7 @@ impl ClusterView for Member {
     }
 
     fn is_fresher_than(&self, max_age: Duration) -> bool {
-        self.freshness.note_demand(BootTime::now());
+        self.freshness.note_read(max_age, BootTime::now());
         self.staleness().is_some_and(|staleness| staleness <= max_age)
     }
 

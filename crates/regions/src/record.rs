@@ -21,6 +21,9 @@ pub struct Record {
     pub epoch: u64,
     /// That writer; `None` until the generation has one.
     pub writer: Option<WriterAddress>,
+    /// The address of the PostgreSQL server that this writer uses.
+    #[serde(default)]
+    pub primary: Option<String>,
     /// A block that the home's journal is known to hold.
     pub head: Position,
     /// A block that the partner's journal is known to hold.
@@ -206,6 +209,7 @@ impl Record {
             pairing: Pairing::Alone,
             epoch: 0,
             writer: None,
+            primary: None,
             head: Position::default(),
             copied: Position::default(),
             is_degrading_allowed: false,
@@ -302,7 +306,7 @@ impl Record {
         }
         self.head = self.copied;
         self.pairing = Pairing::Alone;
-        self.writer = None;
+        (self.writer, self.primary) = (None, None);
         self.switchover_to = None;
         self.is_degrading_allowed = false;
         let mut excess = self.failovers.iter().filter(|it| it.open_gap().is_none()).count();

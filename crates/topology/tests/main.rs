@@ -6,6 +6,7 @@ mod golden;
 mod kubernetes;
 mod monitoring;
 mod network;
+mod regions;
 mod support;
 mod topology;
 mod traces;

@@ -6,19 +6,27 @@ use crate::support;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use topology::{Machine, RenderedFile, render};
+use topology::{Machine, RenderedFile, Topology, render};
 
 fn repository_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 fn rendered_text(name: &str) -> String {
-    let topology = support::monitored();
+    rendered_for(&support::monitored(), name)
+}
+
+/// The alert rules of a cluster with every component, and of one with regions.
+fn all_alert_rules() -> String {
+    rendered_text("monitor/alerts.yml") + &rendered_for(&support::regions(), "monitor/alerts.yml")
+}
+
+fn rendered_for(topology: &Topology, name: &str) -> String {
     let machine = Machine {
         memory_bytes: 32 << 30,
         disk_bytes: 512 << 30,
     };
-    let files = render(&topology, &topology.hosts[0], machine, &support::fixed_secrets());
+    let files = render(topology, &topology.hosts[0], machine, &support::fixed_secrets());
     let has_name = |file: &&RenderedFile| file.path.ends_with(name);
     files.iter().find(has_name).unwrap().text.clone()
 }
@@ -39,8 +47,11 @@ fn condition(alert: &str) -> &str {
 
 /// A row for each alert: name, severity, summary, condition and duration.
 fn alerts_table() -> String {
-    let rules = rendered_text("monitor/alerts.yml");
-    let alerts = rules.split("- alert: ").skip(1);
+    let (rules, mut names) = (all_alert_rules(), BTreeSet::new());
+    let alerts = rules
+        .split("- alert: ")
+        .skip(1)
+        .filter(|alert| names.insert(alert.lines().next()));
     let row = |alert: &str| {
         let field = |name: &str| {
             let mut lines = alert.lines().filter_map(|line| line.trim().strip_prefix(name));
@@ -97,7 +108,7 @@ fn the_manual_lists_every_alert_as_it_is_rendered() {
 
 #[test]
 fn every_alert_has_a_runbook() {
-    let rules = rendered_text("monitor/alerts.yml");
+    let rules = all_alert_rules();
     let pages: BTreeSet<&str> = rules
         .lines()
         .filter_map(|line| line.trim().strip_prefix("runbook_url: "))

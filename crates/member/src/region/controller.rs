@@ -40,6 +40,7 @@ pub(crate) struct Controller {
 struct Placement {
     generation: u64,
     is_handed: bool,
+    epoch: u64,
     deposed: BTreeSet<String>,
 }
 
@@ -48,6 +49,7 @@ impl Placement {
         Self {
             generation: record.generation,
             is_handed: record.pairing == Pairing::Handed,
+            epoch: record.epoch,
             deposed: record.deposed.clone(),
         }
     }

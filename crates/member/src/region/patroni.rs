@@ -8,6 +8,10 @@ use serde_json::{Map, Value, json};
 /// Patroni ignores keys that it does not know.
 const MARKER_KEY: &str = "shanraq_region";
 const SLOT_PREFIX: &str = "region_";
+/// With 0, Patroni replaces a leader that is not running instead of starting it. That suits a primary. A standby
+/// leader is also stopped for a rewind, and must not then give way to a server that still needs one.
+const START_TIMEOUT_KEY: &str = "primary_start_timeout";
+const STANDBY_START_TIMEOUT_S: u32 = 300;
 
 /// Patroni's configuration, as stored in a region's etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -19,6 +23,8 @@ struct Marker {
     generation: u64,
     is_handed: bool,
     is_home: bool,
+    #[serde(default)]
+    epoch: u64,
 }
 
 impl RegionConfig {
@@ -49,8 +55,10 @@ impl RegionConfig {
             generation: record.generation,
             is_handed: record.pairing == Pairing::Handed,
             is_home: record.lets_write(own),
+            epoch: record.epoch,
         };
-        if (marker.generation, marker.is_handed) < (previous.generation, previous.is_handed) {
+        let order = |marker: Marker| (marker.generation, marker.is_handed, marker.epoch);
+        if order(marker) < order(previous) {
             return Self(config);
         }
         config.insert(MARKER_KEY.to_owned(), json!(marker));
@@ -60,8 +68,17 @@ impl RegionConfig {
         };
         match sites.iter().find(|site| Some(&site.name) == source) {
             _ if record.deposed.contains(own) => {}
-            Some(source) => drop(config.insert("standby_cluster".to_owned(), standby_cluster(source, own))),
-            None => drop(config.remove("standby_cluster")),
+            Some(source) => {
+                config.insert(
+                    "standby_cluster".to_owned(),
+                    standby_cluster(source, own, record.primary.as_ref()),
+                );
+                config.insert(START_TIMEOUT_KEY.to_owned(), STANDBY_START_TIMEOUT_S.into());
+            }
+            None if config.remove("standby_cluster").is_some() => {
+                drop(config.insert(START_TIMEOUT_KEY.to_owned(), 0.into()))
+            }
+            None => {}
         }
         let mut slots = config
             .get("slots")
@@ -83,9 +100,11 @@ impl RegionConfig {
     }
 }
 
-/// Given several hosts, Patroni connects to the one that accepts writes.
-fn standby_cluster(source: &Site, own: &str) -> Value {
-    let hosts: Vec<&str> = source.postgres.iter().map(|(host, _)| host.as_str()).collect();
+/// Given several hosts, Patroni streams from the one that accepts writes. But it asks the first one that responds
+/// whether a rewind is needed, and a former primary would say no. The current primary therefore comes first.
+fn standby_cluster(source: &Site, own: &str, primary: Option<&String>) -> Value {
+    let mut hosts: Vec<&str> = source.postgres.iter().map(|(host, _)| host.as_str()).collect();
+    hosts.sort_by_key(|host| primary.is_none_or(|primary| primary != host));
     let port = source.postgres.first().map(|(_, port)| port);
     json!({ "host": hosts.join(","), "port": port, "primary_slot_name": slot_name(own) })
 }
@@ -142,6 +161,25 @@ mod tests {
             json!({ "host": "127.0.2.1,127.0.2.2", "port": 5432, "primary_slot_name": "region_east" });
         assert_eq!(config.0["standby_cluster"], expected);
         assert_eq!(config.for_record(&before, "east", &sites()), config);
+    }
+
+    #[test]
+    fn standby_asks_the_current_primary_first_and_fails_over_at_once_only_as_the_home() {
+        let (old, config) = home_config();
+        let mut record = Record {
+            epoch: 2,
+            primary: Some("127.0.1.2".to_owned()),
+            ..old.clone()
+        };
+        let config = config.for_record(&record, "far-west", &sites());
+        assert_eq!(config.0["standby_cluster"]["host"], "127.0.1.2,127.0.1.1");
+        assert_eq!(config.0[START_TIMEOUT_KEY], STANDBY_START_TIMEOUT_S);
+        assert_eq!(config.for_record(&old, "far-west", &sites()), config);
+        record.fail_over("far-west", "east", 0);
+        assert_eq!(
+            config.for_record(&record, "far-west", &sites()).0[START_TIMEOUT_KEY],
+            0
+        );
     }
 
     #[test]

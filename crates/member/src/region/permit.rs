@@ -57,7 +57,7 @@ pub(crate) struct PermitTask {
     pub(crate) node: Node,
     pub(crate) postgres: PostgresOptions,
     pub(crate) address: WriterAddress,
-    /// The record that allowed the term.
+    /// The record that allowed the term, with this term's primary.
     pub(crate) record: Record,
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) requests_drained: Arc<AtomicBool>,
@@ -231,6 +231,7 @@ impl Keeper<'_> {
         self.publish();
         let mut renewal = self.writer.borrow_mut().renew(&current, now())?;
         self.publish();
+        renewal.record.primary.clone_from(&self.task.record.primary);
         if let Some(validation) = &*self.validation.borrow() {
             renewal.record.set_validation(current.generation, validation);
         }

@@ -309,8 +309,11 @@ impl Cluster {
             let panels = dashboard["panels"].as_array().unwrap().iter();
             for target in panels.filter_map(|panel| panel["targets"].as_array()).flatten() {
                 let expression = target["expr"].as_str().unwrap();
-                // A plaintext cluster has no certificates.
-                if !expression.contains("certificate") {
+                // This cluster has neither certificates nor regions.
+                if !["certificate", "shanraq_region_", "global-etcd"]
+                    .iter()
+                    .any(|it| expression.contains(it))
+                {
                     wait_for_data(prometheus, &expression.replace("$__rate_interval", "1m"));
                     count += 1;
                 }

@@ -15,15 +15,13 @@ const HOLD_LINGER: &str = "90s";
 /// The alerts that report an unavailable ledger. The first one to fire suppresses the others.
 const OUTAGE_ALERTS: [&str; 3] = ["LedgerIsDown", "WritesWaitForStandbys", "NobodyWrites"];
 /// The alerts that describe the normal state of a region that is not the home: it has no writer, primary or
-/// archiver, and its writes cross the link.
-const HOME_ALERTS: [&str; 10] = [
+/// archiver.
+const HOME_ALERTS: [&str; 8] = [
     "NobodyWrites",
     "WritesWaitForStandbys",
     "StandbyMissing",
     "NobodyMovesTheTables",
     "TablesAreOld",
-    "RequestsAreSlow",
-    "RequestsAreSlowNowAndThen",
     "BackupIsOld",
     "NoBackup",
     "DrillOverdue",

@@ -182,7 +182,7 @@ struct OperationClass {
     latency_bucket: &'static str,
 }
 
-fn operation_classes() -> [OperationClass; 3] {
+fn operation_classes(topology: &Topology) -> [OperationClass; 3] {
     let classified = [&WRITE_OPERATIONS[..], &READ_OPERATIONS, &EXCLUDED_OPERATIONS].concat();
     let class = |name, matcher, operations: &[&str], latency_bucket| OperationClass {
         name,
@@ -191,9 +191,11 @@ fn operation_classes() -> [OperationClass; 3] {
     };
     // Bucket bounds of 50 ms and 1 s, with any number of trailing zeros, which varies between versions.
     let (le_50ms, le_1s) = ("0[.]050*", "1([.]0*)?");
+    // With regions, a request may wait for a round trip between them by design.
+    let le_fast = if topology.has_regions() { le_1s } else { le_50ms };
     [
-        class("book", "=~", &WRITE_OPERATIONS, le_50ms),
-        class("read", "=~", &READ_OPERATIONS, le_50ms),
+        class("book", "=~", &WRITE_OPERATIONS, le_fast),
+        class("read", "=~", &READ_OPERATIONS, le_fast),
         class("rest", "!~", &classified, le_1s),
     ]
 }
@@ -223,7 +225,7 @@ fn request_rates(topology: &Topology) -> Vec<Value> {
     if !topology.nodes {
         return rules;
     }
-    for class in operation_classes() {
+    for class in operation_classes(topology) {
         let OperationClass {
             name,
             selector,
@@ -281,7 +283,7 @@ fn hourly_aggregates(topology: &Topology) -> Vec<(&'static str, String)> {
                 "histogram_quantile(0.99, sum by (le) (rate(shanraq_journal_append_seconds_bucket[1h])))"
                     .to_owned(),
             ),
-            ("booking_seconds", write_latency_seconds()),
+            ("booking_seconds", write_latency_seconds(topology)),
             (
                 "log_lines",
                 "sum(increase(shanraq_log_lines_total{level=~\"error|warn\"}[1h]))".to_owned(),
@@ -319,8 +321,8 @@ fn hourly_aggregates(topology: &Topology) -> Vec<(&'static str, String)> {
 }
 
 /// The average latency of write requests.
-fn write_latency_seconds() -> String {
-    let [writes, ..] = operation_classes();
+fn write_latency_seconds(topology: &Topology) -> String {
+    let [writes, ..] = operation_classes(topology);
     let rate_of = |suffix| {
         format!(
             "sum(rate(shanraq_api_request_seconds_{suffix}{{{}}}[1h]))",

@@ -274,3 +274,57 @@ pub fn fixed_certificates(topology: &Topology) -> Certificates {
 pub fn make_world_writable(path: &Path) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o777)).unwrap();
 }
+
+/// Two regions with a monitor each, a witness and an edge, on loopback addresses.
+pub fn regions_toml() -> String {
+    let mut text = r#"
+name = "shanraq"
+projection = true
+link = { replication_cap_mbit = 200, compression = true }
+dns = { name = "ledger.localhost" }
+regions = [
+    { name = "east" },
+    { name = "west", client_networks = ["127.0.2.0/24"] },
+    { name = "third", kind = "witness" },
+    { name = "near", kind = "edge" },
+]
+"#
+    .to_owned();
+    let server = r#""etcd", "postgres", "node""#;
+    let full = [
+        format!(r#"{server}, "balancer", "monitor""#),
+        server.to_owned(),
+        format!(r#"{server}, "global-etcd""#),
+    ];
+    let sites = [
+        ("east", &full[..]),
+        ("west", &full[..]),
+        ("third", &[r#""global-etcd""#.to_owned()]),
+        (
+            "near",
+            &[r#""etcd", "postgres", "reader", "balancer""#.to_owned()],
+        ),
+    ];
+    for ((region, hosts), network) in sites.into_iter().zip(1..) {
+        for (roles, number) in hosts.iter().zip(1..) {
+            text += &format!(
+                r#"
+[[hosts]]
+name = "{region}{number}"
+address = "127.0.{network}.{number}"
+region = "{region}"
+zone = "z{number}"
+roles = [{roles}]
+directories = {{ data = "/var/lib/shanraq/{region}{number}" }}
+"#
+            );
+        }
+    }
+    text
+}
+
+pub fn regions() -> Topology {
+    let topology: Topology = toml::from_str(&regions_toml()).unwrap();
+    topology.check().unwrap();
+    topology
+}

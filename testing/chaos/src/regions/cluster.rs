@@ -57,7 +57,7 @@ impl RegionCluster {
             program: program.to_owned(),
             local: LocalCluster::open(directory)?,
         };
-        if !local_cluster::observe(&cluster.local)?.supervised {
+        if !local_cluster::observe(&cluster.local).is_ok_and(|status| status.supervised) {
             let started = cluster.run("cluster up --detach");
             started.inspect_err(|_| _ = stop_cluster(program, directory))?;
         }

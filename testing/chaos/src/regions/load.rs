@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 const THINK_TIME: Duration = Duration::from_millis(100);
 const BACKOFF: Duration = Duration::from_millis(300);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-pub(super) const STALENESS_BOUND: Duration = Duration::from_secs(3);
+pub(super) const STALENESS_BOUND: Duration = Duration::from_secs(6);
 const BOUNDED: Consistency = Consistency::Bounded(STALENESS_BOUND.as_nanos() as u64);
 
 /// The durability that a writer needs, and how it asks for it.

@@ -1,0 +1,109 @@
+//! The validation of regions, and what is rendered for them. `cargo xtask regions` runs the rendered files.
+
+use crate::golden::render_host;
+use crate::support::{regions, regions_toml};
+use std::path::Path;
+use topology::{Topology, TopologyError};
+
+fn rendered(host: &str, path: &str) -> Option<String> {
+    let mut files = render_host(&regions(), host).into_iter();
+    files
+        .find(|file| file.path == Path::new(path))
+        .map(|file| file.text)
+}
+
+#[test]
+fn every_invalid_layout_is_rejected_with_its_field() {
+    let cases = [
+        (
+            r#"{ name = "east" }"#,
+            r#"{ name = "east", kind = "edge" }"#,
+            "hosts[0].roles",
+        ),
+        (r#"kind = "witness""#, r#"kind = "full""#, "regions"),
+        (r#"region = "third""#, r#"region = "fourth""#, "hosts[6].region"),
+        (r#"region = "third""#, "", "hosts[6].region"),
+        (
+            r#"roles = ["global-etcd"]"#,
+            r#"roles = ["global-etcd", "etcd"]"#,
+            "hosts[6].roles",
+        ),
+        (r#""node", "global-etcd""#, r#""node""#, "hosts[].roles"),
+        (r#"zone = "z2""#, r#"zone = "z1""#, "hosts[].zone"),
+        ("cap_mbit = 200", "cap_mbit = 2000", "link.replication_cap_mbit"),
+        ("compression = true", "round_trip_ms = 401", "link.round_trip_ms"),
+        ("ledger.localhost", "Ledger.localhost.", "dns.name"),
+        (
+            r#"dns = { name = "ledger.localhost" }"#,
+            "",
+            "regions[1].client_networks",
+        ),
+        (
+            r#"["127.0.2.0/24"]"#,
+            r#"["127.0.2.0/24", "127.0.2.0/24"]"#,
+            "regions[1].client_networks",
+        ),
+        (r#", "balancer", "monitor""#, "", "dns"),
+    ];
+    for (valid, invalid, expected) in cases {
+        let topology: Topology = toml::from_str(&regions_toml().replacen(valid, invalid, 1)).unwrap();
+        match topology.check() {
+            Err(TopologyError::Field { field, .. }) => assert_eq!(field, expected, "{invalid}"),
+            other => panic!("{invalid}: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn node_uses_only_its_own_regions_servers_and_knows_the_others() {
+    let config: toml::Value = toml::from_str(&rendered("west2", "node.toml").unwrap()).unwrap();
+    let (postgres, cluster) = (&config["journal"]["postgres"], &config["cluster"]);
+    for list in [&postgres["hosts"], &cluster["etcd"]] {
+        assert_eq!(
+            list.to_string().matches("127.0.2.").count(),
+            list.as_array().unwrap().len(),
+            "{list}"
+        );
+    }
+    assert_eq!(postgres["compression"].as_bool(), Some(true));
+    assert_eq!(cluster["regions"]["sites"].as_array().unwrap().len(), 4);
+    assert!(
+        rendered("west2", "patroni.yml")
+            .unwrap()
+            .contains("standby_cluster")
+    );
+    assert!(
+        !rendered("east2", "patroni.yml")
+            .unwrap()
+            .contains("standby_cluster")
+    );
+    assert_eq!(rendered("third1", "node.toml"), None);
+}
+
+#[test]
+fn dns_prefers_its_own_region_except_for_another_regions_clients() {
+    let config = rendered("near1", "dns/config").unwrap();
+    assert!(config.contains("datacenters => [near, east, west]"), "{config}");
+    assert!(
+        config.contains(r#""127.0.2.0/24" => [west, near, east]"#),
+        "{config}"
+    );
+    assert_eq!(
+        rendered("near1", "dns/zones/ledger.localhost")
+            .unwrap()
+            .matches(" NS ")
+            .count(),
+        3
+    );
+}
+
+#[test]
+fn cap_covers_replication_to_other_regions_and_nothing_else() {
+    let script = rendered("east1", "link-cap.sh").unwrap();
+    let filters = script.lines().filter(|line| line.contains(" sport 5432 "));
+    let capped: Vec<_> = filters
+        .filter_map(|line| line.split(" dst ").nth(1)?.split(' ').next())
+        .collect();
+    assert_eq!(capped, ["127.0.2.1", "127.0.2.2", "127.0.2.3", "127.0.4.1"]);
+    assert!(script.contains("rate 200mbit"));
+}

@@ -1,6 +1,7 @@
 //! The `[dns]` table of the topology: the name that leads clients to the nearest healthy region.
 
 use crate::{Region, Role, Topology, TopologyError};
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -33,6 +34,20 @@ impl Topology {
     }
 }
 
+/// gdnsd refuses the ranges in which it finds IPv4 addresses: compatible, mapped, translated, NAT64, Teredo and 6to4.
+fn is_routable(network: IpNet) -> bool {
+    let embedding = [
+        "::/96",
+        "::ffff:0:0/96",
+        "::ffff:0:0:0/96",
+        "64:ff9b::/96",
+        "2001::/32",
+        "2002::/16",
+    ];
+    let mut ranges = embedding.iter().filter_map(|range| range.parse::<IpNet>().ok());
+    !ranges.any(|range| range.contains(&network))
+}
+
 pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     let mut networks = HashSet::new();
     for (index, region) in topology.regions.iter().enumerate() {
@@ -41,6 +56,8 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
                 "needs [dns]".to_owned()
             } else if topology.client_addresses(region).is_empty() {
                 format!("{} has no balancer", region.name)
+            } else if !is_routable(range.network()) {
+                format!("{range} is an IPv6 range that embeds IPv4 addresses; write the IPv4 network")
             } else if !networks.insert(range.network()) {
                 format!("{range} is listed twice")
             } else {

@@ -32,6 +32,11 @@ fn every_invalid_layout_is_rejected_with_its_field() {
         (r#"zone = "z2""#, r#"zone = "z1""#, "hosts[].zone"),
         ("cap_mbit = 200", "cap_mbit = 2000", "link.replication_cap_mbit"),
         ("compression = true", "round_trip_ms = 401", "link.round_trip_ms"),
+        (
+            "127.0.2.0/24",
+            "::ffff:127.0.2.0/120",
+            "regions[1].client_networks",
+        ),
         ("ledger.localhost", "Ledger.localhost.", "dns.name"),
         (
             r#"dns = { name = "ledger.localhost" }"#,

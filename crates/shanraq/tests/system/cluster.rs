@@ -84,6 +84,8 @@ impl Cluster {
             .collect();
         // That runbook starts from the loss of all hosts, which `encrypted_cluster.rs` covers.
         pages.retain(|page| !page.ends_with("rebuild.md"));
+        // `cargo xtask regions` runs that one.
+        pages.retain(|page| !page.ends_with("regions.md"));
         pages.sort_unstable();
         let mut commands_run = 0;
         for page in pages {

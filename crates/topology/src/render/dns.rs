@@ -69,6 +69,7 @@ service_types => {{
   }}
 }}
 plugins => {{
+  extmon => {{ helper_failure_action => kill_daemon }}
   geoip => {{
     maps => {{ nearest => {{
       datacenters => [{order}]
@@ -116,7 +117,7 @@ fn health_check(site: &Topology, host: &Host, dns: &Dns) -> String {
 fn zone(site: &Topology, dns: &Dns) -> String {
     let servers: Vec<&Host> = site.whole().hosts_with(Role::Balancer).collect();
     let mut text = format!(
-        "; {HEADER}\n$TTL 3600\n@ SOA {first} hostmaster 1 7200 1800 259200 {ttl}\n@ {ttl}/{ttl} DYNA geoip!api\n",
+        "; {HEADER}\n$TTL 3600\n@ {ttl} SOA {first} hostmaster 1 7200 1800 259200 {ttl}\n@ {ttl}/{ttl} DYNA geoip!api\n",
         first = servers[0].name,
         ttl = dns.ttl_s,
     );

@@ -1,5 +1,6 @@
 //! The cluster under test, which is driven only through the product's commands and API.
 
+use super::load::number;
 use super::runbook;
 use crate::history::Consistency;
 use crate::load::RestClient;
@@ -17,6 +18,8 @@ use topology::{Link, RegionKind, Role, Secrets};
 const TIMEOUT: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The archive's directory, which stands in for an object store at a third site.
+const ARCHIVE: &str = "archive";
 
 pub(super) struct RegionCluster {
     program: PathBuf,
@@ -49,6 +52,13 @@ impl RegionCluster {
                 host.roles
                     .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
             }
+            let archive = local.directory().join(ARCHIVE);
+            std::fs::create_dir(&archive)?;
+            topology::host::set_owner(&archive, &topology::host::lookup_user("postgres")?)?;
+            topology.archive = Some(toml::from_str(&format!(
+                "url = 'file://{}'\ndrill = false",
+                archive.display()
+            ))?);
             // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
             Secrets::open(&directory.join("secrets"))?;
             std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
@@ -76,7 +86,7 @@ impl RegionCluster {
         command
             .args(line.split_whitespace())
             .current_dir(self.local.directory());
-        if !line.starts_with("transfer ") {
+        if line.starts_with("cluster ") || line.starts_with("region ") {
             command.arg("--dir").arg(self.local.directory());
         }
         command
@@ -170,6 +180,29 @@ impl RegionCluster {
             .full_regions()
             .find(|region| region.name != home);
         Ok((home, partner.context("there is no partner")?.name.clone()))
+    }
+
+    /// Waits until the archive has everything that the home has written, and verifies that timeline.
+    pub(super) async fn verify_archive(&self, home: &str) -> Result<()> {
+        let written = number(&self.request(home, "GET", "/status", &Value::Null).await?["height"])?;
+        let from = format!("--from file://{}", self.local.directory().join(ARCHIVE).display());
+        let timeline = eventually("the archive", async || {
+            let listed = self.run(&format!("backup list {from} --json"))?;
+            let timelines: Vec<Value> = serde_json::from_str(&listed)?;
+            let is_current =
+                |timeline: &&Value| number(&timeline["height"]).is_ok_and(|height| height >= written);
+            let name = timelines
+                .iter()
+                .find(is_current)
+                .and_then(|timeline| timeline["line"].as_str());
+            name.map(str::to_owned)
+                .with_context(|| format!("no timeline has block {written}: {listed}"))
+        });
+        let timeline = timeline.await?;
+        self.run(&format!(
+            "backup verify {from} --key-file secrets/ledger-keys --timeline {timeline}"
+        ))
+        .map(drop)
     }
 
     /// The host of a region's PostgreSQL primary or standby leader.

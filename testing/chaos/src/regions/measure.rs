@@ -146,6 +146,7 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
         failed = sample => failed,
     }?;
     let lag_s = percentile(lags, 0.99);
+    cluster.verify_archive(&home).await?;
 
     println!(
         "P50 of a single transfer: local {:.1} ms, region {:.1} ms, which is {round_trips:.2} round trips more",

@@ -117,11 +117,11 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
     fault::heal(cluster)?;
     let healed_at = now();
     let file = format!("lost-writes-{expected_generation}.jsonl");
-    let generation_text = expected_generation.to_string();
+    let close_gap = format!("close-gap {expected_generation}");
     let values = [
         ("REGION", other.as_str()),
         ("FILE", &file),
-        ("GENERATION", &generation_text),
+        ("close-gap 2", &close_gap),
         ("ADDRESS", &cluster.address_of(survivor)),
     ];
     let mut gap = None;
@@ -152,6 +152,7 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
     let recovery = now() - healed_at;
     ensure!(last_home == *survivor, "the home is {last_home}");
     wait_for_generation(cluster, survivor, expected_generation).await?;
+    cluster.verify_archive(survivor).await?;
     eventually("equal settings", async || have_equal_settings(cluster)).await?;
     let lost_times = || {
         history

@@ -4,7 +4,7 @@ use crate::links;
 use rollout::ClusterError;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use topology::{Directories, Dns, Host, HostName, Link, Region, RegionKind, Role, Topology, VirtualIp};
+use topology::{Directories, Dns, Host, HostName, Link, Region, RegionKind, Role, Topology};
 
 /// Each edge is another PostgreSQL server on this machine.
 pub const EDGES_MAX: u8 = 4;
@@ -33,7 +33,8 @@ pub(crate) fn extend(
     layout: RegionLayout,
 ) -> Result<bool, ClusterError> {
     links::require_namespaces(topology)?;
-    let (host_count, model) = (topology.hosts.len(), topology.hosts.clone());
+    let (host_count, mut model) = (topology.hosts.len(), topology.clone());
+    keep_one_balancer(&mut model);
     if !topology.has_regions() {
         topology.link = Some(layout.link);
         topology.dns = Some(Dns {
@@ -54,7 +55,7 @@ pub(crate) fn extend(
             directory,
             "west",
             RegionKind::Full,
-            model.iter().map(|it| it.roles.clone()),
+            model.hosts.iter().map(|it| it.roles.clone()),
         )?;
         // The last host of a region has the least to do.
         for index in [host_count - 1, 2 * host_count - 1] {
@@ -95,17 +96,11 @@ fn add_region(
     roles: impl IntoIterator<Item = Vec<Role>>,
 ) -> Result<(), ClusterError> {
     let [a, b, c] = links::find_free_network(&topology.hosts)?;
-    let first_virtual_ip = topology.regions[0]
-        .virtual_ip
-        .filter(|_| kind == RegionKind::Full);
     topology.regions.push(Region {
         name: name.to_owned(),
         kind,
         client_networks: Vec::new(),
-        virtual_ip: first_virtual_ip.map(|first| VirtualIp {
-            address: Ipv4Addr::new(a, b, c, 100).into(),
-            ..first
-        }),
+        virtual_ip: None,
     });
     for (roles, number) in roles.into_iter().zip(1..) {
         let host_name = format!("h{}", topology.hosts.len() + 1);

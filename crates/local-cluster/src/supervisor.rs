@@ -200,6 +200,9 @@ impl Supervisor {
                     let setup_tasks = [&self.passwords, &self.journal_schema, &self.projection_schema];
                     !setup_tasks.into_iter().all(SetupTask::is_ready)
                 }
+                // When a running cluster gains regions, its hosts get these files only in their turn of the rollout.
+                ProcessKind::Dns => slot.lacks_file("dns/config"),
+                ProcessKind::GlobalEtcd => slot.lacks_file("global-etcd.yml"),
                 _ => false,
             };
             if slot.should_run && !slot.is_running() && now >= slot.next_start_at && !is_blocked {
@@ -454,6 +457,11 @@ impl Slot {
             .process_group(0)
             .spawn()
             .map_err(|e| ClusterError::io("run", Path::new(command.get_program()), e))
+    }
+
+    /// Whether the process is not running, and a file of its configuration is missing.
+    fn lacks_file(&self, name: &str) -> bool {
+        !self.is_running() && !self.host.directories.config.join(name).exists()
     }
 
     /// Checks whether the child has exited, and kills it if its grace period has expired.

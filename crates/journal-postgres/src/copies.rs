@@ -16,7 +16,7 @@ use tokio_postgres::Client;
 
 /// Queries are pipelined at this interval while a response waits for the copy. A query that is sent with a block
 /// arrives with it, so the wait is one round trip.
-const URGENT_INTERVAL: Duration = Duration::from_millis(10);
+const URGENT_INTERVAL: Duration = Duration::from_millis(20);
 /// The interval while there are blocks to copy but nobody waits.
 const RELAXED_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval while the server holds every block.

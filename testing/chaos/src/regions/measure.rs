@@ -2,6 +2,8 @@
 
 use super::cluster::RegionCluster;
 use super::load::{self, Kind, now};
+use crate::history::Consistency;
+use crate::load::RestClient;
 use anyhow::{Context, Result, ensure};
 use client::Client;
 use ledger::{AccountId, Amount, Code, CreateTransferResult, LedgerId, Transfer, TransferId};
@@ -101,10 +103,23 @@ impl Bench {
     }
 }
 
-async fn lag(cluster: &RegionCluster, home: &str) -> Result<f64> {
-    cluster.map(home).await?["state"]["lag_seconds"]
-        .as_f64()
-        .context("the writer reports no lag")
+/// A client of the writer itself, because only that node reports the lag.
+fn writer_client(cluster: &RegionCluster) -> Result<RestClient> {
+    let topology = cluster.local.topology();
+    let writer = local_cluster::observe(&cluster.local)?
+        .writer
+        .context("there is no writer")?;
+    let address = topology::host_port(topology.host(&writer)?, topology.ports.node);
+    Ok(RestClient::new(&[address], 0, LAG_DURATION))
+}
+
+async fn lag(writer: &mut RestClient) -> Result<f64> {
+    let response = writer
+        .send("GET", "/cluster/regions", Consistency::Any, "")
+        .await
+        .ok();
+    let lag = response.and_then(|response| response.body["state"]["lag_seconds"].as_f64());
+    lag.context("the writer reports no lag")
 }
 
 /// Prints the measurements, and returns the targets that were missed.
@@ -134,10 +149,10 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
     }
     let [peak_rate, share] = [rates[0], rates[1] / rates[0]];
 
-    let mut lags = Vec::new();
+    let (mut lags, mut writer) = (Vec::new(), writer_client(cluster)?);
     let sample = async {
         loop {
-            lags.push(lag(cluster, &home).await?);
+            lags.push(lag(&mut writer).await?);
             tokio::time::sleep(PAUSE).await;
         }
     };

@@ -74,6 +74,11 @@ const RULES: &[Rule] = &[
         forbidden: IMPURE_CRATES,
     },
     Rule {
+        package: "autoscale",
+        allowed: &[],
+        forbidden: IMPURE_CRATES,
+    },
+    Rule {
         package: "card-numbers",
         allowed: &[],
         forbidden: IMPURE_CRATES,

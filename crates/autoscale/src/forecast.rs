@@ -100,11 +100,17 @@ impl Forecaster {
     }
 
     pub(crate) fn reset(&mut self) {
+        self.restart_at(self.seasons.phase);
+    }
+
+    /// Forgets everything, and makes a step begin at the Unix time `second`.
+    pub(crate) fn restart_at(&mut self, second: i64) {
         *self = Self::empty(self.seasons.step, self.quantile, self.seasons.zone.clone());
+        self.seasons.phase = second.rem_euclid(self.seasons.step);
     }
 
     fn slot_of(&self, second: i64) -> i64 {
-        second.div_euclid(self.seasons.step)
+        (second - self.seasons.phase).div_euclid(self.seasons.step)
     }
 
     /// Learns from a sample. Invalid values, and samples before the current step, are ignored. A jump of more
@@ -173,7 +179,9 @@ impl Forecaster {
         let step = self.seasons.step;
         match self.origin {
             _ if self.slots_seen * step < WEEK => ForecastStatus::WarmingUp,
-            Some(origin) if now.as_second() - (origin.slot + 1) * step > HOUR => ForecastStatus::Stale,
+            Some(origin) if now.as_second() - self.seasons.start(origin.slot + 1) > HOUR => {
+                ForecastStatus::Stale
+            }
             _ if self.beats_last_value => ForecastStatus::Active,
             _ => ForecastStatus::Inaccurate,
         }
@@ -190,7 +198,7 @@ impl Forecaster {
         let horizon = self.horizon(slot - origin.slot)?;
         let (lower, expected, upper) = horizon.predict(&Inputs::new(origin, &self.seasons.seasonal(slot)));
         Some(ForecastPoint {
-            time: Timestamp::from_second(slot * self.seasons.step).ok()?,
+            time: Timestamp::from_second(self.seasons.start(slot)).ok()?,
             lower,
             expected,
             upper,

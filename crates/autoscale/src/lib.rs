@@ -9,20 +9,26 @@
 //! - A forecast only adds or keeps readers. Removing one takes measured load, or a hard budget.
 //! - The crate does no I/O, reads no clock and draws no randomness.
 
+mod backtest;
 mod budget;
 mod decision;
 mod error;
 mod forecast;
 mod history;
+mod import;
 mod latency;
 mod peaks;
 mod planner;
 mod policy;
+mod saturation;
 
+pub use backtest::{BacktestOptions, ForecastAccuracy, Outcome, Report, backtest};
 pub use decision::{Cost, Decision, Flag, Observation, Rule};
 pub use error::AutoscaleError;
 pub use forecast::{ForecastPoint, ForecastStatus, Forecaster};
 pub use history::{History, Sample};
+pub use import::{CsvOptions, DateOrder, DecimalMark, MAX_CSV_BYTES, read_csv};
 pub use peaks::{DayOfMonth, KnownPeak, Weekday};
 pub use planner::plan;
 pub use policy::{Mode, Policy};
+pub use saturation::{Recommendation, Saturation, SaturationOptions, estimate_saturation};

@@ -1,6 +1,6 @@
 //! Five weeks of peak load per slot, and lookups of the same local time on earlier days.
 //!
-//! A slot is a Unix time divided by the forecast step.
+//! A slot is the number of forecast steps since the Unix epoch.
 
 use crate::policy::{DAY, WEEK};
 use jiff::Timestamp;
@@ -30,6 +30,8 @@ pub(super) struct Seasonal {
 #[derive(Debug, Clone)]
 pub(super) struct Seasons {
     pub step: i64,
+    /// The start of slot 0, in Unix seconds.
+    pub phase: i64,
     pub zone: TimeZone,
     first: i64,
     slots: VecDeque<Slot>,
@@ -39,6 +41,7 @@ impl Seasons {
     pub fn new(step: i64, zone: TimeZone) -> Self {
         Self {
             step,
+            phase: 0,
             zone,
             first: 0,
             slots: VecDeque::new(),
@@ -47,6 +50,11 @@ impl Seasons {
 
     fn slot(&self, slot: i64) -> Option<&Slot> {
         self.slots.get(usize::try_from(slot - self.first).ok()?)
+    }
+
+    /// In Unix seconds.
+    pub fn start(&self, slot: i64) -> i64 {
+        self.phase + slot * self.step
     }
 
     pub fn peak(&self, slot: i64) -> Option<f64> {
@@ -61,7 +69,7 @@ impl Seasons {
     }
 
     fn utc_offset_seconds(&self, slot: i64) -> i32 {
-        Timestamp::from_second(slot * self.step).map_or(0, |time| self.zone.to_offset(time).seconds())
+        Timestamp::from_second(self.start(slot)).map_or(0, |time| self.zone.to_offset(time).seconds())
     }
 
     /// `slot` must be the newest one, or at most [`KEPT_SECONDS`] after it.

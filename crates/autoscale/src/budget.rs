@@ -14,6 +14,8 @@ pub(crate) struct Spending {
     /// The mean number of running readers over about the last week.
     average_readers: f64,
     averaged_seconds: i64,
+    /// The time of a restored total, until the readers that ran since then are charged.
+    restored_at: Option<i64>,
 }
 
 fn month_of(now: Timestamp, zone: &TimeZone) -> Range<i64> {
@@ -29,6 +31,7 @@ fn month_of(now: Timestamp, zone: &TimeZone) -> Range<i64> {
 impl Spending {
     /// Charges `readers` for the `seconds` before `now`.
     pub(crate) fn accrue(&mut self, now: Timestamp, seconds: i64, readers: u32, policy: &Policy) {
+        let seconds = self.restored_at.take().map_or(seconds, |at| now.as_second() - at);
         if now.as_second() >= self.month.end {
             self.month = month_of(now, &policy.time_zone);
             self.spent = 0.0;
@@ -41,6 +44,7 @@ impl Spending {
     pub(crate) fn restore(&mut self, at: Timestamp, spent: f64, policy: &Policy) {
         self.month = month_of(at, &policy.time_zone);
         self.spent = spent;
+        self.restored_at = Some(at.as_second());
         let elapsed = at.as_second() - self.month.start;
         if elapsed > 0 && policy.hourly_price > 0.0 {
             self.average(spent / policy.hourly_price / hours(elapsed), elapsed);

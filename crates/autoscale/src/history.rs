@@ -13,6 +13,10 @@ use std::collections::VecDeque;
 /// A longer pause between two observations counts as missing data.
 pub(crate) const MAX_PAUSE_SECONDS: i64 = 300;
 
+/// A reader is kept until the forecast is clearly below what needs it, so that a wavering forecast does not
+/// start and stop it repeatedly.
+const FORECAST_KEEP_MARGIN: f64 = 1.1;
+
 /// One value of a time series.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
@@ -101,7 +105,8 @@ impl History {
     }
 
     /// Sets the spending of the month that contains `at`, for example from the last logged decision's
-    /// `observation.now` and `cost.spent_this_month`. An earlier month's spending is dropped at the next step.
+    /// `observation.now` and `cost.spent_this_month`. The next step charges its running readers for the time
+    /// since `at`, and drops the spending of an earlier month.
     pub fn restore_spending(&mut self, at: Timestamp, spent: f64, policy: &Policy) {
         if is_measurement(&spent) {
             self.spending.restore(at, spent, policy);
@@ -153,15 +158,18 @@ impl History {
     pub fn record(&mut self, decision: &Decision, policy: &Policy) {
         let now = decision.observation.now.as_second();
         let (previous, desired) = (decision.previous_readers, decision.desired_readers);
-        let adopted = self.last_counts.is_some_and(|(last, _)| last != previous);
-        if decision.is_change() || adopted {
+        if decision.is_change() || self.was_changed_elsewhere(previous) {
             self.last_change = Some(now);
         }
         if desired > previous && decision.latency_readers == Some(desired) {
             self.latency.reader_added(&decision.observation, desired);
         }
         let affordable = decision.cost.affordable_readers.unwrap_or(u32::MAX);
-        let forecast = decision.forecast_readers.map(|readers| readers.min(affordable));
+        let readers_for =
+            |load| policy.readers_for(load * FORECAST_KEEP_MARGIN, decision.observation.base_nodes);
+        let forecast = decision
+            .forecast_load
+            .map(|load| readers_for(load).min(affordable));
         let demand = forecast.max(decision.latency_readers).unwrap_or(0);
         self.recent_demand
             .push(now, demand.into(), policy.scale_in_delay_seconds);
@@ -174,6 +182,11 @@ impl History {
     #[must_use]
     pub fn forecaster(&self) -> &Forecaster {
         &self.forecaster
+    }
+
+    /// Whether `current` includes readers that something else started since the last decision.
+    pub(crate) fn was_changed_elsewhere(&self, current: u32) -> bool {
+        self.last_counts.is_some_and(|(desired, _)| desired != current)
     }
 
     /// The count that a decision starts from. Running readers lag behind the last decision, or never follow

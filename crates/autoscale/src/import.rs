@@ -19,8 +19,10 @@ use layout::Layout;
 use std::collections::HashSet;
 use time::Moment;
 
-/// The largest file that [`read_csv`] accepts: 64 MiB, or about two million rows.
+/// The largest file that [`read_csv`] accepts: 64 MiB.
 pub const MAX_CSV_BYTES: usize = 64 << 20;
+/// The most data rows that [`read_csv`] accepts.
+pub const MAX_CSV_ROWS: usize = 2_000_000;
 
 /// The settings of [`read_csv`]. Each one is needed only if the file leaves it open.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -56,7 +58,7 @@ fn quoted(cell: &str) -> String {
 ///
 /// # Errors
 ///
-/// `ASC-0002` if the file is empty, larger than [`MAX_CSV_BYTES`] or not text, or if its columns are unclear.
+/// `ASC-0002` if the file is empty, too large or not text, or if its columns are unclear.
 /// `ASC-0003`, with the line, for an invalid or ambiguous cell, or two values for one time.
 pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<Vec<Sample>, AutoscaleError> {
     let text = text::decode(bytes)?;

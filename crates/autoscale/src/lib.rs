@@ -27,7 +27,7 @@ pub use decision::{Cost, Decision, Flag, Observation, Rule};
 pub use error::AutoscaleError;
 pub use forecast::{ForecastPoint, ForecastStatus, Forecaster};
 pub use history::{History, Sample};
-pub use import::{CsvOptions, DateOrder, DecimalMark, MAX_CSV_BYTES, read_csv};
+pub use import::{CsvOptions, DateOrder, DecimalMark, MAX_CSV_BYTES, MAX_CSV_ROWS, read_csv};
 pub use peaks::{DayOfMonth, KnownPeak, Weekday};
 pub use planner::plan;
 pub use policy::{Mode, Policy};

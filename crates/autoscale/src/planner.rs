@@ -4,7 +4,7 @@ use crate::decision::{Decision, Flag, Observation, Rule};
 use crate::forecast::ForecastStatus;
 use crate::history::History;
 use crate::peaks;
-use crate::policy::{Mode, Policy};
+use crate::policy::{DAY, Mode, Policy};
 
 /// Decides how many readers should run. `policy` must be [valid](Policy::validate), and `history` should
 /// already have [observed](History::observe) `observation`. [`History::step`] makes both calls.
@@ -117,6 +117,7 @@ fn scale_in(observation: &Observation, current: u32, history: &History, policy: 
     let allowed = history.measured_since.is_some_and(|since| since <= start)
         && peak_load <= remaining_capacity * policy.scale_in_threshold
         && history.recent_demand.since(start) < f64::from(current.min(policy.max_readers))
+        && !history.was_changed_elsewhere(current)
         && history.last_change.is_none_or(|at| now - at >= interval);
     if !allowed {
         (current, Rule::ScaleInWait)
@@ -218,8 +219,8 @@ fn reason(decision: &Decision, policy: &Policy) -> String {
         ),
         Rule::MissingData => "the load is unknown".to_owned(),
         Rule::ScaleInWait => format!(
-            "one is removed only after {delay} in which the rest would have stayed below {threshold:.0}% load, \
-             and at most every {}",
+            "one is removed only after {delay} in which the rest would have stayed below {threshold:.0}% \
+             load, and at most every {}",
             duration(policy.scale_in_interval_seconds.into())
         ),
         Rule::PaidPeriod => "the spare reader's paid period has not ended".to_owned(),
@@ -230,6 +231,7 @@ fn reason(decision: &Decision, policy: &Policy) -> String {
 pub(crate) fn duration(seconds: i64) -> String {
     match seconds {
         0 => "0 s".to_owned(),
+        _ if seconds > DAY && seconds % DAY == 0 => format!("{} days", seconds / DAY),
         _ if seconds % 3_600 == 0 => format!("{} h", seconds / 3_600),
         _ if seconds % 60 == 0 => format!("{} min", seconds / 60),
         _ => format!("{seconds} s"),

@@ -27,6 +27,8 @@ pub(super) struct Inputs {
     level: f64,
     yesterday: f64,
     last_week: f64,
+    usual: f64,
+    has_last_week: bool,
     /// Differences of loads, from which the regression predicts the change from `latest`.
     features: Features,
 }
@@ -41,12 +43,14 @@ impl Inputs {
             .weekly
             .map_or(1.0, |usual| (latest + damping) / (usual + damping));
         let weekly_change = difference(target.weekly, now.weekly);
-        let yesterday = target.yesterday.unwrap_or(latest);
+        let usual = target.weekly.unwrap_or(latest);
         Self {
             latest,
             level: origin.level,
-            yesterday,
-            last_week: target.last_week.unwrap_or(yesterday),
+            yesterday: target.yesterday.or(target.daily).unwrap_or(latest),
+            last_week: target.last_week.unwrap_or(usual),
+            usual,
+            has_last_week: target.last_week.is_some(),
             features: [
                 origin.previous - latest,
                 origin.recent - latest,
@@ -69,8 +73,8 @@ impl Inputs {
     }
 }
 
-/// The regression, the same time yesterday, and the same time last week.
-type Candidates = [f64; 3];
+/// The regression, and the load at the same time yesterday, last week and in a usual week.
+type Candidates = [f64; 4];
 
 #[derive(Debug, Clone)]
 struct Pending {
@@ -87,6 +91,8 @@ pub(super) struct Horizon {
     regression: Regression,
     pending: VecDeque<Pending>,
     scored: i64,
+    /// How many of the scored predictions had a value from a week earlier.
+    scored_with_last_week: i64,
     /// Mean absolute errors over about the last week.
     candidate_errors: Candidates,
     pub error: f64,
@@ -104,7 +110,8 @@ impl Horizon {
             regression: Regression::default(),
             pending: VecDeque::new(),
             scored: 0,
-            candidate_errors: [0.0; 3],
+            scored_with_last_week: 0,
+            candidate_errors: Candidates::default(),
             error: 0.0,
             last_value_error: 0.0,
             scaled_errors: VecDeque::new(),
@@ -114,7 +121,12 @@ impl Horizon {
 
     fn candidates(&self, inputs: &Inputs) -> Candidates {
         let regression = inputs.latest + self.regression.predict(&inputs.features);
-        [regression.max(0.0), inputs.yesterday, inputs.last_week]
+        [
+            regression.max(0.0),
+            inputs.yesterday,
+            inputs.last_week,
+            inputs.usual,
+        ]
     }
 
     /// The candidate with the lowest recent error. A load that repeats exactly is best predicted by a copy.
@@ -157,11 +169,18 @@ impl Horizon {
         // Coarse steps need a longer memory to collect enough samples.
         let window = (WEEK / self.step).max(100);
         let rate = 1.0 / self.scored.min(window) as f64;
-        let track = |mean: &mut f64, predicted: f64| *mean += rate * ((actual - predicted).abs() - *mean);
-        track(&mut self.error, pending.expected);
-        track(&mut self.last_value_error, inputs.latest);
+        let track =
+            |mean: &mut f64, predicted: f64, rate: f64| *mean += rate * ((actual - predicted).abs() - *mean);
+        track(&mut self.error, pending.expected, rate);
+        track(&mut self.last_value_error, inputs.latest, rate);
+        // The weekly candidates were stand-ins during the first week, so the comparison starts again after it.
+        self.scored_with_last_week += i64::from(inputs.has_last_week);
+        let rate = match self.scored_with_last_week {
+            0 => rate,
+            count => rate.max(1.0 / (count + 3) as f64),
+        };
         for (mean, predicted) in self.candidate_errors.iter_mut().zip(pending.candidates) {
-            track(mean, predicted);
+            track(mean, predicted, rate);
         }
 
         // Dividing by the error approximates least absolute deviations, so one spike cannot bend the model.

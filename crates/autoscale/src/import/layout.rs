@@ -1,6 +1,6 @@
 //! Finds a file's delimiter, header and columns, and extracts the data rows.
 
-use super::{CsvOptions, Row, number, quoted, row_error, time};
+use super::{CsvOptions, MAX_CSV_ROWS, Row, number, quoted, row_error, time};
 use crate::error::AutoscaleError;
 use std::cmp::Reverse;
 
@@ -122,6 +122,30 @@ fn detect_time_column(records: &[Record]) -> usize {
         .unwrap_or(0)
 }
 
+/// A first row with a mistyped time or value counts as data, so that it is refused rather than skipped.
+fn first_data_row(records: &[Record], time_column: usize) -> Option<usize> {
+    let is_dated = |record: &Record| {
+        let cell = record.cell(time_column);
+        cell.starts_with(char::is_numeric)
+            || cell.matches(char::is_numeric).count() >= 6
+            || time::is_time(cell)
+    };
+    let has_number = |record: &Record| {
+        let mut cells = record.cells.iter().enumerate();
+        cells.any(|(column, cell)| column != time_column && number::is_number(cell))
+    };
+    let complete = records
+        .iter()
+        .position(|record| is_dated(record) && has_number(record));
+    let complete = complete.or_else(|| {
+        records
+            .iter()
+            .position(|record| time::is_time(record.cell(time_column)))
+    })?;
+    let above = records[..complete].iter().rposition(|record| !is_dated(record));
+    Some(above.map_or(0, |index| index + 1))
+}
+
 fn find_name(header: &[String], name: &str) -> Option<usize> {
     let name = name.trim().to_lowercase();
     header.iter().position(|cell| cell.to_lowercase() == name)
@@ -162,25 +186,8 @@ impl Layout {
         let delimiter = detect_delimiter(text).ok_or_else(|| no_rows(text))?;
         let records = probe(text, delimiter);
         let detected = detect_time_column(&records);
-        // A first row with a mistyped time is an error, and must not pass for a header.
-        let is_data = |record: &Record| {
-            let cell = record.cell(detected);
-            let mut others = record
-                .cells
-                .iter()
-                .enumerate()
-                .filter(|(column, _)| *column != detected);
-            let has_number = others.any(|(_, cell)| number::is_number(cell) || number::is_missing(cell));
-            let is_dated = cell.starts_with(|c: char| c.is_ascii_digit()) || time::is_time(cell);
-            is_dated && has_number
-        };
-        let first = records.iter().position(is_data);
-        let first = first.or_else(|| {
-            records
-                .iter()
-                .position(|record| time::is_time(record.cell(detected)))
-        });
-        let (above, data) = records.split_at(first.ok_or_else(|| no_rows(text))?);
+        let (above, data) =
+            records.split_at(first_data_row(&records, detected).ok_or_else(|| no_rows(text))?);
         let is_header = |record: &&Record| record.cells.len() > 1 && !time::is_time(record.cell(detected));
         let header = above
             .iter()
@@ -259,6 +266,10 @@ impl Layout {
                     self.width
                 );
                 return Err(row_error(record.line, reason));
+            }
+            if rows.len() == MAX_CSV_ROWS {
+                let reason = format!("the file has over {MAX_CSV_ROWS} rows; export it with a longer step");
+                return Err(file_error(reason));
             }
             let date = record.cell(self.time_column);
             rows.push(Row {

@@ -1,0 +1,11 @@
+//! The crate's integration tests, in one binary.
+
+mod backtest;
+mod budget;
+mod forecast;
+mod import;
+mod planner;
+mod policy;
+mod properties;
+mod saturation;
+mod support;

@@ -1,6 +1,7 @@
 //! The setup files for an Elasticsearch or OpenSearch log store, to be applied before any logs are shipped.
 
-/// The template for the daily indexes, with the field mappings.
+/// The template for the daily indexes, with the field mappings. A field must keep its type, or it conflicts
+/// with the existing indexes: add a multi-field such as `shanraq.took_ms.number` instead.
 pub const INDEX_TEMPLATE: &str = include_str!("../store/index-template.json");
 /// The retention policy for Elasticsearch (ILM).
 pub const LIFECYCLE_ELASTICSEARCH: &str = include_str!("../store/lifecycle-elasticsearch.json");

@@ -79,6 +79,11 @@ const RULES: &[Rule] = &[
         forbidden: IMPURE_CRATES,
     },
     Rule {
+        package: "incidents",
+        allowed: &[],
+        forbidden: IMPURE_CRATES,
+    },
+    Rule {
         package: "card-numbers",
         allowed: &[],
         forbidden: IMPURE_CRATES,
@@ -264,7 +269,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "topology",
-        allowed: &["storage", "toml-file", "pki"],
+        allowed: &["autoscale", "storage", "toml-file", "pki"],
         // It must not open sockets either.
         forbidden: &["tokio", "axum", "tonic", "hyper", "socket2"],
     },

@@ -22,6 +22,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("openssl", "openssl"),
     ("pebble", "pebble"),
     ("pgbackrest", "pgbackrest"),
+    ("python3-aiosmtpd", "/usr/share/doc/python3-aiosmtpd/copyright"),
     ("softhsm2", "softhsm2-util"),
 ];
 

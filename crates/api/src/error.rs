@@ -173,6 +173,9 @@ pub enum ApiError {
     /// No monitoring host returned the requested alerts or logs.
     #[error("no monitoring host could provide this: {0}")]
     MonitorUnreachable(String),
+    /// The state of an incident does not allow a step.
+    #[error("{0}")]
+    IncidentStepRefused(String),
     /// Deep health checks failed. The text lists the checks and the reasons.
     #[error("the node is unhealthy. {0}")]
     Unhealthy(String),
@@ -315,6 +318,11 @@ impl ApiError {
         }
     }
 
+    /// Rejects a top-level field of a JSON body.
+    pub fn invalid_body_field(name: &str, detail: impl Into<String>) -> Self {
+        Self::invalid_field(ErrorLocation::Pointer(format!("/{name}")), detail)
+    }
+
     /// Rejects a path or query parameter.
     pub fn invalid_parameter(name: &str, detail: impl Into<String>) -> Self {
         Self::invalid_field(ErrorLocation::Parameter(name.to_owned()), detail)
@@ -346,6 +354,7 @@ impl ApiError {
             Self::DrillRefused(_) => problem_type("API-0050", "drill-refused", "The drill cannot start", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::SettingsUnreadable(_) => problem_type("API-0051", "settings-unreadable", "The settings cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::MonitorUnreachable(_) => problem_type("API-0052", "monitor-unreachable", "Alerts and logs cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::IncidentStepRefused(_) => problem_type("API-0071", "incident-step-refused", "The incident does not allow this step", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::Unhealthy(_) => problem_type("API-0027", "unwell", "The node is unhealthy", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unauthenticated(_) => problem_type("API-0018", "unauthenticated", "Authentication required", S::UNAUTHORIZED, Code::Unauthenticated),
             Self::NotAllowed(_) | Self::Forbidden(_) => problem_type("API-0019", "not-allowed", "Permission denied", S::FORBIDDEN, Code::PermissionDenied),
@@ -638,6 +647,7 @@ mod tests {
             ApiError::IdempotencyKeyReused,
             ApiError::LockLost,
             ApiError::MonitorUnreachable("connection refused".into()),
+            ApiError::IncidentStepRefused("the incident is still open".into()),
             ApiError::NotFound("transfer"),
             ApiError::RulesNotActive,
             ApiError::Unauthenticated("a key is required"),
@@ -693,6 +703,7 @@ mod tests {
             "API-0015 422 FailedPrecondition urn:shanraq:problem:idempotency-key-taken",
             "API-0029 409 Aborted urn:shanraq:problem:lock-lost",
             "API-0052 503 Unavailable urn:shanraq:problem:monitor-unreachable",
+            "API-0071 422 FailedPrecondition urn:shanraq:problem:incident-step-refused",
             "API-0016 404 NotFound urn:shanraq:problem:not-found",
             "API-0017 422 FailedPrecondition urn:shanraq:problem:not-in-force",
             "API-0018 401 Unauthenticated urn:shanraq:problem:unauthenticated",

@@ -47,7 +47,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 152] = [
+pub(crate) static OPERATIONS: [Operation; 159] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -251,6 +251,29 @@ pub(crate) static OPERATIONS: [Operation; 152] = [
         .rest(RestBinding::new("GET", "/cluster/logs", Schema("LogLines"))
             .parameters(&["LogsSince", "LogsUntil", "LogLevel", "HostFilter", "ServiceFilter", "TraceFilter", "OnlyRequests"])
             .error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "getLogVolume", "Count the log lines of all hosts by level over a period.")
+        .rest(RestBinding::new("GET", "/cluster/logs/volume", Schema("LogVolume"))
+            .parameters(&["LogsSince", "LogsUntil"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "listIncidents", "List the incidents, newest first.")
+        .rest(RestBinding::new("GET", "/cluster/incidents", Schema("IncidentList"))
+            .parameters(&["OnlyOpenIncidents", "IncidentsBefore"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "getIncident", "Get an incident with its timeline and its review.")
+        .rest(RestBinding::new("GET", "/cluster/incidents/{id}", Schema("IncidentDetails"))
+            .parameters(&["IncidentId"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Operate, "openIncident", "Declare an incident that no alert has opened.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/cluster/incidents", Schema("IncidentDetails"))
+            .request_body("OpenIncident").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[400, 404, 503, 504])),
+    Operation::new(AnyNode, Operate, "takeIncidentStep", "Acknowledge, annotate, publish, resolve or review an incident.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/cluster/incidents/{id}/steps", Schema("IncidentDetails"))
+            .request_body("TakeIncidentStep").max_body_bytes(SMALL_BODY_BYTES_MAX)
+            .parameters(&["IncidentId"]).error_statuses(&[400, 404, 422, 503, 504])),
+    Operation::new(AnyNode, Watch, "getIncidentReport", "Get MTBF, MTTR, security incidents, open actions and automatic responses.")
+        .rest(RestBinding::new("GET", "/cluster/incident-report", Schema("IncidentReport"))
+            .parameters(&["ReportDays"]).error_statuses(&[400, 404, 503])),
+    Operation::new(AnyNode, Watch, "getAutoscaling", "Get the read load, its forecast, the readers and the last 100 scaling decisions.")
+        .rest(RestBinding::new("GET", "/cluster/autoscale", Schema("Autoscaling")).error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Watch, "getBackups", "Get the archive's lag, the base backups and the results of restore drills.")
         .rest(RestBinding::new("GET", "/v1/backups", Schema("Backups"))),
     Operation::new(Writer, Operate, "startDrill", "Start a restore drill on the writer's host, unless one is running.")

@@ -20,7 +20,6 @@ mod latency;
 mod peaks;
 mod planner;
 mod policy;
-mod saturation;
 
 pub use backtest::{BacktestOptions, ForecastAccuracy, Outcome, Report, backtest};
 pub use decision::{Cost, Decision, Flag, Observation, Rule};
@@ -31,4 +30,3 @@ pub use import::{CsvOptions, DateOrder, DecimalMark, MAX_CSV_BYTES, MAX_CSV_ROWS
 pub use peaks::{DayOfMonth, KnownPeak, Weekday};
 pub use planner::plan;
 pub use policy::{Mode, Policy};
-pub use saturation::{Recommendation, Saturation, SaturationOptions, estimate_saturation};

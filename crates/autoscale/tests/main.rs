@@ -7,5 +7,4 @@ mod import;
 mod planner;
 mod policy;
 mod properties;
-mod saturation;
 mod support;

@@ -317,6 +317,17 @@ impl LocalCluster {
         Ok(self.topology.has_regions() && !new_hosts.is_empty())
     }
 
+    pub(crate) fn create_directories(&self, host: &Host) -> Result<(), ClusterError> {
+        for required_dir in required_directories(&self.topology, host) {
+            let path = &required_dir.path;
+            fs::create_dir_all(path).map_err(|e| ClusterError::io("create", path, e))?;
+            fs::set_permissions(path, Permissions::from_mode(required_dir.mode))
+                .map_err(|e| ClusterError::io("change the mode of", path, e))?;
+            host::set_owner(path, &host::lookup_user(required_dir.user)?)?;
+        }
+        Ok(())
+    }
+
     /// Creates the directories of all hosts, and the files of the selected ones.
     fn write_files_for(&self, is_selected: impl Fn(&Host) -> bool) -> Result<(), ClusterError> {
         let (secrets, _) = Secrets::open_for(
@@ -326,13 +337,7 @@ impl LocalCluster {
         )?;
         let machine = Machine::measure(&self.directory)?;
         for host in &self.topology.hosts {
-            for required_dir in required_directories(&self.topology, host) {
-                let path = &required_dir.path;
-                fs::create_dir_all(path).map_err(|e| ClusterError::io("create", path, e))?;
-                fs::set_permissions(path, Permissions::from_mode(required_dir.mode))
-                    .map_err(|e| ClusterError::io("change the mode of", path, e))?;
-                host::set_owner(path, &host::lookup_user(required_dir.user)?)?;
-            }
+            self.create_directories(host)?;
             if is_selected(host) {
                 topology::install_host_files(host, &render(&self.topology, host, machine, &secrets))?;
             }
@@ -496,6 +501,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         traces: None,
         pgbackrest: None,
         monitor: None,
+        autoscale: None,
         logs: None,
         kubernetes: None,
         generation: None,

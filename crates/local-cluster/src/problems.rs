@@ -36,7 +36,13 @@ pub(crate) fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<S
         };
         problems.push(format!("the link from {} to {}: {state}", link.from, link.to));
     }
-    for host in &status.hosts {
+    let is_standby = |name| {
+        cluster
+            .topology()
+            .host(name)
+            .is_ok_and(|it| cluster.topology().is_autoscaled(it))
+    };
+    for host in status.hosts.iter().filter(|host| !is_standby(&host.name)) {
         problems.extend(host_problems(cluster, status, host));
     }
     if status.etcd_leader.is_none() {

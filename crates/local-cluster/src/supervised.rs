@@ -46,6 +46,10 @@ impl HostManager for SupervisedHosts {
     }
 
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        // A cluster that an earlier release created lacks the directory for incidents.
+        if kind == ProcessKind::LogReader {
+            crate::LocalCluster::open(&self.0)?.create_directories(host)?;
+        }
         let old_process = self.running_process(host, kind)?;
         let verb = if kind == ProcessKind::Patroni {
             ControlAction::Kill

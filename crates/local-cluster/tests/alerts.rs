@@ -188,6 +188,10 @@ const CASES: &[Case] = &[
     case("MemoryRunsOut", 7, &["node_memory_MemAvailable_bytes{host=\"h1\"} 1e9+0x40", "node_memory_MemTotal_bytes{host=\"h1\"} 32e9+0x40"], &["node_memory_MemAvailable_bytes{host=\"h1\"} 4e9+0x40", "node_memory_MemTotal_bytes{host=\"h1\"} 32e9+0x40"]),
     case("AlertsAreNotDelivered", 5, &["alertmanager_notifications_failed_total{host=\"h1\"} 0+1x40"], &["alertmanager_notifications_failed_total{host=\"h1\"} 3+0x40"]),
     case("FullWithin30Days", 370, &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 20+0x1500"], &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 40+0x1500"]),
+    case("WriterSaturates", 370, &["shanraq:capacity:writer_days_left 60+0x1500"], &["shanraq:capacity:writer_days_left 120+0x1500"]),
+    case("AbuseDetected", 3, &["shanraq_guard_noticed_total{host=\"h1\", what=\"key_guessing\"} 0+0x5 1+0x20"], &["shanraq_guard_noticed_total{host=\"h1\", what=\"key_guessing\"} 1+0x20"]),
+    case("IncidentServiceFails", 7, &["shanraq_incident_job_failing{host=\"h1\", what=\"store\"} 1+0x40"], &["shanraq_incident_job_failing{host=\"h1\", what=\"store\"} 1+0x10 0+0x30"]),
+    case("AutoscalerNeedsAttention", 17, &["shanraq_autoscale_flag{host=\"h1\", flag=\"at_maximum\"} 1+0x80"], &["shanraq_autoscale_flag{host=\"h1\", flag=\"forecast_dropped\"} 1+0x80"]),
     case("UnusualActivity", 20, &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90", "shanraq_baseline_unusual{host=\"h2\", figure=\"bookings\"} 1+0x90"], &["shanraq_baseline_unusual{host=\"h1\", figure=\"bookings\"} 0+0x90"]),
     case("CriticalCaseIsOpen", 1, &["shanraq_open_cases{host=\"h1\", kind=\"fork\"} 1+0x20", "shanraq_open_cases{host=\"h2\", kind=\"fork\"} 1+0x20"], &["shanraq_open_cases{host=\"h1\", kind=\"fork\"} 0+0x20", "shanraq_open_cases{host=\"h1\", kind=\"restore\"} 1+0x20"]),
     case("CaseIsOpen", 1, &["shanraq_open_cases{host=\"h1\", kind=\"bulk_read\"} 2+0x20", "shanraq_open_cases{host=\"h2\", kind=\"bulk_read\"} 2+0x20"], &["shanraq_open_cases{host=\"h1\", kind=\"bulk_read\"} 0+0x20", "shanraq_open_cases{host=\"h1\", kind=\"fork\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"recovery\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"audit_disabled\"} 1+0x20", "shanraq_open_cases{host=\"h1\", kind=\"unapproved_data_key\"} 1+0x20"]),
@@ -288,6 +292,36 @@ fn every_alert_fires_when_it_should_and_not_otherwise() {
     args.extend(tests.iter().map(String::as_str));
     let (succeeded, output) = run("promtool", &args);
     assert!(succeeded, "{output}");
+}
+
+#[test]
+#[ignore = "needs Prometheus"]
+fn the_ticket_about_a_growing_writer_names_the_date_of_saturation() {
+    let monitor = MonitorFiles::new(TlsMode::Off);
+    let recorded = monitor.read("recorded.yml");
+    let record = recorded
+        .lines()
+        .skip_while(|line| !line.contains("record: shanraq:capacity:writer_days_left"));
+    let record: Vec<&str> = record.take_while(|line| !line.starts_with("  - name:")).collect();
+    let alert = rule_yaml(&monitor.read("alerts.yml"), "WriterSaturates");
+    let rules = format!(
+        "groups:\n  - name: alone\n    rules:\n{}\n{alert}",
+        record.join("\n")
+    );
+    fs::write(monitor.path_of("alone.yml"), rules).unwrap();
+    // The utilization starts at 0.302 and grows by 0.012 a day, so it reaches 0.8 on the 42nd day of 1970.
+    let test = "rule_files: [alone.yml]\nevaluation_interval: 1h\ntests:
+  - interval: 1h
+    input_series: [{ series: 'shanraq:day:busy{part=\"sequencer\"}', values: 0.302+0.0005x700 }]
+    alert_rule_test: [{ eval_time: 20d, alertname: WriterSaturates }, { eval_time: 28d, alertname: WriterSaturates }]\n";
+    fs::write(monitor.path_of("test.yml"), test).unwrap();
+    // The test expects no alert, so promtool prints the ones that fire.
+    let (_, output) = run("promtool", &["test", "rules", &monitor.path_of("test.yml")]);
+    assert_eq!(output.matches("to be saturated by").count(), 1, "{output}");
+    assert!(
+        output.contains("to be saturated by 1970-02-11. Move it"),
+        "{output}"
+    );
 }
 
 /// The YAML lines of one alert rule.

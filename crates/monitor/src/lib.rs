@@ -1,8 +1,12 @@
 //! The monitoring services that run beside the ledger: the synthetic probe, anomaly detection, SLO reports,
-//! the PgBouncer exporter, and log reading and shipping.
+//! the PgBouncer exporter, log reading and shipping, incidents, and autoscaling.
 
 pub mod anomaly;
 mod baselines;
+pub mod endpoint;
+mod failure_log;
+mod files;
+pub mod incident_service;
 pub mod log_delivery;
 mod log_reader;
 pub mod log_service;
@@ -11,5 +15,7 @@ pub mod log_view;
 pub mod pooler_exporter;
 pub mod probe_service;
 mod probing;
+mod program;
 pub mod prometheus;
+mod scaling;
 pub mod slo;

@@ -29,6 +29,7 @@ pub struct PrometheusArgs {
 }
 
 /// A Prometheus client.
+#[derive(Clone)]
 pub struct PrometheusClient {
     /// The option or configuration key that gave the address, for errors.
     setting_name: &'static str,
@@ -36,8 +37,11 @@ pub struct PrometheusClient {
     options: Options,
 }
 
+pub type Labels = BTreeMap<String, String>;
 /// A series at one instant: its labels without the metric name, and its value.
-pub type Sample = (BTreeMap<String, String>, f64);
+pub type Sample = (Labels, f64);
+/// A series over a range: its labels, and its values with their times in seconds since 1970.
+pub type Range = (Labels, Vec<(i64, f64)>);
 
 #[derive(Deserialize)]
 struct ErrorResponse {
@@ -79,6 +83,22 @@ struct Rule {
     name: String,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
+    /// Its pending and firing alerts.
+    #[serde(default)]
+    alerts: Vec<ActiveAlert>,
+}
+
+#[derive(Deserialize)]
+struct ActiveAlert {
+    /// With their templates expanded.
+    annotations: BTreeMap<String, String>,
+}
+
+/// Expands the labels in an annotation's template.
+pub fn fill_labels(template: &str, labels: &Labels) -> String {
+    labels.iter().fold(template.to_owned(), |text, (label, value)| {
+        text.replace(&format!("{{{{ $labels.{label} }}}}"), value)
+    })
 }
 
 impl PrometheusArgs {
@@ -107,8 +127,39 @@ impl PrometheusClient {
     pub fn alert_annotations(&self, alert: &str) -> Result<BTreeMap<String, String>> {
         let RuleGroups { groups } = self.get("rules", &[("type", "alert")])?;
         let mut rules = groups.into_iter().flat_map(|group| group.rules);
-        let rule = rules.find(|rule| rule.name == alert);
-        Ok(rule.map(|rule| rule.annotations).unwrap_or_default())
+        let Some(mut rule) = rules.find(|rule| rule.name == alert) else {
+            return Ok(BTreeMap::new());
+        };
+        // Only Prometheus can expand an alert's value.
+        let needs_value = rule.annotations.values().any(|text| text.contains("$value"));
+        let active = rule.alerts.pop().filter(|_| needs_value);
+        Ok(active.map_or(rule.annotations, |active| active.annotations))
+    }
+
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let mut client = self.clone();
+        client.options.within = timeout;
+        client
+    }
+
+    /// Evaluates an expression at every step from a start to an end, all in seconds.
+    pub fn query_range(&self, expression: &str, range: [i64; 3]) -> Result<Vec<Range>> {
+        let [start, end, step] = range.map(|seconds| seconds.to_string());
+        let params = [
+            ("query", expression),
+            ("start", &start),
+            ("end", &end),
+            ("step", &step),
+        ];
+        let QueryData { result } = self.get("query_range", &params)?;
+        let point = |(at, value): (f64, String)| Some((at as i64, value.parse().ok()?));
+        let range = |series: Series| {
+            (
+                series.metric,
+                series.values.into_iter().filter_map(point).collect(),
+            )
+        };
+        Ok(result.into_iter().map(range).collect())
     }
 
     /// Evaluates an instant query.
@@ -123,22 +174,15 @@ impl PrometheusClient {
     pub fn hours(&self, expression: &str, hours: usize, end: Timestamp) -> Result<Vec<Option<f64>>> {
         let end = end.as_second();
         let begin = end - HOUR_S * (hours as i64 - 1);
-        let [start, end, step] = [begin, end, HOUR_S].map(|seconds| seconds.to_string());
-        let params = [
-            ("query", expression),
-            ("start", &start),
-            ("end", &end),
-            ("step", &step),
-        ];
-        let QueryData { result } = self.get("query_range", &params)?;
+        let result = self.query_range(expression, [begin, end, HOUR_S])?;
         let mut hourly_values = vec![None; hours];
-        for (at, value) in result.into_iter().flat_map(|series| series.values) {
-            let hour = (at as i64 - begin) / HOUR_S;
+        for (at, value) in result.into_iter().flat_map(|(_, points)| points) {
+            let hour = (at - begin) / HOUR_S;
             if let Some(slot) = usize::try_from(hour)
                 .ok()
                 .and_then(|hour| hourly_values.get_mut(hour))
             {
-                *slot = value.parse().ok().filter(|value: &f64| value.is_finite());
+                *slot = value.is_finite().then_some(value);
             }
         }
         Ok(hourly_values)

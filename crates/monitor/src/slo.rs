@@ -187,6 +187,24 @@ pub fn slo_report(prometheus: &PrometheusClient, period: Period, now: Timestamp)
     })
 }
 
+/// The seconds that the probe observed on a day in UTC, and the seconds of downtime among them.
+pub(crate) fn probe_day(prometheus: &PrometheusClient, day: Date, now: Timestamp) -> Result<(f64, f64)> {
+    let period = Period {
+        start: day,
+        end: day.tomorrow()?,
+    };
+    let (start_s, end_s) = period.unix_range(now)?;
+    let sum = PeriodSum {
+        prometheus,
+        start_s,
+        end_s,
+    };
+    Ok(match sum.probe_total("watched_seconds")? {
+        Some(watched_s) => (watched_s, sum.probe_total("down_seconds")?.unwrap_or(0.0)),
+        None => (0.0, 0.0),
+    })
+}
+
 fn slo_result(objective: &Objective, operations: String, requests: f64, missed: f64) -> SloResult {
     let missed_fraction = (missed / requests).clamp(0.0, 1.0);
     SloResult {

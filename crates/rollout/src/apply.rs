@@ -4,6 +4,7 @@
 //! A rollout may be interrupted at any point and is then run again from the start. No service is restarted
 //! while another of its kind is unhealthy.
 
+use crate::announcement::Announcement;
 use crate::credentials::operator_token;
 use crate::data_keys::{ReportError, wait_until_loaded};
 use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
@@ -80,6 +81,8 @@ pub fn roll_out_with(
     let mut topology = topology.clone();
     let (loaded_secrets, _) = Secrets::open_for(&mut topology, secrets_dir, SystemTime::now())?;
     let tls_mode = topology.tls.unwrap_or(TlsMode::Off);
+    let mut announcement =
+        Announcement::prepare(&topology, secrets_dir, "A change of the configuration", progress);
     let mut staged_files = Vec::new();
     for host in topology.machines() {
         let machine = Machine::measure(secrets_dir)?;
@@ -129,6 +132,7 @@ pub fn roll_out_with(
         enables_etcd_auth || rollout.staged_files.iter().any(|(_, files)| !files.is_empty());
     let is_changed = rollout.install_shared_files(progress)? || has_pending_changes;
     if has_pending_changes {
+        announcement.begin();
         rollout.run(rollout_order(tls_mode), progress)?;
         rollout.wait_for_data_keys(&loaded_secrets)?;
     }

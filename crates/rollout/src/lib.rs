@@ -4,6 +4,7 @@
 //! It reaches hosts through the [`HostManager`] trait. The `topology` crate renders their configuration. This
 //! crate must not know the ledger's rules, and the ledger's safety must not depend on it.
 
+mod announcement;
 mod apply;
 pub mod credentials;
 pub mod data_keys;

@@ -2,6 +2,7 @@
 //! `apt-get upgrade`. This module defines the order and waits for a healthy cluster between restarts. The
 //! Shanraq binary is handled by `upgrade`.
 
+use crate::announcement::Announcement;
 use crate::etcd_access::EtcdAccess;
 use crate::health_check::HealthChecker;
 use crate::http::post;
@@ -46,6 +47,7 @@ pub fn restart_replaced_services(
     host_manager: &dyn HostManager,
     progress: &mut dyn FnMut(&str),
 ) -> Result<bool, ClusterError> {
+    let mut announcement = Announcement::prepare(topology, secrets_dir, "An upgrade of packages", progress);
     let status = observe_remote(topology, secrets_dir)?;
     if !status.healthy {
         let problems = status.problems.join("; ");
@@ -54,6 +56,7 @@ pub fn restart_replaced_services(
         )));
     }
     let (loaded_secrets, _) = Secrets::open_for(&mut topology.clone(), secrets_dir, SystemTime::now())?;
+    announcement.begin();
     let mut hosts: Vec<&Host> = topology.machines().collect();
     hosts.sort_by_key(|host| Some(&host.name) == status.primary.as_ref());
     let wait_for_health = || wait_until_healthy(topology, secrets_dir, HEALTH_TIMEOUT);

@@ -3,6 +3,7 @@
 //!
 //! This module must not change configuration files; the `apply` module does that.
 
+use crate::announcement::Announcement;
 use crate::handover::hand_over;
 use crate::health_check::HealthChecker;
 use crate::remote_status::{RemoteStatus, observe_remote, wait_until_healthy};
@@ -47,6 +48,8 @@ impl Upgrade<'_> {
     /// the cluster; the error says whether it was rolled back.
     pub fn run(&self, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
         let version = self.version()?;
+        let mut announcement =
+            Announcement::prepare(self.topology, self.secrets_dir, "An upgrade of Shanraq", progress);
         let status = observe_remote(self.topology, self.secrets_dir)?;
         if !status.healthy {
             let problems = status.problems.join("; ");
@@ -56,6 +59,7 @@ impl Upgrade<'_> {
         }
         let binary_bytes =
             fs::read(self.new_binary).map_err(|e| ClusterError::io("read", self.new_binary, e))?;
+        announcement.begin();
         let can_roll_back = self.migrate(&status, progress)?;
         let baseline = RequestStats::measure(self.topology, self.secrets_dir, self.watch_duration)?;
         let mut touched_hosts = Vec::new();
@@ -73,6 +77,7 @@ impl Upgrade<'_> {
                     return Err(ClusterError::Refused(problem));
                 }
                 self.roll_back(&touched_hosts, progress)?;
+                announcement.note_rollback(&error);
                 let problem = format!(
                     "all hosts were rolled back to the previous binary because the upgrade failed on {}: {error}",
                     host.name

@@ -1,4 +1,4 @@
-//! Asks the cluster's monitoring hosts for alerts and logs, on behalf of the API's clients.
+//! Asks the cluster's monitoring hosts for alerts, logs and incidents, on behalf of the API's clients.
 
 use anyhow::{Context, Result};
 use api::ApiError;
@@ -45,24 +45,29 @@ impl MonitorClient {
         })
     }
 
-    /// Returns the JSON document of the first host that answers.
-    pub(crate) async fn get(self: Arc<Self>, path: String) -> Result<Vec<u8>, ApiError> {
+    /// Returns the JSON document of the first host that answers. A request with a body must be safe to repeat.
+    pub(crate) async fn ask(
+        self: Arc<Self>,
+        path: String,
+        body: Option<String>,
+    ) -> Result<Vec<u8>, ApiError> {
         if self.monitors.is_empty() {
             return Err(ApiError::NO_MONITOR);
         }
         let permit = self.permits.clone().acquire_owned().await;
         let request = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            self.get_blocking(&path)
+            self.ask_blocking(&path, body.as_deref().map_or(HttpRequest::Get, HttpRequest::Post))
         });
         request.await.map_err(|_| ApiError::Internal)?
     }
 
-    fn get_blocking(&self, path: &str) -> Result<Vec<u8>, ApiError> {
+    fn ask_blocking(&self, path: &str, request: HttpRequest<'_>) -> Result<Vec<u8>, ApiError> {
         let (first, mut problems) = (self.preferred.load(Relaxed), Vec::new());
+        let (is_change, mut final_error) = (!matches!(request, HttpRequest::Get), None);
         for index in (0..self.monitors.len()).map(|offset| (first + offset) % self.monitors.len()) {
             let (address, options) = &self.monitors[index];
-            let problem = match send(address, path, HttpRequest::Get, options) {
+            let problem = match send(address, path, request, options) {
                 Ok(HttpResponse { status: 200, body })
                     if serde_json::from_slice::<IgnoredAny>(&body).is_ok() =>
                 {
@@ -74,19 +79,34 @@ impl MonitorClient {
                         .chars()
                         .take(ERROR_CHARS_MAX)
                         .collect();
-                    // Only the monitoring host knows the names of hosts and services.
-                    if let (400, Some((name @ ("host" | "service"), detail))) =
-                        (status, text.split_once(": "))
-                    {
-                        return Err(ApiError::invalid_parameter(name, detail));
+                    match (status, text.split_once(": ")) {
+                        // Only the monitoring host knows the names of hosts and services.
+                        (400, Some((name @ ("host" | "service"), detail))) => {
+                            return Err(ApiError::invalid_parameter(name, detail));
+                        }
+                        (400, Some((name, detail))) if is_change => {
+                            return Err(ApiError::invalid_body_field(name, detail));
+                        }
+                        (409, _) => return Err(ApiError::IncidentStepRefused(text)),
+                        // Another host may have heard of the incident already. An unknown route has no text.
+                        (404, _) if !text.is_empty() => {
+                            _ = final_error.get_or_insert(ApiError::NotFound("incident"))
+                        }
+                        (404, _) if self.monitors.len() == 1 => return Err(ApiError::NO_MONITOR),
+                        _ => {}
                     }
                     format!("HTTP {status} {text}")
                 }
-                Err(error) => error.to_string(),
+                Err(error) => {
+                    if is_change && !error.was_not_sent() {
+                        final_error = Some(ApiError::ResponseLost);
+                    }
+                    error.to_string()
+                }
             };
             problems.push(format!("{address}: {}", problem.trim_end()));
         }
-        Err(ApiError::MonitorUnreachable(problems.join("; ")))
+        Err(final_error.unwrap_or_else(|| ApiError::MonitorUnreachable(problems.join("; "))))
     }
 }
 
@@ -120,12 +140,15 @@ mod tests {
     fn a_failing_monitor_is_skipped_and_every_failure_is_reported() {
         let urls = [answer_once(502, "Prometheus is down"), answer_once(200, "{}")];
         let client = MonitorClient::new(&urls, &Tls::Off).unwrap();
-        assert_eq!(client.get_blocking("/").unwrap(), b"{}");
+        assert_eq!(client.ask_blocking("/", HttpRequest::Get).unwrap(), b"{}");
         assert_eq!(client.preferred.load(Relaxed), 1);
 
         let urls = [answer_once(502, "Prometheus is down"), answer_once(200, "<html>")];
         let client = MonitorClient::new(&urls, &Tls::Off).unwrap();
-        let error = client.get_blocking("/").unwrap_err().to_string();
+        let error = client
+            .ask_blocking("/", HttpRequest::Get)
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("502 Prometheus is down") && error.contains("200 <html>"),
             "{error}"
@@ -136,7 +159,7 @@ mod tests {
     fn an_unknown_host_is_the_clients_mistake() {
         let client = MonitorClient::new(&[answer_once(400, "host: must be one of h1")], &Tls::Off).unwrap();
         assert_eq!(
-            client.get_blocking("/"),
+            client.ask_blocking("/", HttpRequest::Get),
             Err(ApiError::invalid_parameter("host", "must be one of h1"))
         );
     }

@@ -110,10 +110,14 @@ impl Monitoring for Components {
         })
     }
 
-    fn ask_monitor(&self, path_and_query: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+    fn ask_monitor(
+        &self,
+        path_and_query: String,
+        body: Option<String>,
+    ) -> Pending<'_, Result<Vec<u8>, ApiError>> {
         Box::pin(async {
             let cluster = self.cluster.as_ref().ok_or(ApiError::NO_MONITOR)?;
-            cluster.monitors.clone().get(path_and_query).await
+            cluster.monitors.clone().ask(path_and_query, body).await
         })
     }
 }

@@ -150,7 +150,10 @@ pub(crate) fn certificate_roles(topology: &Topology, host: &Host) -> Vec<pki::Ro
         (pki::Role::Pooler, host.has(Role::Pooler)),
         (pki::Role::Node, host.has(Role::Node) && topology.nodes),
         (pki::Role::Projection, topology.runs_projection(host)),
-        (pki::Role::Monitor, topology.is_monitored()),
+        (
+            pki::Role::Monitor,
+            topology.is_monitored() || topology.has_monitor_service(host),
+        ),
     ];
     roles
         .into_iter()
@@ -160,11 +163,7 @@ pub(crate) fn certificate_roles(topology: &Topology, host: &Host) -> Vec<pki::Ro
 
 fn all_subjects(topology: &Topology, has_public: bool) -> Result<Vec<Subject>, TopologyError> {
     let mut subjects = vec![Subject::new(Identity::new(pki::Role::Client, OPERATOR)?, &[])];
-    if topology
-        .kubernetes
-        .as_ref()
-        .is_some_and(|it| it.reads_per_node.is_some())
-    {
+    if topology.kubernetes.is_some() && topology.fixed_readers().is_some() {
         subjects.push(Subject::new(scaler_identity(), &[]));
     }
     for host in &topology.whole().hosts {

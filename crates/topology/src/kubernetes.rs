@@ -92,15 +92,6 @@ impl Topology {
         self.hosts.iter().filter(|host| !self.is_pod(host))
     }
 
-    /// Whether a host is a reader that the autoscaler starts and stops.
-    pub fn is_autoscaled(&self, host: &Host) -> bool {
-        let autoscaling = self.kubernetes.as_ref().filter(|it| it.reads_per_node.is_some());
-        autoscaling.is_some_and(|it| {
-            let mut readers = self.hosts_with(Role::Reader).skip(it.readers_min);
-            readers.any(|reader| reader.name == host.name)
-        })
-    }
-
     /// The StatefulSet for a role: its name (the host name without the ordinal) and its pods.
     pub(crate) fn stateful_set(&self, role: Role) -> Option<(&str, Vec<&Host>)> {
         let hosts: Vec<&Host> = self

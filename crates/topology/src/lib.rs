@@ -11,6 +11,7 @@
 
 mod address;
 mod archive;
+mod autoscale;
 mod certificates;
 mod data_keys;
 mod dns;
@@ -20,6 +21,7 @@ mod external;
 mod files;
 pub mod host;
 mod host_address;
+mod incidents;
 mod kubernetes;
 mod limits;
 mod log_store;
@@ -39,6 +41,7 @@ pub mod tools;
 mod topology;
 mod traces;
 
+pub use self::autoscale::Autoscale;
 pub use address::host_port;
 pub use archive::{Archive, DrillPlan, Drills, Interval, RetentionPolicy, TimeOfDay};
 pub use certificates::{Certificates, OPERATOR_CERT_DIR, TlsMode, gateway_cert_dir};
@@ -51,6 +54,7 @@ pub use etcd_access::{
 pub use external::check_tls12_issuers;
 pub use files::{FileOwner, RenderedFile, write_host, write_tree};
 pub use host_address::HostAddress;
+pub use incidents::{IncidentTimes, StatusPage};
 pub use kubernetes::Kubernetes;
 pub use limits::Limits;
 pub use log_store::LogStore;

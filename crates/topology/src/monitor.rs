@@ -3,7 +3,7 @@
 //! This module must not know individual metrics or alerts; `render/alerts.rs` defines those.
 
 use crate::topology::check_path;
-use crate::{Role, Topology, TopologyError};
+use crate::{IncidentTimes, Role, StatusPage, Topology, TopologyError};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -35,6 +35,12 @@ pub struct Monitor {
     /// Remote-write targets that receive a copy of every sample.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remote_write: Vec<RemoteWrite>,
+    /// When incidents escalate and resolve.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incidents: Option<IncidentTimes>,
+    /// The title of the public status page, and how it leaves the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status_page: Option<StatusPage>,
 }
 
 /// Ports of the monitoring services, the same on every host.
@@ -67,7 +73,7 @@ fn is_default_gossip(port: &u16) -> bool {
     *port == MonitorPorts::default().gossip
 }
 
-/// An alert receiver: either a webhook or email addresses.
+/// An alert receiver: a webhook, email addresses or a PagerDuty service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Receiver {
@@ -80,7 +86,13 @@ pub struct Receiver {
     /// Email addresses; mail is sent through `monitor.mail`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mail: Vec<String>,
-    /// The severities to receive. Default: all except `heartbeat`.
+    /// A file on each monitor with the integration key of a PagerDuty service (Events API v2).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pagerduty_key_file: Option<PathBuf>,
+    /// PagerDuty's endpoint for events, which differs by service region. Default: that of the US region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pagerduty_url: Option<String>,
+    /// The severities to receive. Default: `page`, `ticket` and `notice`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub severities: Vec<Severity>,
 }
@@ -97,6 +109,10 @@ pub enum Severity {
     Notice,
     /// Proves that monitoring works. It always fires and goes only to receivers that list it.
     Heartbeat,
+    /// Nobody has acknowledged an incident in time. It goes only to receivers that list it.
+    Escalation,
+    /// A text that was published on the status page. It goes only to receivers that list it.
+    Update,
 }
 
 /// The SMTP server that delivers alert emails.
@@ -113,6 +129,9 @@ pub struct MailServer {
     /// A file on each monitor with that user's password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
+    /// The CA bundle (PEM) that verifies the server's certificate. Default: the system trust store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
 }
 
 /// A Prometheus remote-write target, such as Mimir, Thanos or VictoriaMetrics.
@@ -141,6 +160,8 @@ impl Severity {
             Self::Ticket => "ticket",
             Self::Notice => "notice",
             Self::Heartbeat => "heartbeat",
+            Self::Escalation => "escalation",
+            Self::Update => "update",
         }
     }
 }
@@ -157,6 +178,8 @@ impl Default for Monitor {
             receivers: Vec::new(),
             mail: None,
             remote_write: Vec::new(),
+            incidents: None,
+            status_page: None,
         }
     }
 }
@@ -266,6 +289,8 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     if let Some(mail) = &monitor.mail {
         mail.check()?;
     }
+    monitor.incidents.iter().try_for_each(IncidentTimes::check)?;
+    monitor.status_page.iter().try_for_each(StatusPage::check)?;
     for (index, target) in monitor.remote_write.iter().enumerate() {
         let field = |name: &str| format!("remote_write[{index}].{name}");
         check_url(&field("url"), &target.url)?;
@@ -277,8 +302,31 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
 
 impl Receiver {
     fn check(&self, field: &str, has_mail_server: bool) -> Result<(), TopologyError> {
-        if self.webhook.is_some() != self.mail.is_empty() {
-            return reject(field, "must have either a webhook or mail");
+        let kinds = [
+            self.webhook.is_some(),
+            !self.mail.is_empty(),
+            self.pagerduty_key_file.is_some(),
+        ];
+        if kinds.iter().filter(|is_set| **is_set).count() != 1 {
+            return reject(
+                field,
+                "must have exactly one of webhook, mail and pagerduty_key_file",
+            );
+        }
+        if self.severities.contains(&Severity::Update) && self.severities.len() > 1 {
+            let problem = "an update is never followed by a resolution, so it needs a dedicated receiver";
+            return reject(&format!("{field}.severities"), problem);
+        }
+        check_file(
+            &format!("{field}.pagerduty_key_file"),
+            self.pagerduty_key_file.as_deref(),
+        )?;
+        match (&self.pagerduty_url, &self.pagerduty_key_file) {
+            (Some(url), Some(_)) => check_url(&format!("{field}.pagerduty_url"), url)?,
+            (Some(_), None) => {
+                return reject(&format!("{field}.pagerduty_url"), "requires pagerduty_key_file");
+            }
+            (None, _) => {}
         }
         if self.severities.contains(&Severity::Heartbeat) && self.severities.len() > 1 {
             return reject(
@@ -324,6 +372,7 @@ impl MailServer {
         if self.user.as_deref().is_some_and(|user| !is_yaml_safe(user)) {
             return reject("mail.user", "must not contain spaces or quotes");
         }
+        check_file("mail.ca_file", self.ca_file.as_deref())?;
         check_file("mail.password_file", self.password_file.as_deref())
     }
 }

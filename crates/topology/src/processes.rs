@@ -379,6 +379,17 @@ pub fn required_directories(topology: &Topology, host: &Host) -> Vec<RequiredDir
             ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
                 required.push(directory(dirs.monitoring_data(kind), 0o700, "prometheus"));
             }
+            ProcessKind::LogReader if topology.has_monitor_service(host) => {
+                required.push(directory(dirs.monitoring_data(kind), 0o700, "prometheus"));
+                if host.has(Role::Monitor)
+                    && topology
+                        .monitor()
+                        .status_page
+                        .is_none_or(|it| it.directory.is_none())
+                {
+                    required.push(directory(dirs.status_page(), 0o755, "prometheus"));
+                }
+            }
             ProcessKind::Dns => required.push(directory(dirs.dns(), 0o700, "gdnsd")),
             ProcessKind::Shipper => required.push(directory(dirs.shipper(), 0o700, "root")),
             _ => {}

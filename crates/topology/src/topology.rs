@@ -93,6 +93,9 @@ pub struct Topology {
     /// Settings for the hosts with the role `monitor`. Default: [`Monitor::default`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitor: Option<Monitor>,
+    /// Plans the number of readers. Default: nothing does, or on Kubernetes `kubernetes.reads_per_node`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autoscale: Option<crate::Autoscale>,
     /// Where the hosts ship their logs. Default: logs stay on each host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogStore>,
@@ -347,7 +350,7 @@ pub enum ProcessKind {
     /// The Prometheus exporter of host metrics (not of the ledger node).
     #[serde(rename = "node-exporter")]
     NodeExporter,
-    /// Serves a host's logs and, on a monitor, the context of an alert.
+    /// Serves a host's logs. On a monitor, it also explains alerts, keeps incidents and plans capacity.
     #[serde(rename = "log-reader")]
     LogReader,
     #[serde(rename = "postgres-exporter")]
@@ -537,6 +540,11 @@ impl Directories {
         self.data.join(kind.as_str())
     }
 
+    /// The default directory of the public status page.
+    pub fn status_page(&self) -> PathBuf {
+        self.data.join("status-page")
+    }
+
     /// The log shipper's queue directory.
     pub fn shipper(&self) -> PathBuf {
         self.data.join("shipper")
@@ -682,7 +690,10 @@ impl Topology {
             (ProcessKind::Projection, self.runs_projection(host)),
             (ProcessKind::Maintenance, host.has(Role::Postgres) && self.nodes),
             (ProcessKind::NodeExporter, is_monitored),
-            (ProcessKind::LogReader, is_monitored),
+            (
+                ProcessKind::LogReader,
+                is_monitored || self.has_monitor_service(host),
+            ),
             (
                 ProcessKind::PostgresExporter,
                 is_monitored && host.has(Role::Postgres),

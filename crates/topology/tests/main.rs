@@ -1,6 +1,7 @@
 //! The integration tests of `topology`, in one binary so that they are linked once.
 
 mod archive;
+mod autoscale;
 mod deploy;
 mod golden;
 mod kubernetes;

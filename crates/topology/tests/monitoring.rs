@@ -8,6 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use topology::{Machine, RenderedFile, Topology, render};
 
+const DATE_TEMPLATE: &str = r#"{{ $value | humanizeTimestamp | reReplaceAll " .*" "" }}"#;
+
 fn repository_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -69,9 +71,11 @@ fn alerts_table() -> String {
             "resource",
             "figure",
             "kind",
+            "what",
+            "flag",
         ]
         .iter()
-        .fold(summary, |text, label| {
+        .fold(summary.replace(DATE_TEMPLATE, "DATE"), |text, label| {
             text.replace(&format!("{{{{ $labels.{label} }}}}"), &label.to_uppercase())
         });
         let condition_text = match name.strip_prefix("Requests") {

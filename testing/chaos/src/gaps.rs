@@ -51,6 +51,26 @@ pub fn longest_gap(marks: &[ResponseMark], kind: RequestKind, from: ClientTime, 
     }
 }
 
+/// The total length of the periods longer than `threshold` in which no client had a write acknowledged.
+#[must_use]
+pub fn write_downtime(
+    marks: &[ResponseMark],
+    from: ClientTime,
+    to: ClientTime,
+    threshold: Duration,
+) -> Duration {
+    let writes = marks.iter().filter(|mark| mark.kind == RequestKind::Write);
+    let mut times: Vec<u64> = writes
+        .map(|mark| mark.received_at.0.max(from.0).min(to.0))
+        .collect();
+    times.extend([from.0, to.0]);
+    times.sort_unstable();
+    let gaps = times
+        .windows(2)
+        .map(|pair| Duration::from_nanos(pair[1] - pair[0]));
+    gaps.filter(|gap| *gap > threshold).sum()
+}
+
 fn longest_between(
     responses: impl Iterator<Item = ClientTime>,
     from: ClientTime,
@@ -74,6 +94,18 @@ fn longest_between(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn downtime_adds_up_every_long_gap_within_the_round() {
+        let mark = |at| ResponseMark {
+            kind: RequestKind::Write,
+            client: 0,
+            received_at: ClientTime(at),
+        };
+        let marks = [0, 105, 130, 135, 175].map(mark);
+        let downtime = write_downtime(&marks, ClientTime(100), ClientTime(200), Duration::from_nanos(10));
+        assert_eq!(downtime.as_nanos(), 25 + 40 + 25);
+    }
 
     fn gap(responses: &[(u16, u64)], from: u64, to: u64) -> Gap {
         let mark = |&(client, at)| ResponseMark {

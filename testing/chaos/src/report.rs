@@ -63,14 +63,14 @@ pub struct FaultRow {
 /// The yearly downtime that 99.99 % availability allows: 52.56 minutes.
 const YEARLY_ERROR_BUDGET: Duration = Duration::from_secs(3_153);
 /// A shorter gap between acknowledged writes counts as a slow response, not as an outage.
-const OUTAGE_MIN: Duration = Duration::from_secs(1);
+pub(crate) const OUTAGE_MIN: Duration = Duration::from_secs(1);
 
 /// The longest acceptable gap for reads with bounded or unbounded staleness.
 const READ_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How much of a year's error budget the faults consume. Faults that stop writes until they are healed are
 /// excluded, because the test chooses their duration.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Debug, PartialEq, Serialize)]
 pub struct ErrorBudget {
     /// The yearly budget at 99.99 % availability.
     pub budget_ms: u128,
@@ -82,6 +82,10 @@ pub struct ErrorBudget {
     pub outage_ms: u128,
     /// How many such faults fit into the yearly budget. `None` if there was no outage.
     pub faults_a_year: Option<u128>,
+    /// The fraction of the yearly budget that those outages use.
+    pub budget_used: f64,
+    /// The fraction of these rounds' time in which writes were acknowledged. `None` without a round.
+    pub availability: Option<f64>,
 }
 
 impl Report {
@@ -94,12 +98,9 @@ impl Report {
                 Expectation::PossibleOutage | Expectation::LeaseExpiry
             )
         };
-        let gaps: Vec<Duration> = self
-            .outcomes
-            .iter()
-            .filter(is_self_healing)
-            .map(|it| it.write_gap.service_wide)
-            .collect();
+        let rounds = || self.outcomes.iter().filter(is_self_healing);
+        let gaps: Vec<Duration> = rounds().map(|it| it.downtime).collect();
+        let observed: Duration = rounds().map(|it| it.observed).sum();
         let outages = gaps.iter().filter(|gap| **gap > OUTAGE_MIN);
         let total_outage: Duration = outages.clone().sum();
         let budget_times_injections = YEARLY_ERROR_BUDGET.as_millis() * gaps.len() as u128;
@@ -109,6 +110,8 @@ impl Report {
             outages: outages.count(),
             outage_ms: total_outage.as_millis(),
             faults_a_year: budget_times_injections.checked_div(total_outage.as_millis()),
+            budget_used: total_outage.div_duration_f64(YEARLY_ERROR_BUDGET),
+            availability: (!observed.is_zero()).then(|| 1.0 - total_outage.div_duration_f64(observed)),
         }
     }
 
@@ -173,6 +176,13 @@ impl Report {
                 let _ = writeln!(text, ": the budget covers {faults} such faults a year.");
             }
             None => text += ".\n",
+        }
+        if let Some(availability) = budget.availability {
+            let (availability, used) = (100.0 * availability, 100.0 * budget.budget_used);
+            let _ = writeln!(
+                text,
+                "Availability during those rounds was {availability:.2} %. They would use {used:.2} % of a year's budget."
+            );
         }
         text
     }
@@ -360,6 +370,8 @@ mod tests {
             detected_after: Some(Duration::from_millis(300)),
             leader_changes: LeaderChanges::default(),
             write_gap: gap,
+            observed: Duration::from_secs(8),
+            downtime: gap.service_wide,
             linearizable_gap: gap,
             bounded_read_gap: Gap::default(),
             unbounded_read_gap: Gap::default(),
@@ -442,11 +454,14 @@ mod tests {
             outages: 2,
             outage_ms: 6_000,
             faults_a_year: Some(1_576),
+            budget_used: 6.0 / 3_153.0,
+            availability: Some(0.75),
         };
         assert_eq!(report.error_budget(), expected);
         let text = report.to_markdown();
         assert!(
-            text.contains("6.0 s in total: the budget covers 1576 such faults a year"),
+            text.contains("6.0 s in total: the budget covers 1576 such faults a year")
+                && text.contains("was 75.00 %. They would use 0.19 %"),
             "{text}"
         );
         assert_eq!(report.to_json()["error_budget"]["outage_ms"], 6_000);

@@ -84,7 +84,11 @@ pub struct Outcome {
     pub detected_after: Option<Duration>,
     /// The longest gaps between responses to writes.
     pub write_gap: Gap,
-    /// The same for linearizable reads.
+    /// The time from injecting the fault until the round's load ended.
+    pub observed: Duration,
+    /// The part of that time in which writes had stopped.
+    pub downtime: Duration,
+    /// The longest gaps between responses to linearizable reads.
     pub linearizable_gap: Gap,
     /// The same for reads with bounded staleness.
     pub bounded_read_gap: Gap,
@@ -248,6 +252,8 @@ fn outcome_from_history(
         detected_after: None,
         leader_changes: LeaderChanges::default(),
         write_gap: gap(RequestKind::Write),
+        observed: Duration::from_nanos(to.0.saturating_sub(from.0)),
+        downtime: crate::gaps::write_downtime(marks, from, to, crate::report::OUTAGE_MIN),
         linearizable_gap: gap(RequestKind::Linearizable),
         bounded_read_gap: gap(RequestKind::Bounded),
         unbounded_read_gap: gap(RequestKind::Any),

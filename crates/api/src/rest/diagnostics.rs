@@ -49,14 +49,7 @@ pub(super) async fn list_log_lines(
     ];
     let values = params::parse_query(query.as_deref(), &names)?;
     let [since, until, level, host, service, trace_id, requests] = values.each_ref().map(Option::as_deref);
-    let until = time("until", until)?.unwrap_or_else(Timestamp::now);
-    let since = time("since", since)?.unwrap_or(until - DEFAULT_PERIOD);
-    if since > until || until.duration_since(since) > PERIOD_MAX {
-        return Err(ApiError::invalid_parameter(
-            "since",
-            "must be at most 24 hours before `until`, and not after it",
-        ));
-    }
+    let (since, until) = period(since, until)?;
     let level = params::choice("level", level.or(Some("info")), &LOG_LEVELS.map(|it| (it, it)))?;
     let mut path = format!(
         "/api/lines?since={since}&until={until}&level={level}&host={}&service={}&requests={}",
@@ -76,9 +69,47 @@ pub(super) async fn list_log_lines(
     ask_monitor(&state, &call, path).await
 }
 
-async fn ask_monitor(state: &ApiState, call: &Call, path: String) -> RestResult {
-    let answer = state.config.monitoring.ask_monitor(path);
-    let timed_out = |_| ApiError::MonitorUnreachable("the request's deadline passed".to_owned());
+pub(super) async fn get_log_volume(
+    State(state): State<ApiState>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    let [since, until] = params::parse_query(query.as_deref(), &["since", "until"])?;
+    let (since, until) = period(since.as_deref(), until.as_deref())?;
+    ask_monitor(
+        &state,
+        &call,
+        format!("/api/volume?since={since}&until={until}&level=info"),
+    )
+    .await
+}
+
+fn period(since: Option<&str>, until: Option<&str>) -> Result<(Timestamp, Timestamp), ApiError> {
+    let until = time("until", until)?.unwrap_or_else(Timestamp::now);
+    let since = time("since", since)?.unwrap_or(until - DEFAULT_PERIOD);
+    if since > until || until.duration_since(since) > PERIOD_MAX {
+        let problem = "must be at most 24 hours before `until`, and not after it";
+        return Err(ApiError::invalid_parameter("since", problem));
+    }
+    Ok((since, until))
+}
+
+pub(super) async fn ask_monitor(state: &ApiState, call: &Call, path: String) -> RestResult {
+    send_to_monitor(state, call, path, None).await
+}
+
+pub(super) async fn send_to_monitor(
+    state: &ApiState,
+    call: &Call,
+    path: String,
+    body: Option<String>,
+) -> RestResult {
+    let is_change = body.is_some();
+    let answer = state.config.monitoring.ask_monitor(path, body);
+    let timed_out = |_| match is_change {
+        true => ApiError::ResponseLost,
+        false => ApiError::MonitorUnreachable("the request's deadline passed".to_owned()),
+    };
     let answer = tokio::time::timeout_at(call.deadline.into(), answer).await;
     Ok(with_content_type(
         answer.map_err(timed_out)??.into(),
@@ -86,7 +117,7 @@ async fn ask_monitor(state: &ApiState, call: &Call, path: String) -> RestResult 
     ))
 }
 
-fn time(parameter: &str, text: Option<&str>) -> Result<Option<Timestamp>, ApiError> {
+pub(super) fn time(parameter: &str, text: Option<&str>) -> Result<Option<Timestamp>, ApiError> {
     let convert = |time: ledger::TimestampNs| {
         Timestamp::from_nanosecond(time.0.into()).expect("64 bits of nanoseconds end in the year 2554")
     };
@@ -95,7 +126,7 @@ fn time(parameter: &str, text: Option<&str>) -> Result<Option<Timestamp>, ApiErr
 
 /// Validates the name of an alert, host or service, so that it needs no escaping in a URL. An absent name is
 /// returned as `""`.
-fn name<'a>(parameter: &str, text: Option<&'a str>) -> Result<&'a str, ApiError> {
+pub(super) fn name<'a>(parameter: &str, text: Option<&'a str>) -> Result<&'a str, ApiError> {
     let is_valid = |text: &str| {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         text.len() <= 128

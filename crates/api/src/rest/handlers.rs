@@ -502,6 +502,13 @@ pub(crate) async fn metrics(State(state): State<ApiState>, headers: HeaderMap) -
         cluster
             .read_balancer
             .write_metrics(&mut exposition, &cluster.members.peer_read_rates());
+        crate::service::failover_metrics::write(&mut exposition, &cluster.members.failover_reports());
+        let version = state.config.settings.get().and_then(|status| status.version);
+        let mut family = exposition.gauge(
+            "shanraq_settings_version",
+            "The version of the live settings in force.",
+        );
+        version.into_iter().for_each(|version| family.value(version));
     }
     state.gateway.write_abuse_metrics(&mut exposition);
     if let Some(tracer) = &state.observer.tracer {

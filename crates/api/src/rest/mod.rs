@@ -12,6 +12,7 @@ mod compliance;
 mod deserializer;
 mod diagnostics;
 pub(crate) mod handlers;
+mod incidents;
 pub(crate) mod login;
 mod monitoring;
 pub(crate) mod openapi;

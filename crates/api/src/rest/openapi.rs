@@ -324,7 +324,7 @@ fn file_parameters() -> Value {
     })
 }
 
-/// The parameters of alerts and logs.
+/// The parameters of alerts, logs and incidents.
 #[rustfmt::skip]
 fn diagnostics_parameters() -> Value {
     use super::diagnostics::{NAME_PATTERN, TRACE_ID_PATTERN};
@@ -341,6 +341,10 @@ fn diagnostics_parameters() -> Value {
         "LogsUntil": query("until", timestamp("The end of the period. Default: now.")),
         "LogLevel": query("level", string_enum(&crate::diagnostics::LOG_LEVELS, "The lowest severity. Default: `info`.")),
         "TraceFilter": query("trace_id", fields::string_matching(TRACE_ID_PATTERN, "Only the lines of this request.")),
+        "OnlyOpenIncidents": flag("open", "Whether to list only the incidents that are open."),
+        "IncidentsBefore": query("before", timestamp("List only the incidents that opened before this time.")),
+        "IncidentId": parameter("path", "id", name("An incident's id, or `latest`.")),
+        "ReportDays": query("days", fields::int32(1, super::incidents::REPORT_DAYS_MAX, "The length of the period, which ends now. Default: 365.")),
         "OnlyRequests": flag("requests", "Whether to list only the lines that report a slow or failed request."),
     })
 }

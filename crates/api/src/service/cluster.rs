@@ -78,8 +78,9 @@ impl Cluster {
             self.read_balancer
                 .record_read(connection, || self.members.peer_read_rates())
         });
-        let version = request.version();
+        let (version, started) = (request.version(), Instant::now());
         let mut response = next.run(request).await;
+        self.read_balancer.latency.record(started.elapsed());
         if let Some(connection) = connection_to_close {
             connection.close_after(version, &mut response);
         }

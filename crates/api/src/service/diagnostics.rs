@@ -114,5 +114,30 @@ pub struct RequestStage {
     pub ms: f64,
 }
 
+/// How many lines each host logged over a period, without debug lines.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct LogVolume {
+    /// The start of the first interval, in nanoseconds since 1970.
+    pub since: Uint64,
+    /// The length of each of the period's 60 intervals.
+    pub interval_seconds: f64,
+    /// One for each host and level that has lines.
+    pub series: Vec<LogVolumeSeries>,
+    /// The hosts whose logs could not be read, each with the reason.
+    pub unreadable_hosts: BTreeMap<String, String>,
+}
+
+/// The lines of one host at one level.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct LogVolumeSeries {
+    /// The host's name in the topology.
+    pub host: String,
+    /// The severity.
+    #[schemars(extend("enum" = LOG_LEVELS))]
+    pub level: String,
+    /// The number of lines in each interval, oldest first.
+    pub counts: Vec<u32>,
+}
+
 /// From most to least severe.
 pub(crate) const LOG_LEVELS: [&str; 6] = ["fatal", "error", "warn", "info", "debug", "trace"];

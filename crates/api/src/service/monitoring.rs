@@ -43,9 +43,13 @@ pub trait Monitoring: Debug + Send + Sync + 'static {
         Box::pin(async { Ok(SettingsHistory::default()) })
     }
 
-    /// Gets a JSON document of the [`crate::diagnostics`] module from a monitoring host. Unlike the other
-    /// methods, this one may wait longer than a request's deadline.
-    fn ask_monitor(&self, _path_and_query: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+    /// Gets a JSON document from a monitoring host. With a body, it posts a change that is safe to repeat. Unlike
+    /// the other methods, this one may wait longer than a request's deadline.
+    fn ask_monitor(
+        &self,
+        _path_and_query: String,
+        _body: Option<String>,
+    ) -> Pending<'_, Result<Vec<u8>, ApiError>> {
         Box::pin(async { Err(ApiError::NO_MONITOR) })
     }
 }

@@ -4,7 +4,8 @@
 //!
 //! Rationale: docs/adr/0022-rebalance-read-connections.md
 
-use ::metrics::Exposition;
+use crate::service::metrics::LATENCY_BOUNDS_US;
+use ::metrics::{DurationHistogram, Exposition};
 use axum::http::{HeaderValue, Version, header};
 use axum::response::Response;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,6 +30,7 @@ const CLOSES_PER_ROUND_MAX: u32 = 100;
 pub(crate) struct ReadBalancer {
     created_at: Instant,
     state: Mutex<BalancerState>,
+    pub(crate) latency: DurationHistogram<{ LATENCY_BOUNDS_US.len() }>,
 }
 
 /// A handle on a client connection. Clones refer to the same connection.
@@ -61,6 +63,7 @@ impl ReadBalancer {
         Self {
             created_at: Instant::now(),
             state: Mutex::default(),
+            latency: DurationHistogram::new(&LATENCY_BOUNDS_US),
         }
     }
 
@@ -91,6 +94,10 @@ impl ReadBalancer {
         exposition
             .gauge("shanraq_cluster_reads_per_second", help)
             .value(own_rate + peer_total);
+        let help = "Latency of the reads with bounded or any consistency that this node serves.";
+        exposition
+            .histogram("shanraq_shared_read_seconds", help)
+            .write_histogram(&[], &self.latency, |bound| format!("{bound:.6}"));
         let help = "Connections closed for rebalancing because this node had more than its share of reads.";
         exposition
             .counter("shanraq_readers_sent_away_total", help)

@@ -34,7 +34,29 @@ fn monitor_document(path: &str, is_firing: bool) -> Value {
     });
     let logs =
         json!({ "lines": [line, line], "truncated": true, "unreadable_hosts": { "h3": "the host is down" } });
+    let incident = json!({
+        "id": "A-20260921-141320", "category": "availability", "severity": "page", "status": "open",
+        "title": LOGGED_MARKUP, "opened": TIME, "duration_seconds": 300.0,
+    });
+    let action = json!({ "id": "0badf00d", "incident": incident["id"], "text": LOGGED_MARKUP, "owner": "ada", "due": "2026-10-01", "status": "overdue" });
+    let decision = json!({ "time": TIME, "explanation": "Keeping 1 reader.", "plan": { "load": 90.0, "desired_readers": 1, "rule": "load", "flags": [] } });
     match path {
+        _ if path.starts_with("/api/incidents?") => json!({ "incidents": [incident], "truncated": true }),
+        _ if path.starts_with("/api/incidents") => json!({
+            "incident": incident, "firing": ["HostLost (h3)"], "actions": [action], "review": "# Review",
+            "timeline": [{ "time": TIME, "by": "ada", "text": LOGGED_MARKUP }],
+        }),
+        _ if path.starts_with("/api/incident-report") => json!({
+            "since": TIME, "failures": 1, "downtime_seconds": 4.0, "open_actions": [action],
+            "responses": [{ "name": "election", "last_time": TIME }],
+        }),
+        _ if path.starts_with("/api/autoscale") => json!({ "planner": {
+            "mode": "observe", "decision": decision, "log": [decision], "forecast_status": "warming_up",
+            "readers": [{ "name": "r1", "state": "serving" }], "past": [{ "time": TIME, "load": 90.0, "capacity": 100.0 }],
+        } }),
+        _ if path.starts_with("/api/volume") => json!({
+            "since": TIME, "interval_seconds": 60.0, "series": [{ "host": "h1", "level": "warn", "counts": [1, 5] }],
+        }),
         "/api/alerts?firing=true" if !is_firing => json!({ "alerts": [] }),
         _ if path.starts_with("/api/alerts?") => json!({ "alerts": [alert] }),
         _ if path.starts_with("/api/lines?") => logs,
@@ -93,9 +115,9 @@ impl Monitoring for FakeCluster {
         Box::pin(async { Err(ApiError::SettingsUnreadable("no endpoint answered".to_owned())) })
     }
 
-    fn ask_monitor(&self, path: String) -> Pending<'_, Result<Vec<u8>, ApiError>> {
+    fn ask_monitor(&self, path: String, body: Option<String>) -> Pending<'_, Result<Vec<u8>, ApiError>> {
         let document = monitor_document(&path, self.has_lost_host.load(SeqCst));
-        *self.monitor_path.lock().unwrap() = path;
+        *self.monitor_path.lock().unwrap() = path + &body.unwrap_or_default();
         Box::pin(std::future::ready(Ok(document.to_string().into_bytes())))
     }
 }
@@ -235,6 +257,54 @@ async fn alerts_and_logs_need_watch_and_only_valid_questions_reach_the_monitor()
             );
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_of_an_incident_needs_operate_and_carries_the_callers_name() {
+    let cluster = Arc::new(FakeCluster::default());
+    let config = ApiConfig {
+        monitoring: cluster.clone(),
+        ..ApiConfig::default()
+    };
+    let server = Server::start_with(config, |_| {}).await;
+    let root_key = enable_authentication(&server).await;
+    let teller = create_service_account(&server, &root_key, "teller", &["teller"]).await;
+    let operator = create_service_account(&server, &root_key, "olga", &["operator"]).await;
+    let (path, step) = (
+        "/cluster/incidents/latest/steps",
+        json!({ "step": "acknowledge" }),
+    );
+    for (key, path, body, status) in [
+        (&teller, path, step.clone(), 403),
+        (
+            &operator,
+            path,
+            json!({ "step": "acknowledge", "by": "somebody" }),
+            400,
+        ),
+        (&operator, path, json!({ "step": "close" }), 400),
+        (
+            &operator,
+            "/cluster/incidents/..%2Fmaintenance/steps",
+            step.clone(),
+            400,
+        ),
+    ] {
+        assert_eq!(
+            send_as(&server, key, "POST", path, body).await.status,
+            status,
+            "{path}"
+        );
+    }
+    assert_eq!(*cluster.monitor_path.lock().unwrap(), "");
+    assert_eq!(send_as(&server, &operator, "POST", path, step).await.status, 200);
+    assert!(
+        cluster
+            .monitor_path
+            .lock()
+            .unwrap()
+            .starts_with(r#"/api/incidents/latest{"by":{"name":"olga","#)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -81,7 +81,7 @@ fn alert_table(v: &Visitor, alerts: &[Value]) -> Markup {
     ui::table(&t!(v, "alerts"), head, rows)
 }
 
-fn severity(v: &Visitor, name: &str) -> Markup {
+pub(super) fn severity(v: &Visitor, name: &str) -> Markup {
     match name {
         "page" => ui::badge(Tone::Bad, &t!(v, "alerts-page")),
         "ticket" => ui::badge(Tone::Warn, &t!(v, "alerts-ticket")),

@@ -48,7 +48,7 @@ pub(super) fn monitored_page(
 }
 
 /// The `since` and `until` parameters for the chosen period, which ends now unless the query has `until`.
-fn period(query: &Params) -> [String; 2] {
+pub(super) fn period(query: &Params) -> [String; 2] {
     let chosen = PERIODS
         .iter()
         .find(|(minutes, _)| query.get("minutes") == minutes.to_string());
@@ -58,7 +58,7 @@ fn period(query: &Params) -> [String; 2] {
     [until.saturating_sub(length), until].map(|time: u128| time.to_string())
 }
 
-fn period_field(v: &Visitor, query: &Params) -> Field {
+pub(super) fn period_field(v: &Visitor, query: &Params) -> Field {
     let options = PERIODS.map(|(minutes, key)| (minutes.to_string(), t!(v, key)));
     Field::new("minutes", t!(v, "logs-period"), query.get("minutes")).options(options)
 }
@@ -88,7 +88,10 @@ pub(super) async fn show_logs(v: Visitor, query: Params) -> PageResult {
                     (Field::new("host", t!(v, "logs-host"), filters[1].1))
                     (Field::new("service", t!(v, "logs-service"), filters[2].1))
                 }
-                p.actions { button { (t!(v, "logs-show")) } }
+                p.actions {
+                    button { (t!(v, "logs-show")) }
+                    a.button href=(url(super::log_volume::PATH, &position[..1])) { (t!(v, "logs-volume")) }
+                }
             }
             (invalid.unwrap_or_else(|| ui::card(&t!(v, "logs-newest-first"), html! {
                 (line_table(&v, logs, true))
@@ -207,7 +210,7 @@ fn stage_card(v: &Visitor, line: &Value) -> Markup {
 }
 
 /// Says which lines are missing from a list.
-fn gaps(v: &Visitor, logs: &Value) -> Markup {
+pub(super) fn gaps(v: &Visitor, logs: &Value) -> Markup {
     html! {
         @for (host, reason) in logs["unreadable_hosts"].as_object().into_iter().flatten() {
             (ui::notice(Tone::Warn, html! {

@@ -1,9 +1,12 @@
-//! Operations pages: the cluster, alerts, logs and traces, backups and drills, and the live settings.
+//! Operations pages: the cluster, incidents, alerts, logs and traces, autoscaling, backups and drills, and the live settings.
 
 pub(crate) mod alerts;
+mod autoscale;
 mod backups;
 mod cluster;
 pub(crate) mod confirmation;
+mod incidents;
+mod log_volume;
 mod logs;
 mod regions;
 mod settings;
@@ -30,6 +33,11 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
         operation: "getClusterMap",
     },
     NavItem {
+        label: "incidents",
+        href: incidents::PATH,
+        operation: "listIncidents",
+    },
+    NavItem {
         label: "alerts",
         href: alerts::PATH,
         operation: "listAlerts",
@@ -43,6 +51,11 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
         label: "traces",
         href: logs::TRACES,
         operation: "listLogLines",
+    },
+    NavItem {
+        label: "autoscale",
+        href: autoscale::PATH,
+        operation: "getAutoscaling",
     },
     NavItem {
         label: "ops-backups",
@@ -60,6 +73,14 @@ pub(crate) fn routes() -> Router {
     Router::new()
         .route(cluster::PATH, get(cluster::show))
         .route(cluster::HANDOVER, post(cluster::hand_over))
+        .route(incidents::PATH, get(incidents::list).post(incidents::open))
+        .route(
+            "/console/incidents/{id}",
+            get(incidents::show).post(incidents::take_step),
+        )
+        .route("/console/incidents/{id}/review", get(incidents::download_review))
+        .route(autoscale::PATH, get(autoscale::show))
+        .route(log_volume::PATH, get(log_volume::show))
         .route(alerts::PATH, get(alerts::list))
         .route("/console/alerts/{name}", get(alerts::show))
         .route(logs::LOGS, get(logs::show_logs))
@@ -88,6 +109,27 @@ pub(crate) async fn promptly<T>(panel: impl Future<Output = Result<T, Problem>>)
 pub(crate) fn decimal(v: &Visitor, value: &Value, decimals: usize) -> String {
     let scaled = value.as_f64().unwrap_or(0.0) * 10_f64.powi(decimals as i32);
     v.amount(scaled.round() as u64, decimals)
+}
+
+/// Formats a number of seconds in the largest unit that it reaches twice. An absent one gives no text.
+fn duration(v: &Visitor, seconds: &Value) -> String {
+    let Some(seconds) = seconds.as_f64() else {
+        return String::new();
+    };
+    let units = [
+        (86_400.0, "unit-days"),
+        (3_600.0, "unit-hours"),
+        (60.0, "unit-minutes"),
+    ];
+    let (length, unit) = units
+        .into_iter()
+        .find(|(length, _)| seconds >= 2.0 * length)
+        .unwrap_or((1.0, "unit-seconds"));
+    format!(
+        "{}\u{a0}{}",
+        decimal(v, &(seconds / length).into(), 1),
+        t!(v, unit)
+    )
 }
 
 /// Formats a size with a binary prefix.

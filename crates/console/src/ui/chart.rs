@@ -63,3 +63,54 @@ pub(crate) fn sparkline(values: &[f64]) -> Markup {
         }
     }
 }
+
+/// One series of a [`TimeChart`]. Each point has its position from 0 to 1, and its value.
+pub(crate) struct Line {
+    pub(crate) label: String,
+    pub(crate) points: Vec<(f64, f64)>,
+}
+
+/// Several series on one scale from zero, with a legend. They differ in colour and in dash pattern.
+pub(crate) struct TimeChart<'a> {
+    /// What the chart shows, for screen readers.
+    pub(crate) label: &'a str,
+    pub(crate) lines: &'a [Line],
+    /// Evenly spaced.
+    pub(crate) x_labels: &'a [String],
+    pub(crate) format: &'a dyn Fn(f64) -> String,
+}
+
+impl Render for TimeChart<'_> {
+    fn render(&self) -> Markup {
+        let values = self.lines.iter().flat_map(|line| &line.points);
+        let high = values.map(|(_, value)| *value).fold(1.0, f64::max);
+        let point = |(x, value): &(f64, f64)| {
+            format!(
+                "{:.1},{:.1} ",
+                x.clamp(0.0, 1.0) * WIDTH,
+                HEIGHT * (1.0 - value / high)
+            )
+        };
+        let classes = || {
+            (0..6)
+                .cycle()
+                .map(|index| format!("series-{index}"))
+                .zip(self.lines)
+        };
+        html! {
+            div.chart {
+                div.chart-y { span { ((self.format)(high)) } span { "0" } }
+                svg role="img" aria-label=(self.label) viewBox="0 0 600 100" preserveAspectRatio="none" {
+                    path.rules d="M0 0H600M0 50H600M0 100H600" {}
+                    @for (class, line) in classes() { polyline class=(class) points=(line.points.iter().map(point).collect::<String>()) {} }
+                }
+                div.chart-x { @for label in self.x_labels { span { (label) } } }
+                div.legend {
+                    @for (class, line) in classes() {
+                        span { svg aria-hidden="true" viewBox="0 0 24 4" { polyline class=(class) points="0,2 24,2" {} } (line.label) }
+                    }
+                }
+            }
+        }
+    }
+}

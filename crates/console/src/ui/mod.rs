@@ -10,7 +10,7 @@
 mod chart;
 mod form;
 
-pub(crate) use chart::{Chart, sparkline};
+pub(crate) use chart::{Chart, Line, TimeChart, sparkline};
 pub(crate) use form::{Field, form, hidden};
 
 use crate::controls;

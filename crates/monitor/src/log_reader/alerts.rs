@@ -4,11 +4,11 @@
 use super::events::{self, ClusterEvent};
 use super::lines::{CollectedLines, LogQuery, LogReaders};
 use super::require_safe_label;
-use crate::prometheus::{PrometheusClient, Sample};
+use crate::prometheus::{PrometheusClient, Sample, fill_labels};
 use anyhow::{Context, Result};
 use jiff::{SignedDuration, Timestamp};
 use logs::{Level, Record};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// How far before an alert its context starts.
 const LOOKBACK: SignedDuration = SignedDuration::from_secs(60);
@@ -242,12 +242,6 @@ impl AlertSources {
         )?;
         Ok((Some(FiringPeriod { started_at, ended_at }), series))
     }
-}
-
-fn fill_labels(template: &str, labels: &BTreeMap<String, String>) -> String {
-    labels.iter().fold(template.to_owned(), |text, (label, value)| {
-        text.replace(&format!("{{{{ $labels.{label} }}}}"), value)
-    })
 }
 
 /// Keeps HAProxy's server status lines, without the numbers that make each unique. Its lines about single

@@ -104,6 +104,6 @@ fn log_line(record: &Record) -> LogLine {
     }
 }
 
-fn nanoseconds(time: Timestamp) -> Uint64 {
+pub(crate) fn nanoseconds(time: Timestamp) -> Uint64 {
     Uint64(time.as_nanosecond().try_into().unwrap_or_default())
 }

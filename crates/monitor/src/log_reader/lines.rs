@@ -45,8 +45,9 @@ pub struct LogQuery {
 
 /// A validated query.
 pub struct ValidLogQuery {
-    path: String,
-    filter: LogFilter,
+    /// The parameters that pass it on to another host.
+    parameters: String,
+    pub filter: LogFilter,
     host: String,
     only_requests: bool,
     keeps_newest: bool,
@@ -77,7 +78,7 @@ impl LogQuery {
             return Err("until: is before since".to_owned());
         }
         require_one_of("service", &self.service, &SERVICES)?;
-        let mut query = form_urlencoded::Serializer::new(String::from("/lines?"));
+        let mut query = form_urlencoded::Serializer::new(String::new());
         query
             .append_pair("since", &self.since.to_string())
             .append_pair("until", &self.until.to_string())
@@ -96,7 +97,7 @@ impl LogQuery {
                 .map(|(name, _)| (name, "true")),
         );
         Ok(ValidLogQuery {
-            path: query.finish(),
+            parameters: query.finish(),
             host: self.host,
             only_requests: self.requests,
             keeps_newest: self.newest,
@@ -185,9 +186,15 @@ impl LogReaders {
         query.check()
     }
 
-    /// Queries the selected hosts in parallel, except those in `down_hosts`.
-    pub fn collect_lines(&self, query: &ValidLogQuery, down_hosts: &[String]) -> CollectedLines {
-        let responses: Vec<_> = std::thread::scope(|scope| {
+    /// Passes a query to a route of the selected hosts in parallel, except those in `down_hosts`.
+    pub fn ask_hosts(
+        &self,
+        route: &str,
+        query: &ValidLogQuery,
+        down_hosts: &[String],
+    ) -> Vec<(&String, Result<Vec<u8>>)> {
+        let path = &format!("{route}?{}", query.parameters);
+        std::thread::scope(|scope| {
             let selected = self
                 .0
                 .iter()
@@ -195,7 +202,7 @@ impl LogReaders {
             let requests = selected.map(|(host, address, options)| {
                 let response = scope.spawn(move || match down_hosts.contains(host) {
                     true => bail!("the host is down"),
-                    false => fetch_lines(address, options, &query.path),
+                    false => fetch(address, options, path),
                 });
                 (host, response)
             });
@@ -204,11 +211,16 @@ impl LogReaders {
             responses
                 .map(|(host, response)| (host, response.join().expect("the request thread does not panic")))
                 .collect()
-        });
+        })
+    }
+
+    pub fn collect_lines(&self, query: &ValidLogQuery, down_hosts: &[String]) -> CollectedLines {
         let mut collected = CollectedLines::default();
-        for (host, response) in responses {
+        for (host, response) in self.ask_hosts("/lines", query, down_hosts) {
             match response {
-                Ok(lines) => {
+                Ok(body) => {
+                    let text = String::from_utf8_lossy(&body);
+                    let lines: Vec<Record> = text.lines().filter_map(Record::from_json).collect();
                     if lines.len() >= LINES_MAX {
                         collected.truncated_hosts.push(host.clone());
                     }
@@ -222,13 +234,12 @@ impl LogReaders {
     }
 }
 
-fn fetch_lines(address: &Address, options: &Options, path: &str) -> Result<Vec<Record>> {
+fn fetch(address: &Address, options: &Options, path: &str) -> Result<Vec<u8>> {
     let response = send(address, path, HttpRequest::Get, options).map_err(|error| anyhow!("{error}"))?;
     if response.status != 200 {
         bail!("HTTP {}", response.status);
     }
-    let text = String::from_utf8_lossy(&response.body);
-    Ok(text.lines().filter_map(Record::from_json).collect())
+    Ok(response.body)
 }
 
 #[cfg(test)]

@@ -6,6 +6,9 @@ mod events;
 mod json;
 mod lines;
 mod pages;
+mod volume;
+
+pub(crate) use json::nanoseconds;
 
 use crate::log_view::LocalLogs;
 use crate::prometheus::PrometheusClient;
@@ -40,7 +43,7 @@ const CONTENT_SECURITY_POLICY: HeaderValue = HeaderValue::from_static(
 #[serde(deny_unknown_fields)]
 pub struct Config {
     /// The host's name in the topology.
-    host: String,
+    pub host: String,
     /// The host's log directory.
     logs: PathBuf,
     /// Address and port.
@@ -49,16 +52,24 @@ pub struct Config {
     #[serde(default)]
     pub plain_network: bool,
     /// The data sources for alert pages. Set only on a monitoring host.
-    alerts: Option<AlertsConfig>,
+    pub alerts: Option<AlertsConfig>,
+    /// Where incidents and the planner's history are stored.
+    pub directory: Option<PathBuf>,
+    /// Set only on a monitoring host.
+    pub incidents: Option<crate::incident_service::Config>,
+    /// Set only on the planner's host.
+    pub autoscale: Option<crate::scaling::Config>,
+    /// The URL of the planner, if it runs on another host.
+    pub planner: Option<String>,
     /// The server's certificates. Without them, traffic is unencrypted.
     pub tls: Option<TlsTable>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct AlertsConfig {
+pub struct AlertsConfig {
     /// The Prometheus server that evaluates the alerts: `http://host:port` or `https://host:port`.
-    prometheus: String,
+    pub prometheus: String,
     /// The `host:port` of each host's log reader.
     hosts: BTreeMap<String, String>,
 }
@@ -133,8 +144,8 @@ pub fn router(config: &Config, tls_config: &TlsConfig, reads_journal: bool) -> R
         permits: Semaphore::new(CONCURRENT_READS_MAX),
     });
     let mut router = Router::new()
-        .route("/metrics", get(process_metrics))
-        .route("/lines", get(local_lines));
+        .route("/lines", get(local_lines))
+        .route("/volume", get(local_volume));
     if state.alerts.is_some() {
         router = router
             .route("/", get(recent_alerts_page))
@@ -144,19 +155,10 @@ pub fn router(config: &Config, tls_config: &TlsConfig, reads_journal: bool) -> R
             .route("/style.css", get(stylesheet))
             .route("/api/alerts", get(alerts_json))
             .route("/api/alerts/{name}", get(alert_details_json))
-            .route("/api/lines", get(lines_json));
+            .route("/api/lines", get(lines_json))
+            .route("/api/volume", get(volume_json));
     }
     Ok(router.with_state(state))
-}
-
-async fn process_metrics() -> Response {
-    let mut exposition = metrics::Exposition::default();
-    exposition.write_process_metrics(ledger::RULES_VERSION);
-    (
-        [(header::CONTENT_TYPE, metrics::CONTENT_TYPE)],
-        exposition.into_text(),
-    )
-        .into_response()
 }
 
 async fn stylesheet() -> Response {
@@ -182,6 +184,14 @@ async fn local_lines(State(state): State<Arc<ReaderState>>, Query(query): Query<
     let query = query.check().map_err(bad_request)?;
     let text = run_blocking(state, move |state| lines::read_local(&state.local_logs, &query)).await?;
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], text).into_response())
+}
+
+async fn local_volume(State(state): State<Arc<ReaderState>>, Query(query): Query<LogQuery>) -> PageResult {
+    let query = query
+        .check()
+        .map_err(|problem| ErrorPage(StatusCode::BAD_REQUEST, problem))?;
+    let counts = run_blocking(state, move |state| volume::count_local(&state.local_logs, &query)).await?;
+    Ok(axum::Json(counts).into_response())
 }
 
 fn html_response(text: String) -> Response {
@@ -305,6 +315,13 @@ async fn lines_json(State(state): State<Arc<ReaderState>>, Query(query): Query<L
         }
         Err(problem) => (StatusCode::BAD_REQUEST, problem).into_response(),
     }
+}
+
+async fn volume_json(State(state): State<Arc<ReaderState>>, Query(query): Query<LogQuery>) -> Response {
+    render_json(state, move |sources| {
+        volume::collect(&sources.log_readers, &query)
+    })
+    .await
 }
 
 impl PageParams {

@@ -31,6 +31,8 @@ struct Capacity {
     /// Estimated maximum throughput. `ends_at` names the bottleneck.
     transfers_per_second_max: Option<f64>,
     ends_at: Option<String>,
+    /// The days until the writer is expected to be saturated. `None` if its load is not growing.
+    writer_days_left: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -61,7 +63,11 @@ pub fn run(args: &CapacityArgs) -> Result<bool> {
     let resources = query("sort(shanraq:capacity:days_left)")?;
     let current_rate = query("shanraq:hour:transfers_per_second")?.pop();
     let max_rate = query("bottomk(1, shanraq:capacity:transfers_per_second)")?.pop();
+    let writer_days = query("shanraq:capacity:writer_days_left")?.pop();
     let capacity = Capacity {
+        writer_days_left: writer_days
+            .map(|(_, days)| days)
+            .filter(|days| *days < UNBOUNDED_DAYS),
         resources: resources.into_iter().map(Resource::from_sample).collect(),
         transfers_per_second: current_rate.map(|(_, rate)| rate),
         transfers_per_second_max: max_rate.as_ref().map(|(_, rate)| *rate),
@@ -90,6 +96,9 @@ fn print_capacity(capacity: &Capacity) {
             "{:<10} {} {mountpoint}: {forecast}",
             resource.resource, resource.host
         );
+    }
+    if let Some(days) = capacity.writer_days_left {
+        println!("writer     saturated in {days:.0} days");
     }
     if let Some(rate) = capacity.transfers_per_second {
         println!("transfers  {rate:.1} per second in the last hour");

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail};
 use clap::Args;
+use incidents::format_duration;
 use jiff::Timestamp;
 use monitor::prometheus::PrometheusArgs;
 use monitor::slo::{Period, SloReport, SloResult, slo_report};
@@ -83,21 +84,6 @@ fn format_budget(slo: &SloResult) -> String {
     }
     let allowed = slo.requests * (1.0 - slo.target);
     format!("budget used up: {} missed, {allowed:.1} allowed", slo.missed)
-}
-
-/// Formats a duration with at most two units.
-fn format_duration(seconds: f64) -> String {
-    let whole_seconds = seconds.round() as u64;
-    match whole_seconds {
-        0..60 => format!("{seconds:.1} s"),
-        60..3_600 => format!("{} min {} s", whole_seconds / 60, whole_seconds % 60),
-        3_600..86_400 => format!("{} h {} min", whole_seconds / 3_600, whole_seconds % 3_600 / 60),
-        _ => format!(
-            "{} d {} h",
-            whole_seconds / 86_400,
-            whole_seconds % 86_400 / 3_600
-        ),
-    }
 }
 
 #[cfg(test)]

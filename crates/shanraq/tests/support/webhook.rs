@@ -37,6 +37,14 @@ impl Webhook {
         Self { address, messages }
     }
 
+    /// Waits for a request whose JSON body matches.
+    pub fn wait_for_message(&self, matches: impl Fn(&Value) -> bool) -> Value {
+        let next = || Some(self.messages.recv_timeout(TIMEOUT).ok()?.message);
+        std::iter::from_fn(next)
+            .find(matches)
+            .expect("no matching request arrived")
+    }
+
     /// Waits for a notification that one of these alerts is `firing` or `resolved`.
     pub fn wait_for(&self, alerts: &[&str], status: &str) -> Notification {
         let deadline = Instant::now() + TIMEOUT;

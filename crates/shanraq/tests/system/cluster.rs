@@ -2,7 +2,9 @@
 //! of each kind is killed in turn. Afterwards every acknowledged transfer must exist exactly once, and no
 //! process may be left running.
 
+mod incidents;
 mod supervision;
+mod unattended;
 use crate::support::webhook;
 
 use harness::deadlines::{OutputWithTimeout as _, back_off};
@@ -49,12 +51,18 @@ impl Drop for Cluster {
 
 impl Cluster {
     fn start() -> Self {
+        Self::start_with(|_| {})
+    }
+
+    /// `prepare` may write the cluster's topology first.
+    fn start_with(prepare: impl FnOnce(&Path)) -> Self {
         let directory = tempfile::Builder::new()
             .prefix("shqn")
             .tempdir_in("/tmp")
             .unwrap();
         let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(directory.path(), world_readable).unwrap();
+        prepare(directory.path());
         let mut cluster = Self {
             // No cluster starts in a second, so its health is always reported late.
             process: supervision::spawn_up(directory.path(), &["--within-seconds", "1"]),
@@ -683,6 +691,7 @@ fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process(
     let resolved = webhook.wait_for(&FAILOVER_ALERTS, "resolved");
     wait_for_page(cause_url(&resolved.message), "resolved at");
     cluster.assert_dashboards_have_data();
+    cluster.assert_faults_are_reviewed();
     cluster.run_all_runbooks();
     cluster.assert_overview_follows_an_outage();
     cluster.wait_for_status("remote status matching local status", |status| {

@@ -7,5 +7,6 @@ mod encrypted_cluster;
 mod failover;
 mod first_administrator;
 mod hosts;
+mod incidents;
 mod outcomes;
 mod tls_changes;

@@ -15,7 +15,12 @@ pub const GOSSIP: &str = "monitor/gossip.yml";
 
 /// Each of these alerts is a separate incident. In a shared group, Alertmanager would repeat the resolved
 /// ones with every new one.
-const UNGROUPED_ALERTS: &str = "HostLost|ProcessDown|PostgresDown|.+Interrupted";
+const UNGROUPED_ALERTS: &str = "HostLost|ProcessDown|PostgresDown|.+Interrupted|Incident.+";
+
+/// Maps our severities to PagerDuty's, from which it derives the urgency.
+const PAGERDUTY_SEVERITY: &str = "{{ if eq .CommonLabels.severity \"page\" \"escalation\" }}critical\
+    {{ else if eq .CommonLabels.severity \"ticket\" }}warning{{ else }}info{{ end }}";
+const SUMMARY: &str = "{{ .CommonLabels.cluster }}: {{ (index .Alerts 0).Annotations.summary }}";
 
 /// Groups alerts with the same name into one notification. `group_wait` covers the next rule evaluation, and
 /// `group_interval` is shorter than the rules' `keep_firing_for`.
@@ -36,7 +41,7 @@ pub fn config(topology: &Topology) -> String {
     for (index, receiver) in monitor.receivers.iter().enumerate() {
         let name = format!("receiver-{index}");
         routes.push(route(&name, receiver));
-        receivers.push(receiver_config(&name, receiver));
+        receivers.push(receiver_config(&name, receiver, monitor.mail.as_ref()));
     }
     if !routes.is_empty() {
         config["route"]["routes"] = routes.into();
@@ -93,9 +98,9 @@ fn smtp_settings(server: &MailServer) -> Value {
     global
 }
 
-fn receiver_config(name: &str, receiver: &Receiver) -> Value {
+fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -> Value {
     // A dead man's switch would mistake a resolved heartbeat for a sign of life.
-    let send_resolved = receiver.severities != [Severity::Heartbeat];
+    let send_resolved = !matches!(receiver.severities[..], [Severity::Heartbeat | Severity::Update]);
     if let Some(url) = &receiver.webhook {
         let mut webhook = json!({ "url": url, "send_resolved": send_resolved });
         if let Some(file) = &receiver.token_file {
@@ -103,6 +108,29 @@ fn receiver_config(name: &str, receiver: &Receiver) -> Value {
         }
         return json!({ "name": name, "webhook_configs": [webhook] });
     }
-    let email = |address| json!({ "to": address, "send_resolved": send_resolved });
+    if let Some(file) = &receiver.pagerduty_key_file {
+        let mut pagerduty = json!({
+            "routing_key_file": file,
+            "send_resolved": send_resolved,
+            "severity": PAGERDUTY_SEVERITY,
+            "description": SUMMARY,
+        });
+        if let Some(url) = &receiver.pagerduty_url {
+            pagerduty["url"] = json!(url);
+        }
+        return json!({ "name": name, "pagerduty_configs": [pagerduty] });
+    }
+    let email = |address| {
+        let mut email = json!({ "to": address, "send_resolved": send_resolved });
+        if let Some(file) = mail.and_then(|server| server.ca_file.as_ref()) {
+            email["tls_config"] = json!({ "ca_file": file });
+        }
+        // The default message links to Alertmanager, which the readers of updates cannot reach.
+        if receiver.severities == [Severity::Update] {
+            email["headers"] = json!({ "Subject": "Service status update" });
+            (email["html"], email["text"]) = (json!(""), json!("{{ .CommonAnnotations.summary }}"));
+        }
+        email
+    };
     json!({ "name": name, "email_configs": receiver.mail.iter().map(email).collect::<Value>() })
 }

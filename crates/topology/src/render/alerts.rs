@@ -7,6 +7,7 @@
 
 mod audit;
 mod compliance;
+mod operations;
 mod regions;
 
 use super::recording_rules::OBJECTIVES;
@@ -77,6 +78,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("interruptions", "5s", interruption_alerts()),
         ("hosts", "5s", host_alerts(topology)),
         ("monitor", "15s", monitoring_alerts()),
+        ("operations", "15s", operations::alerts(topology)),
         ("outlook", "1m", forecast_alerts(topology)),
     ];
     rule_file::render(groups.map(|(name, interval, alerts)| {
@@ -246,7 +248,7 @@ fn ledger_alerts(topology: &Topology) -> Vec<Alert> {
                 Ticket,
                 "1m",
                 // A follower learns that a block is final only with the next block.
-                "shanraq_height + 1 < scalar(max(shanraq_height offset 1m))",
+                "shanraq_height{standby=\"\"} + 1 < scalar(max(shanraq_height offset 1m))",
                 "The node on {{ $labels.host }} is a minute behind the others and serves stale reads.",
                 "writer-lost",
             ),
@@ -655,6 +657,7 @@ fn forecast_alerts(topology: &Topology) -> Vec<Alert> {
             "Metric {{ $labels.figure }} deviates from its baseline for this hour in previous weeks.",
             "unusual",
         ));
+        alerts.push(operations::writer_saturates());
     }
     alerts
 }

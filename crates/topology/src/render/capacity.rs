@@ -16,6 +16,8 @@ const MIN_HOURS: u32 = 72;
 const MIN_HOURS_FOR_CPU: u32 = 500;
 /// Forecasts are capped at ten years.
 const DAYS_MAX: u32 = 3_650;
+/// The utilization of a single-threaded component above which requests queue noticeably.
+const WRITER_SATURATION: f64 = 0.8;
 
 pub fn rules(topology: &Topology) -> Vec<Value> {
     let mut rules = Vec::new();
@@ -77,5 +79,20 @@ pub fn rules(topology: &Topology) -> Vec<Value> {
         None,
         &max_throughput,
     ));
+    rules.push(record(
+        "shanraq:capacity:writer_days_left",
+        None,
+        &writer_days_left(),
+    ));
     rules
+}
+
+/// The days until the busiest hour saturates one of the writer's components, or 0 if it did in the last week.
+fn writer_days_left() -> String {
+    let busy = "shanraq:day:busy{part!=\"processors\"}";
+    let remainder = format!("({WRITER_SATURATION} - max_over_time({busy}[7d:1h]))");
+    format!(
+        "min(0 * ({remainder} <= 0) or clamp_max({remainder} / clamp_min(deriv({busy}[28d:1h]) * 86400, 1e-6), {DAYS_MAX}) \
+         and count_over_time({busy}[28d:1h]) >= {MIN_HOURS_FOR_CPU})"
+    )
 }

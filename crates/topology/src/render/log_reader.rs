@@ -1,11 +1,13 @@
 //! Renders the configuration of the log reader. It serves its host's logs and, on a monitor, all hosts' logs
-//! related to an alert.
+//! related to an alert. On a monitor, it also keeps incidents and may run the planner.
 
 use super::HEADER;
 use super::node::plain_network_line;
+use super::prometheus::LEDGER_KEY_FILE;
 use super::tls::{ServiceTls, scheme};
 use crate::address::host_port;
-use crate::{Host, Role, Topology};
+use crate::{Host, ProcessKind, Role, Topology};
+use serde_json::{Map, Value, json};
 use std::fmt::Write;
 
 pub const FILE: &str = "monitor/logs.toml";
@@ -24,6 +26,9 @@ listen = \"{listen}\"
         listen = host_port(host, ports.logs),
         plain = plain_network_line(topology, host),
     );
+    if topology.has_monitor_service(host) {
+        text += &monitor_settings(topology, host);
+    }
     if host.has(Role::Monitor) {
         let scheme = scheme(topology);
         let _ = writeln!(
@@ -37,6 +42,78 @@ listen = \"{listen}\"
         }
     }
     text + &tls.map_or(String::new(), |tls| tls.config_table())
+}
+
+fn url(topology: &Topology, host: &Host, port: u16) -> String {
+    format!("{}://{}", scheme(topology), host_port(host, port))
+}
+
+/// The URL of the log reader that runs the planner.
+pub fn planner_url(topology: &Topology) -> Option<String> {
+    Some(url(
+        topology,
+        topology.planner_host()?,
+        topology.monitor().ports.logs,
+    ))
+}
+
+/// The state directory, and the settings of incidents and autoscaling.
+fn monitor_settings(topology: &Topology, host: &Host) -> String {
+    let mut settings = json!({ "directory": host.directories.monitoring_data(ProcessKind::LogReader) });
+    if host.has(Role::Monitor) {
+        settings["incidents"] = incidents_table(topology, host);
+    }
+    match topology.planner_host() {
+        Some(planner) if planner.name == host.name => settings["autoscale"] = autoscale_table(topology, host),
+        Some(_) => settings["planner"] = json!(planner_url(topology)),
+        None => {}
+    }
+    toml::to_string(&settings).expect("the settings have no nulls")
+}
+
+fn incidents_table(topology: &Topology, host: &Host) -> Value {
+    let (monitor, monitors) = (topology.monitor(), || topology.hosts_with(Role::Monitor));
+    let peers = monitors().filter(|peer| peer.name != host.name);
+    let peers = peers.map(|peer| {
+        (
+            peer.name.0.clone(),
+            url(topology, peer, monitor.ports.logs).into(),
+        )
+    });
+    let mut status_page = monitor.status_page.unwrap_or_default();
+    status_page
+        .directory
+        .get_or_insert(host.directories.status_page());
+    json!({
+        "cluster": topology.name,
+        "runbooks": monitor.runbooks,
+        "alertmanagers": monitors().map(|it| url(topology, it, monitor.ports.alertmanager)).collect::<Value>(),
+        "peers": peers.collect::<Map<_, _>>(),
+        "times": monitor.incidents.unwrap_or_default(),
+        "status_page": status_page,
+    })
+}
+
+fn autoscale_table(topology: &Topology, host: &Host) -> Value {
+    let autoscale = topology.autoscale.as_ref().expect("there is a planner");
+    let node = |node: &Host| {
+        (
+            node.name.0.clone(),
+            Value::from(url(topology, node, topology.ports.node)),
+        )
+    };
+    let mut table = json!({
+        "interval_seconds": autoscale.interval_seconds,
+        "hook_timeout_seconds": autoscale.hook_timeout_seconds,
+        "key_file": host.directories.config.join(LEDGER_KEY_FILE),
+        "readers": topology.hosts_with(Role::Reader).map(node).collect::<Vec<_>>(),
+        "writers": topology.writer_candidates().map(node).collect::<Map<_, _>>(),
+        "policy": topology.scaling_policy().expect("the topology was validated"),
+    });
+    if let Some(hook) = &autoscale.hook {
+        table["hook"] = json!(hook);
+    }
+    table
 }
 
 /// The base URL of the alert cause pages on the given monitor. The alert name is appended to it.

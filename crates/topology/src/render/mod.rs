@@ -179,7 +179,11 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
             }
             ProcessKind::Probe => files.push(root_file(probe::FILE, probe::config(topology, host))),
             ProcessKind::LogReader => {
-                files.push(root_file(log_reader::FILE, log_reader::config(topology, host)))
+                files.push(root_file(log_reader::FILE, log_reader::config(topology, host)));
+                // On a monitor, Prometheus has the key already.
+                if topology.has_monitor_service(host) && !host.has(Role::Monitor) {
+                    files.extend(prometheus::ledger_key_file(topology, secrets));
+                }
             }
             ProcessKind::PostgresExporter => {
                 files.push(root_file(prometheus::POSTGRES, prometheus::exporter_queries()));

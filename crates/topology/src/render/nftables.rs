@@ -127,7 +127,7 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             prometheus,
         ),
         (
-            runs(ProcessKind::LogReader),
+            runs(ProcessKind::LogReader) && topology.is_monitored(),
             Some(monitor_ports.logs),
             Some(Role::Monitor),
             &log_viewers,
@@ -137,6 +137,12 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             Some(monitor_ports.logs),
             Some(Role::Node),
             &cluster_only,
+        ),
+        (
+            topology.is_pod(host) && topology.has_monitor_service(host),
+            Some(monitor_ports.logs),
+            None,
+            prometheus,
         ),
         (
             runs(ProcessKind::PostgresExporter),

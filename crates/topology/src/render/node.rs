@@ -109,7 +109,8 @@ fn public_url_line(topology: &Topology) -> String {
 /// The log readers that the node asks for alerts and logs, its own host's first.
 fn monitors_line(topology: &Topology, host: &Host) -> String {
     if !topology.is_monitored() {
-        return String::new();
+        let planner = super::log_reader::planner_url(topology);
+        return planner.map_or_else(String::new, |url| format!("monitors = [\"{url}\"]\n"));
     }
     let port = topology.monitor().ports.logs;
     let monitors = hosts_local_first(topology, host, Role::Monitor);

@@ -158,7 +158,8 @@ pub fn config(topology: &Topology, host: &Host) -> String {
     }
     let jobs = scrape_jobs(topology, host).into_iter();
     config["scrape_configs"] = jobs
-        .filter_map(|job| scrape_config(topology, host, job))
+        .flat_map(|job| [false, true].map(|is_standby| scrape_config(topology, host, &job, is_standby)))
+        .flatten()
         .chain(global_etcd_config(topology, host))
         .collect();
     yaml::file(&config)
@@ -175,19 +176,35 @@ fn remote_write_section(target: &RemoteWrite) -> Value {
     section
 }
 
-/// A job's section, or `None` if no host runs its service.
-fn scrape_config(topology: &Topology, monitor: &Host, job: ScrapeJob) -> Option<Value> {
-    let runs_service = |host: &&Host| topology.processes(host).contains(&job.kind);
-    let target = |host| json!({ "targets": [host_port(host, job.port)], "labels": { "host": host.name.0 } });
-    let targets: Vec<Value> = topology.hosts.iter().filter(runs_service).map(target).collect();
+/// A job's section for the standby readers or for the other hosts, or `None` if none of them runs its service.
+///
+/// A standby reader is often down on purpose. Its `up` series has another job and no `host` label, so that no
+/// alert about hosts and services concerns it. Its other series get the usual labels.
+fn scrape_config(topology: &Topology, monitor: &Host, job: &ScrapeJob, is_standby: bool) -> Option<Value> {
+    let is_target = |host: &&Host| {
+        topology.processes(host).contains(&job.kind) && topology.is_autoscaled(host) == is_standby
+    };
+    let (prefix, label) = if is_standby {
+        ("standby-", "standby")
+    } else {
+        ("", "host")
+    };
+    let target = |host| json!({ "targets": [host_port(host, job.port)], "labels": { label: host.name.0 } });
+    let targets: Vec<Value> = topology.hosts.iter().filter(is_target).map(target).collect();
     if targets.is_empty() {
         return None;
     }
-    let section =
-        json!({ "job_name": job.name, "scrape_interval": job.interval, "scheme": scheme(topology) });
+    let name = format!("{prefix}{}", job.name);
+    let section = json!({ "job_name": name, "scrape_interval": job.interval, "scheme": scheme(topology) });
     let mut section = with_client_tls(topology, monitor, section);
-    if let Some((key, value)) = job.extra_setting {
-        section[key] = value;
+    if let Some((key, value)) = &job.extra_setting {
+        section[*key] = value.clone();
+    }
+    if is_standby {
+        section["metric_relabel_configs"] = json!([
+            { "source_labels": ["standby"], "target_label": "host" },
+            { "target_label": "job", "replacement": job.name },
+        ]);
     }
     section["static_configs"] = targets.into();
     Some(section)

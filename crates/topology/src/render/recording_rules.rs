@@ -121,7 +121,7 @@ pub const READ_OPERATIONS: [&str; 34] = [
 /// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
 /// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
 /// the endless feed; and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 24] = [
+const EXCLUDED_OPERATIONS: [&str; 31] = [
     "GET /v1/accounts/{id}/statement",
     "POST /v1/accounts/{id}/statement/receipt",
     "POST /v1/proposals/{id}/approval",
@@ -144,6 +144,13 @@ const EXCLUDED_OPERATIONS: [&str; 24] = [
     "GET /cluster/alerts",
     "GET /cluster/alerts/{name}",
     "GET /cluster/logs",
+    "GET /cluster/logs/volume",
+    "GET /cluster/incidents",
+    "POST /cluster/incidents",
+    "GET /cluster/incidents/{id}",
+    "POST /cluster/incidents/{id}/steps",
+    "GET /cluster/incident-report",
+    "GET /cluster/autoscale",
     "Feed",
     "other",
 ];
@@ -307,7 +314,10 @@ fn hourly_aggregates(topology: &Topology) -> Vec<(&'static str, String)> {
         ]);
     }
     aggregates.extend([
-        ("targets_down", "sum(1 - avg_over_time(up[1h]))".to_owned()),
+        (
+            "targets_down",
+            "sum(1 - avg_over_time(up{standby=\"\"}[1h]))".to_owned(),
+        ),
         (
             "processor_busy",
             "1 - avg by (host) (rate(node_cpu_seconds_total{mode=\"idle\"}[1h]))".to_owned(),
@@ -345,6 +355,7 @@ fn daily_aggregates(topology: &Topology) -> Vec<(&'static str, &'static str)> {
             ("requests_failed", "sum"),
             ("requests_slow", "sum"),
             ("transfers", "sum"),
+            ("busy", "max"),
         ]);
     }
     aggregates

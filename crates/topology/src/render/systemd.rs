@@ -59,7 +59,10 @@ fn mount_dependencies(kind: ProcessKind, dirs: &Directories) -> String {
             .chain(dirs.postgres_wal())
             .collect(),
         ProcessKind::Node => vec![dirs.node()],
-        ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
+        ProcessKind::Prometheus
+        | ProcessKind::PrometheusHistory
+        | ProcessKind::Alertmanager
+        | ProcessKind::LogReader => {
             vec![dirs.monitoring_data(kind)]
         }
         ProcessKind::Dns => vec![dirs.dns()],

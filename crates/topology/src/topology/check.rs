@@ -45,6 +45,7 @@ impl Topology {
         crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
         self.logs.iter().try_for_each(LogStore::check)?;
         self.traces.iter().try_for_each(Traces::check)?;
+        crate::autoscale::check(self)?;
         crate::network::check(self)?;
         crate::kubernetes::check(self)
     }

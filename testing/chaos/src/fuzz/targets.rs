@@ -157,6 +157,14 @@ pub fn targets() -> Vec<Target> {
             parse: payments::fuzz_csv,
         },
         Target {
+            name: "load-series",
+            seeds: || {
+                vec![b"timestamp,value\n2027-01-01 00:00:00,10.5\n2027-01-01T00:05Z,12\n01.02.2027 00:10,\n1798762500,9\n".to_vec()]
+            },
+            dictionary: CSV_TOKENS,
+            parse: |bytes| drop(autoscale::read_csv(bytes, &autoscale::CsvOptions::default())),
+        },
+        Target {
             name: "mapping",
             seeds: seeds::mappings,
             dictionary: TOML_TOKENS,

@@ -9,6 +9,7 @@ mod external_databases;
 mod image;
 mod machine;
 mod object_store;
+mod planner;
 mod programs;
 
 use crate::one_machine;
@@ -41,6 +42,9 @@ pub struct Options {
     /// Only archive a cluster and restore it into a new namespace. This part needs no autoscalers.
     #[arg(long, conflicts_with = "machines")]
     backups: bool,
+    /// Only check that KEDA follows the planner through a load ramp.
+    #[arg(long, conflicts_with_all = ["machines", "backups"])]
+    planner: bool,
 }
 
 /// Runs the test. Fails if a step fails or data is lost.
@@ -86,6 +90,11 @@ pub fn run(options: &Options) -> Result<()> {
         return result;
     };
     autoscalers.start(&machine)?;
+    if options.planner {
+        let result = planner::run(&machine, &binaries, &topology);
+        options.trial.pause_if_requested(&result, &machine.kubectl())?;
+        return result;
+    }
     let result = run_scenarios(
         &Cluster::new(&machine, &binaries.shanraq, topology.clone())?,
         &binaries,

@@ -11,8 +11,8 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
-use crate::rest::{approvals, audit, cases, regions, statements};
-use crate::service::{activity, diagnostics, monitoring, region_map};
+use crate::rest::{approvals, audit, cases, incidents, regions, statements};
+use crate::service::{activity, diagnostics, incident_views, monitoring, region_map, scaling_views};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -48,7 +48,7 @@ pub(super) fn all() -> Map<String, Value> {
         compliance::monitoring::SetMonitoring, compliance::monitoring::RunBacktest, compliance::cases::TakeCaseStep,
         reconciliation::ResolveBreak, periods::ClosePeriod,
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
-        persons::ErasePerson, persons::CancelErasure,
+        persons::ErasePerson, persons::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -68,6 +68,8 @@ pub(super) fn all() -> Map<String, Value> {
         reconciliation::ReconciliationList, reconciliation::Reconciliation, ::reconciliation::Report,
         periods::PeriodList, periods::ClosedPeriod,
         privacy::PrivacyStatus, persons::PersonStatus, persons::ErasureList,
+        diagnostics::LogVolume, incident_views::IncidentList, incident_views::IncidentDetails,
+        incident_views::IncidentReport, scaling_views::Autoscaling,
     ));
     all
 }

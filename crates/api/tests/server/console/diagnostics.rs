@@ -51,3 +51,36 @@ async fn an_alert_appears_without_a_reload_and_leads_to_logs_and_a_trace() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium"]
+async fn an_operator_handles_an_incident_and_reads_the_charts() {
+    let (console, cluster) = start_in_cluster().await;
+    let key = console.key_of("operator").await;
+    Tab::run(&console, move |tab| {
+        tab.log_in(&key);
+        tab.open("/console/incidents");
+        tab.audit();
+        tab.activate("a[href^='/console/incidents/A-']");
+        assert!(tab.text("main").contains(LOGGED_MARKUP));
+        tab.audit();
+        tab.activate("input[value=acknowledge] ~ p button");
+        assert!(
+            cluster
+                .monitor_path
+                .lock()
+                .unwrap()
+                .ends_with("/A-20260921-141320")
+        );
+        assert!(tab.text("h1").contains("A-20260921-141320"));
+        for (path, text) in [
+            ("/console/autoscale", "Keeping 1 reader."),
+            ("/console/logs/volume", "warn: 6"),
+        ] {
+            tab.open(path);
+            assert!(tab.text("main").contains(text), "{path}");
+            tab.audit();
+        }
+    })
+    .await;
+}

@@ -1,6 +1,7 @@
-//! Renders the autoscaler objects. KEDA adds readers under read load, and the Vertical Pod Autoscaler
-//! recommends resource requests. This module defines the scaling metric and how slowly readers are removed.
+//! Renders the autoscaler objects. KEDA runs the readers that the planner asks for or, without a planner, those
+//! that the read load needs. The Vertical Pod Autoscaler recommends resource requests.
 
+use super::super::log_reader::planner_url;
 use super::super::prometheus::monitor_key;
 use super::super::tls::scheme;
 use super::{labels, object};
@@ -11,6 +12,7 @@ use serde_json::{Map, Value, json};
 
 /// The read rate of the whole cluster, which every node exports.
 const READ_RATE_METRIC: &str = "shanraq_cluster_reads_per_second";
+const DESIRED_READERS_METRIC: &str = "shanraq_autoscale_desired_readers";
 /// A reader replays the whole journal before it serves, so it is kept for this many seconds after it was last
 /// needed.
 const SCALE_DOWN_DELAY_S: u32 = 600;
@@ -32,7 +34,7 @@ pub fn reader_autoscaler(
     kubernetes: &Kubernetes,
     secrets: &Secrets,
 ) -> Option<ReaderAutoscaler> {
-    let reads_per_node = u64::from(kubernetes.reads_per_node?);
+    let readers_min = topology.fixed_readers()?;
     let (set_name, readers) = topology.stateful_set(Role::Reader)?;
     let labels = labels(topology, Role::Reader.into());
     let name = format!("{set_name}-scaler");
@@ -43,10 +45,9 @@ pub fn reader_autoscaler(
         true => "bearer,tls",
         false => "bearer",
     };
-    let writers_read_capacity = reads_per_node * topology.writer_candidates().count() as u64;
-    let spec = json!({
+    let mut spec = json!({
         "scaleTargetRef": { "kind": "StatefulSet", "name": set_name },
-        "minReplicaCount": kubernetes.readers_min,
+        "minReplicaCount": readers_min,
         "maxReplicaCount": readers.len(),
         "pollingInterval": POLL_INTERVAL_S,
         "cooldownPeriod": SCALE_DOWN_DELAY_S,
@@ -61,21 +62,11 @@ pub fn reader_autoscaler(
                 "authMode": auth_modes,
             },
         }],
-        "advanced": {
-            "scalingModifiers": {
-                "formula": format!("max(reads - {writers_read_capacity}.0, 0.0)"),
-                "metricType": "AverageValue",
-                "target": reads_per_node.to_string(),
-            },
-            "horizontalPodAutoscalerConfig": {
-                "name": set_name,
-                "behavior": { "scaleDown": {
-                    "stabilizationWindowSeconds": SCALE_DOWN_DELAY_S,
-                    "policies": [{ "type": "Pods", "value": 1, "periodSeconds": SCALE_DOWN_INTERVAL_S }],
-                } },
-            },
-        },
     });
+    match topology.acting_policy() {
+        Some(_) => follow_planner(&mut spec, set_name, &planner_url(topology)?),
+        None => follow_load(&mut spec, set_name, topology, kubernetes.reads_per_node?.into()),
+    }
     let keda_object = |kind, name: &str, spec| object("keda.sh/v1alpha1", kind, name, &labels, spec);
     Some(ReaderAutoscaler {
         secret: json!({
@@ -93,6 +84,38 @@ pub fn reader_autoscaler(
             keda_object("ScaledObject", set_name, spec),
         ],
     })
+}
+
+/// Sizes the readers for the load that the nodes that may write cannot carry.
+fn follow_load(spec: &mut Value, set_name: &str, topology: &Topology, reads_per_node: u64) {
+    let writers_read_capacity = reads_per_node * topology.writer_candidates().count() as u64;
+    spec["advanced"] = json!({
+        "scalingModifiers": {
+            "formula": format!("max(reads - {writers_read_capacity}.0, 0.0)"),
+            "metricType": "AverageValue",
+            "target": reads_per_node.to_string(),
+        },
+        "horizontalPodAutoscalerConfig": {
+            "name": set_name,
+            "behavior": { "scaleDown": {
+                "stabilizationWindowSeconds": SCALE_DOWN_DELAY_S,
+                "policies": [{ "type": "Pods", "value": 1, "periodSeconds": SCALE_DOWN_INTERVAL_S }],
+            } },
+        },
+    });
+}
+
+/// Applies the planner's count without further delay, because the planner has its own. While the planner does not
+/// answer, KEDA changes nothing.
+fn follow_planner(spec: &mut Value, set_name: &str, planner_url: &str) {
+    spec["cooldownPeriod"] = POLL_INTERVAL_S.into();
+    let trigger = &mut spec["triggers"][0];
+    (trigger["name"], trigger["metricType"]) = ("planner".into(), "AverageValue".into());
+    trigger["metadata"]["url"] = format!("{planner_url}/metrics").into();
+    trigger["metadata"]["valueLocation"] = DESIRED_READERS_METRIC.into();
+    trigger["metadata"]["targetValue"] = "1".into();
+    let behavior = json!({ "scaleDown": { "stabilizationWindowSeconds": 0 } });
+    spec["advanced"] = json!({ "horizontalPodAutoscalerConfig": { "name": set_name, "behavior": behavior } });
 }
 
 /// A Vertical Pod Autoscaler in recommendation-only mode, because a pod that it evicted could be the primary.

@@ -33,7 +33,14 @@ pub fn ports(topology: &Topology, host: &Host, role: Role) -> Vec<(&'static str,
                 .runs_projection(host)
                 .then_some(("projection", ports.projection));
             let api = [("api", ports.node)];
-            api.into_iter().chain(members).chain(projection).collect()
+            let planner = topology
+                .has_monitor_service(host)
+                .then(|| ("planner", topology.monitor().ports.logs));
+            api.into_iter()
+                .chain(members)
+                .chain(projection)
+                .chain(planner)
+                .collect()
         }
     }
 }
@@ -99,7 +106,7 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         spec["updateStrategy"] = json!({ "type": "OnDelete", "rollingUpdate": null });
     }
     // With autoscaling, a fixed count would reset the number of readers at every `kubectl apply`.
-    if role != Role::Reader || kubernetes.reads_per_node.is_none() {
+    if role != Role::Reader || topology.fixed_readers().is_none() {
         spec["replicas"] = hosts.len().into();
     }
     if needs_volume(role) {

@@ -1,0 +1,4 @@
+mod lifecycle;
+mod merging;
+mod publishing;
+mod support;

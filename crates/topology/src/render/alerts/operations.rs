@@ -1,0 +1,47 @@
+//! Alerts about abuse, the incident service, autoscaling and the writer's capacity.
+
+use super::{Alert, alert};
+use crate::Severity::Ticket;
+use crate::Topology;
+
+pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
+    let mut alerts = vec![alert(
+        "IncidentServiceFails",
+        Ticket,
+        "5m",
+        "shanraq_incident_job_failing > 0",
+        "The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.",
+        "incidents",
+    )];
+    if topology.nodes {
+        alerts.push(alert(
+            "AbuseDetected",
+            Ticket,
+            "0s",
+            "sum by (what) (increase(shanraq_guard_noticed_total[10m])) > 0",
+            "The nodes detected {{ $labels.what }}, which may be an attack.",
+            "incidents",
+        ));
+        alerts.push(alert(
+            "AutoscalerNeedsAttention",
+            Ticket,
+            "15m",
+            "max by (flag) (shanraq_autoscale_flag{flag!=\"forecast_dropped\"}) > 0",
+            "The autoscaler has reported {{ $labels.flag }} for 15 minutes.",
+            "capacity",
+        ));
+    }
+    alerts
+}
+
+/// Its value is the expected time of saturation. Three months leave time to order a host.
+pub(super) fn writer_saturates() -> Alert {
+    alert(
+        "WriterSaturates",
+        Ticket,
+        "6h",
+        "time() + 86400 * (shanraq:capacity:writer_days_left < 90)",
+        "The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll \" .*\" \"\" }}. Move it to a host with faster cores, or split the load into shards, each in a cluster of its own. Readers do not help.",
+        "capacity",
+    )
+}

@@ -64,6 +64,11 @@ const RULES: &[Rule] = &[
         forbidden: IMPURE_CRATES,
     },
     Rule {
+        package: "shards",
+        allowed: &["ledger"],
+        forbidden: IMPURE_CRATES,
+    },
+    Rule {
         package: "controls",
         allowed: &["access", "ledger"],
         forbidden: IMPURE_CRATES,

@@ -1,0 +1,213 @@
+//! The numbered, hash-chained channel between two shards.
+//!
+//! The outbox and the position of the last received message are replicated state, so recovery is replay plus
+//! resending. The receiver journals only the next number, which turns any transport into exactly-once, ordered
+//! delivery. The hash reveals a peer whose history was rewritten. It does not authenticate the peer: the transport
+//! must do that.
+
+use crate::codec::{Codec, struct_codec};
+use crate::message::Message;
+use crate::{Refusal, ShardId};
+use ledger::TimestampNs;
+use std::collections::VecDeque;
+
+/// The end of a sequence of messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The number of the last message, counted from 1.
+    pub number: u64,
+    /// The hash of that message, which covers all earlier ones.
+    pub hash: u128,
+}
+struct_codec! { Position { number, hash } }
+
+/// A message on its way from one shard to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// The sender.
+    pub from: ShardId,
+    /// The receiver.
+    pub to: ShardId,
+    /// This message's number and hash.
+    pub position: Position,
+    /// The sender's time when it put the message into its outbox.
+    pub sent_at: TimestampNs,
+    previous_hash: u128,
+    /// How many messages the receiver had acknowledged at this transmission. Not covered by the hash.
+    acknowledged: u64,
+    pub(crate) message: Message,
+}
+struct_codec! { Envelope { from, to, position, sent_at, previous_hash, acknowledged, message } }
+
+impl Envelope {
+    /// FNV-1a with 128 bits.
+    fn compute_hash(&self) -> u128 {
+        const OFFSET_BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+        const PRIME: u128 = (1 << 88) + 0x13b;
+        let mut bytes = Vec::new();
+        self.previous_hash.write(&mut bytes);
+        (self.from, self.to).write(&mut bytes);
+        (self.position.number, self.sent_at).write(&mut bytes);
+        self.message.write(&mut bytes);
+        bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
+            (hash ^ u128::from(*byte)).wrapping_mul(PRIME)
+        })
+    }
+}
+
+/// A receiver's statement of how many messages it has journaled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Receipt {
+    /// The shard that received the messages.
+    pub from: ShardId,
+    /// The shard that sent them.
+    pub to: ShardId,
+    /// The last message that was journaled.
+    pub position: Position,
+    /// The timestamp of that entry. The sender journals the receipt later than this, or else a cut could hold the
+    /// message neither in the outbox nor on the receiver.
+    pub received_at: TimestampNs,
+}
+struct_codec! { Receipt { from, to, position, received_at } }
+
+/// Why a channel cannot continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChannelFault {
+    /// A message does not match its own hash.
+    #[error("a message from shard {0} is damaged")]
+    Damaged(ShardId),
+    /// The two shards hold different messages under one number, or one has lost messages that were final.
+    #[error("the history of this shard or of shard {0} went backwards; restore all shards to one time")]
+    Diverged(ShardId),
+    /// The message refers to a chain or hold that this shard does not have in the required state.
+    #[error("a message from shard {0} contradicts this shard's state; restore all shards to one time")]
+    Unexpected(ShardId),
+}
+
+/// Both directions between this shard and one peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Channel {
+    /// The last outgoing message that the peer has journaled.
+    acknowledged: Position,
+    outbox: VecDeque<Envelope>,
+    received: Position,
+    received_at: TimestampNs,
+}
+struct_codec! { Channel { acknowledged, outbox, received, received_at } }
+
+/// The channel to a peer with which nothing was exchanged yet.
+pub(crate) static UNUSED: Channel = Channel {
+    acknowledged: Position { number: 0, hash: 0 },
+    outbox: VecDeque::new(),
+    received: Position { number: 0, hash: 0 },
+    received_at: TimestampNs(0),
+};
+
+impl Channel {
+    pub(crate) fn sent(&self) -> Position {
+        self.outbox.back().map_or(self.acknowledged, |last| last.position)
+    }
+
+    pub(crate) fn backlog(&self) -> usize {
+        self.outbox.len()
+    }
+
+    pub(crate) fn send(&mut self, from: ShardId, to: ShardId, sent_at: TimestampNs, message: Message) {
+        let previous = self.sent();
+        let mut envelope = Envelope {
+            from,
+            to,
+            position: Position {
+                number: previous.number + 1,
+                hash: 0,
+            },
+            sent_at,
+            previous_hash: previous.hash,
+            acknowledged: 0,
+            message,
+        };
+        envelope.position.hash = envelope.compute_hash();
+        self.outbox.push_back(envelope);
+    }
+
+    pub(crate) fn outgoing(&self, after: u64, final_through: TimestampNs) -> impl Iterator<Item = Envelope> {
+        let skipped = after.saturating_sub(self.acknowledged.number);
+        let unsent = self.outbox.iter().skip(skipped.try_into().unwrap_or(usize::MAX));
+        unsent
+            .take_while(move |envelope| envelope.sent_at <= final_through)
+            .map(|envelope| Envelope {
+                acknowledged: self.acknowledged.number,
+                ..envelope.clone()
+            })
+    }
+
+    pub(crate) fn check_envelope(&self, envelope: &Envelope) -> Result<(), Refusal> {
+        let Position { number, hash } = envelope.position;
+        if hash != envelope.compute_hash() {
+            return Err(ChannelFault::Damaged(envelope.from).into());
+        }
+        let diverged = Err(ChannelFault::Diverged(envelope.from).into());
+        if envelope.acknowledged > self.received.number {
+            return diverged;
+        }
+        match number.checked_sub(self.received.number) {
+            Some(0) if hash != self.received.hash => diverged,
+            None | Some(0) => Err(Refusal::Duplicate),
+            Some(1) if envelope.previous_hash != self.received.hash => diverged,
+            Some(1) => Ok(()),
+            Some(_) => Err(Refusal::Gap),
+        }
+    }
+
+    pub(crate) fn receive(&mut self, position: Position, timestamp: TimestampNs) {
+        self.received = position;
+        self.received_at = timestamp;
+    }
+
+    pub(crate) fn receipt(&self, from: ShardId, to: ShardId) -> Receipt {
+        Receipt {
+            from,
+            to,
+            position: self.received,
+            received_at: self.received_at,
+        }
+    }
+
+    pub(crate) fn check_receipt(&self, receipt: &Receipt) -> Result<(), Refusal> {
+        let (expected, verdict) = match receipt.position.number.checked_sub(self.acknowledged.number) {
+            None => return Err(Refusal::Duplicate),
+            Some(0) => (Some(self.acknowledged), Err(Refusal::Duplicate)),
+            Some(count) => {
+                let last = usize::try_from(count - 1)
+                    .ok()
+                    .and_then(|index| self.outbox.get(index));
+                (last.map(|envelope| envelope.position), Ok(()))
+            }
+        };
+        if expected != Some(receipt.position) {
+            return Err(ChannelFault::Diverged(receipt.from).into());
+        }
+        verdict
+    }
+
+    pub(crate) fn acknowledge(&mut self, position: Position) {
+        while self
+            .outbox
+            .pop_front_if(|envelope| envelope.position.number <= position.number)
+            .is_some()
+        {}
+        self.acknowledged = position;
+    }
+
+    /// Whether the outbox is an unbroken chain from `from` to `to`.
+    pub(crate) fn is_consistent(&self, from: ShardId, to: ShardId) -> bool {
+        let mut previous = self.acknowledged;
+        self.outbox.iter().all(|envelope| {
+            let previous = std::mem::replace(&mut previous, envelope.position);
+            (envelope.from, envelope.to) == (from, to)
+                && previous.number.checked_add(1) == Some(envelope.position.number)
+                && previous.hash == envelope.previous_hash
+                && envelope.position.hash == envelope.compute_hash()
+        })
+    }
+}

@@ -1,0 +1,156 @@
+//! The commands that a shard journals for the protocol, and what comes of them.
+
+use crate::codec::{self, DecodeError, enum_codec, struct_codec};
+use crate::{ChannelFault, Envelope, PlacementError, Prefix, Receipt};
+use ledger::{
+    ActorId, ArchiveFault, Control, CreateTransferResult, Events, Outcome, TimestampNs, Transfer, TransferId,
+    TransferReply,
+};
+
+/// One transfer or one linked chain, as a client sent it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chain {
+    /// The sender, as authenticated by the API layer.
+    pub actor: ActorId,
+    /// Whether the transfers are refunds, which count against the refund cap.
+    pub is_refund: bool,
+    /// Every event but the last is linked.
+    pub events: Events<Transfer>,
+}
+struct_codec! { Chain { actor, is_refund, events } }
+
+/// Identifies one attempt to commit a chain, on its coordinator. It is the timestamp of the [`Command::Begin`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct AttemptId(pub TimestampNs);
+struct_codec! { AttemptId { 0 } }
+
+/// A journaled command of the protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Starts to commit a chain on its home shard. A chain that needs no other shard is answered at once.
+    Begin(Chain),
+    /// Handles the next message from a peer.
+    Deliver(Envelope),
+    /// Removes the messages that a peer has journaled from the outbox.
+    Acknowledge(Receipt),
+    /// Advances time, and aborts the attempts whose votes are overdue.
+    Tick,
+    /// On shard 0, stops new ids with this prefix while the caller verifies that no stored id has it. Replaces an
+    /// earlier reservation, and `None` withdraws it.
+    ReservePrefix(Option<Prefix>),
+    /// On shard 0, gives the reserved prefix to a new shard with a weight of 0.
+    AddShard(Prefix),
+    /// On shard 0, publishes new weights, by shard number.
+    SetWeights(Vec<u32>),
+}
+enum_codec! {
+    Command {
+        1 => Begin(chain),
+        2 => Deliver(envelope),
+        3 => Acknowledge(receipt),
+        4 => Tick,
+        5 => ReservePrefix(prefix),
+        6 => AddShard(prefix),
+        7 => SetWeights(weights),
+    }
+}
+
+impl Command {
+    /// Serializes the command, for the journal or for a peer.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Parses the output of [`Command::encode`].
+    ///
+    /// # Errors
+    /// [`DecodeError`] if the bytes are not a command.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        codec::decode(bytes)
+    }
+}
+
+/// How an attempt ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The chain was created on every shard, or failed on all of them.
+    Decided {
+        /// One per event. In an `exists` reply, the totals of another shard's account are zero.
+        replies: Vec<TransferReply>,
+        /// The control that refused the chain in this attempt.
+        refused_by: Option<Control>,
+    },
+    /// [`crate::Controls::veto`] returned this code. No id was used.
+    Vetoed(u16),
+    /// Nothing was booked and no id was used. The caller should repeat the request.
+    Busy,
+}
+enum_codec! { Answer { 1 => Decided { replies, refused_by }, 2 => Vetoed(code), 3 => Busy } }
+
+/// What one command did.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Effects {
+    /// The entry's timestamp, and the rows and accounts for the history index. It holds no replies.
+    pub outcome: Outcome,
+    /// The attempts that ended with this command.
+    pub answers: Vec<(AttemptId, Answer)>,
+}
+
+/// Why a command may not be applied. It is then not journaled, and no id is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The command belongs on another shard. The sender's placement may be outdated.
+    #[error("the command belongs on another shard")]
+    WrongShard,
+    /// A ledger command involves another shard's account. Each of its chains needs a [`Command::Begin`].
+    #[error("a transfer involves an account of another shard")]
+    NeedsProtocol,
+    /// The chain is of a kind that cannot cross shards.
+    #[error("the chain cannot cross shards")]
+    NotAcrossShards,
+    /// An id has the internal prefix.
+    #[error("an id has the prefix that is reserved for internal use")]
+    ReservedId,
+    /// The command conflicts with a chain in progress, a peer has a backlog, or a shard is being added. The caller
+    /// should repeat it.
+    #[error("the shard is waiting for another shard; retry")]
+    Busy,
+    /// The events of a [`Command::Begin`] are not exactly one chain, or its metadata is out of order.
+    #[error("the events are not exactly one chain")]
+    NotOneChain,
+    /// The message or receipt was already journaled.
+    #[error("the message was already journaled")]
+    Duplicate,
+    /// An earlier message is missing.
+    #[error("an earlier message is missing")]
+    Gap,
+    /// The sender's clock is too far ahead. The command will pass later.
+    #[error("the sender's clock is too far ahead of this shard's")]
+    TooEarly,
+    /// The channel cannot continue, and an operator must act.
+    #[error(transparent)]
+    Channel(#[from] ChannelFault),
+    /// The change to the placement is invalid.
+    #[error(transparent)]
+    Placement(#[from] PlacementError),
+}
+
+/// A failure after which the machine, the ledger and the controls must be discarded.
+#[derive(Debug, thiserror::Error)]
+pub enum Fault {
+    /// A lookup in the history index failed.
+    #[error(transparent)]
+    Archive(#[from] ArchiveFault),
+    /// The ledger was changed without the machine's knowledge.
+    #[error("the ledger returned {result} for transfer {id}, which the shard protocol had ruled out")]
+    UnexpectedResult {
+        /// The transfer.
+        id: TransferId,
+        /// What the ledger returned.
+        result: CreateTransferResult,
+    },
+    /// The ledger rejected a mirror account or an internal account.
+    #[error("the ledger rejected an account of the shard protocol")]
+    AccountRejected,
+}

@@ -1,0 +1,156 @@
+//! The interface through which limits, freezes and the refund cap decide on a chain that crosses shards.
+//!
+//! Each control is enforced by exactly one shard. An account's freeze and limits belong to its owner, which checks
+//! them when it prepares. Screening, the sender's limits and the refund cap belong to the coordinator, which checks
+//! them when it decides. Booking a prepared leg consults nothing.
+
+use crate::Chain;
+use crate::message::Leg;
+use ledger::{
+    AccountId, AccountNumber, ActorId, Archive, ArchiveFault, Candidate, Control, Guard, Ledger, Outcome,
+    TimestampNs, Transfer,
+};
+
+/// The parts of a transfer for which this shard is responsible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scope {
+    /// This shard owns the debit account. Otherwise [`Candidate::debit`] must be ignored.
+    pub debit: bool,
+    /// This shard owns the credit account. Otherwise [`Candidate::credit`] must be ignored.
+    pub credit: bool,
+    /// This shard owns the transfer's id, and enforces what depends on the sender or the payment.
+    pub sender: bool,
+}
+
+/// One shard's controls. An implementation must be deterministic.
+pub trait Controls {
+    /// See [`Guard::closed_before`].
+    fn closed_before(&self) -> TimestampNs;
+
+    /// Like [`Guard::admit`], within `scope`. The transfer names the real accounts on both sides.
+    ///
+    /// # Errors
+    /// The control that refuses the transfer.
+    fn admit(&mut self, actor: ActorId, candidate: Candidate<'_>, scope: Scope) -> Result<(), Control>;
+
+    /// See [`Guard::commit`].
+    fn commit(&mut self);
+
+    /// See [`Guard::roll_back`].
+    fn roll_back(&mut self);
+
+    /// Gives back what a plain or pending transfer counted against its debit account at `admitted_at`, because its
+    /// chain was aborted after this shard had prepared it.
+    fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs);
+
+    /// Lets the coordinator refuse a whole chain without using its ids, in the step that would book it. The code is
+    /// passed to the caller in [`crate::Answer::Vetoed`].
+    ///
+    /// # Errors
+    /// [`ArchiveFault`] if a transfer cannot be looked up.
+    fn veto(
+        &self,
+        ledger: &Ledger,
+        archive: &dyn Archive,
+        chain: &Chain,
+    ) -> Result<Option<u16>, ArchiveFault>;
+
+    /// Reports a chain that the coordinator has booked, with the rows and replies of exactly that chain.
+    fn record(&mut self, chain: &Chain, outcome: &Outcome);
+}
+
+/// The controls that admit everything.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoControls;
+
+impl Controls for NoControls {
+    fn closed_before(&self) -> TimestampNs {
+        TimestampNs(0)
+    }
+
+    fn admit(&mut self, _: ActorId, _: Candidate<'_>, _: Scope) -> Result<(), Control> {
+        Ok(())
+    }
+
+    fn commit(&mut self) {}
+
+    fn roll_back(&mut self) {}
+
+    fn release(&mut self, _: &Transfer, _: AccountNumber, _: TimestampNs) {}
+
+    fn veto(&self, _: &Ledger, _: &dyn Archive, _: &Chain) -> Result<Option<u16>, ArchiveFault> {
+        Ok(None)
+    }
+
+    fn record(&mut self, _: &Chain, _: &Outcome) {}
+}
+
+/// The guard with which the coordinator runs the whole chain.
+pub(crate) struct CoordinatorGuard<'a> {
+    pub(crate) controls: &'a mut dyn Controls,
+    pub(crate) actor: ActorId,
+    pub(crate) owns: &'a dyn Fn(AccountId) -> bool,
+}
+
+impl Guard for CoordinatorGuard<'_> {
+    fn closed_before(&self) -> TimestampNs {
+        self.controls.closed_before()
+    }
+
+    fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
+        let scope = Scope {
+            debit: (self.owns)(candidate.transfer.debit_account_id),
+            credit: (self.owns)(candidate.transfer.credit_account_id),
+            sender: true,
+        };
+        self.controls.admit(self.actor, candidate, scope)
+    }
+
+    fn commit(&mut self) {
+        self.controls.commit();
+    }
+
+    fn roll_back(&mut self) {
+        self.controls.roll_back();
+    }
+}
+
+/// The guard with which a participant previews its legs. What it admits survives the preview's rollback, so the
+/// participant must commit or roll back the controls itself.
+pub(crate) struct ParticipantGuard<'a> {
+    pub(crate) controls: &'a mut dyn Controls,
+    pub(crate) actor: ActorId,
+    pub(crate) owns: &'a dyn Fn(AccountId) -> bool,
+    /// The legs that the ledger has not reached yet.
+    pub(crate) legs: std::slice::Iter<'a, Leg>,
+}
+
+impl Guard for ParticipantGuard<'_> {
+    fn closed_before(&self) -> TimestampNs {
+        self.controls.closed_before()
+    }
+
+    fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
+        let leg = self.legs.find(|leg| leg.transfer.id == candidate.transfer.id);
+        let real = leg.expect("the ledger admits the legs in order").transfer;
+        let transfer = Transfer {
+            debit_account_id: real.debit_account_id,
+            credit_account_id: real.credit_account_id,
+            ..*candidate.transfer
+        };
+        let scope = Scope {
+            debit: (self.owns)(real.debit_account_id),
+            credit: (self.owns)(real.credit_account_id),
+            sender: false,
+        };
+        let candidate = Candidate {
+            transfer: &transfer,
+            ..candidate
+        };
+        self.controls.admit(self.actor, candidate, scope)
+    }
+
+    fn commit(&mut self) {}
+
+    fn roll_back(&mut self) {}
+}

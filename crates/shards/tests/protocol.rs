@@ -175,6 +175,17 @@ fn a_timeout_uses_no_id_and_the_participant_waits_for_the_abort() {
 }
 
 #[test]
+fn a_failure_is_answered_only_after_the_reservations_are_released() {
+    let world = &mut World::new(2, None).unwrap();
+    let request = prepare(world, chain(&[transfer(10, customer(0), bank(1), 5)]));
+    world.cut_links = [(0, 1)].into();
+    rounds(world, 5);
+    assert!(world.nodes[0].rows.contains_key(&TransferId(10)));
+    assert_eq!(world.requests[request].response, None);
+    assert_eq!(finish(world, request), [Code::ExceedsCredits]);
+}
+
+#[test]
 fn a_freeze_lets_a_prepared_leg_finish_and_refuses_the_next() {
     let world = &mut World::new(2, None).unwrap();
     let request = prepare(world, chain(&[transfer(10, bank(0), customer(1), 5)]));
@@ -295,6 +306,19 @@ fn add_third_shard(world: &mut World) {
     }
     rounds(world, 2);
     world.open_accounts(2).unwrap();
+}
+
+#[test]
+fn a_new_shard_journals_nothing_before_its_placement() {
+    let world = &mut World::new(2, None).unwrap();
+    world.cut_links.insert((0, 2));
+    add_third_shard(world);
+    let accounts = Entry::Local(CommandBody::CreateAccounts(events(standard_accounts(2))));
+    assert_eq!(offer(world, 2, accounts.clone()), Err(Refusal::Busy));
+    assert_eq!(offer(world, 2, Command::Tick), Err(Refusal::Busy));
+    world.cut_links.clear();
+    world.settle().unwrap();
+    assert_eq!(offer(world, 2, accounts), Ok(()));
 }
 
 #[test]

@@ -704,8 +704,9 @@ mod tests {
                 Post | ManageAccounts | ManageAccess | Operate | CloseBooks
             );
             assert!(row.changes_state || !is_write, "{name} has a write permission");
+            // Incidents are stored on the monitors, and must be handled while there is no writer.
             assert!(
-                row.required_node == Writer || !row.changes_state,
+                row.required_node == Writer || !row.changes_state || name.contains("Incident"),
                 "{name} changes state"
             );
             // Users need no permission to log in or to change their own credentials.

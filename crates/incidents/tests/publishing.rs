@@ -45,7 +45,7 @@ fn the_status_page_shows_only_what_was_published() {
             text.contains("Network upgrade") && text.contains("alert(1)"),
             "{name}"
         );
-        for secret in ["Internal", "ada", "h3", "Case", "S-2027"] {
+        for secret in ["Internal", "ada", "on h3", "Case", "S-2027"] {
             assert!(!text.contains(secret), "{name} has {secret}");
         }
         assert!(*name == "status.json" || !text.contains("<script>"), "{name}");

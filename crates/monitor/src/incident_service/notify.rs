@@ -14,7 +14,7 @@ use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::Arc;
 
 /// An alert ends this long after the last monitor has stopped repeating it.
-const LIFETIME: SignedDuration = SignedDuration::from_secs(60);
+const LIFETIME: SignedDuration = SignedDuration::from_secs(30);
 /// For this long, a published update is repeated. Alertmanager delivers it once.
 const UPDATE_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 

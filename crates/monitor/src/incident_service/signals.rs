@@ -58,7 +58,7 @@ pub(super) const SIGNALS: [Signal; 9] = [
     ),
     change(
         "count(delta(haproxy_backend_active_servers{proxy=\"nodes\"}[12s]) < 0)",
-        "HAProxy removed a node that failed its health check.",
+        "HAProxy stopped using a node that has stopped or is unhealthy.",
         Some(Response::BalancerRemoval),
     ),
     change(

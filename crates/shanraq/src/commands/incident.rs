@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// Follow an incident from its alert to its review.
 ///
-/// These commands ask a monitor directly, so they work while the nodes, PostgreSQL and etcd are down. ID is an
-/// incident's id, or `latest`. Leave customer data out of all texts, because they are never erased.
+/// These commands ask a monitor directly, so they work while the nodes, PostgreSQL and etcd are down. Leave
+/// customer data out of all texts, because they are never erased.
 #[derive(Debug, Args)]
 pub struct IncidentArgs {
     #[command(subcommand)]
@@ -36,23 +36,41 @@ enum Action {
         open: bool,
     },
     /// Show an incident and its timeline.
-    Show { id: String },
+    Show {
+        /// An incident's id, or `latest`.
+        id: String,
+    },
     /// Declare an incident that no alert has opened.
     Open {
         /// What is wrong. It is never published.
         title: String,
+        /// What the incident threatens.
         #[arg(long, value_enum, default_value_t = Category::Availability)]
         category: Category,
     },
     /// Acknowledge an incident, which stops its escalation.
     #[command(alias = "acknowledge")]
-    Ack { id: String },
+    Ack {
+        /// An incident's id, or `latest`.
+        id: String,
+    },
     /// Add a note to the timeline.
-    Note { id: String, text: String },
+    Note {
+        /// An incident's id, or `latest`.
+        id: String,
+        /// What you found or did.
+        text: String,
+    },
     /// Put an update on the public status page, and send it to the receivers of updates.
-    Publish { id: String, text: String },
+    Publish {
+        /// An incident's id, or `latest`.
+        id: String,
+        /// The text, which anyone can read.
+        text: String,
+    },
     /// Resolve an incident.
     Resolve {
+        /// An incident's id, or `latest`.
         id: String,
         /// A closing note.
         text: Option<String>,
@@ -62,6 +80,7 @@ enum Action {
     },
     /// Print the post-incident review in Markdown.
     Review {
+        /// An incident's id, or `latest`.
         id: String,
         /// Record the cause, which finishes the review.
         #[arg(long, value_name = "TEXT")]
@@ -100,7 +119,9 @@ enum Category {
 enum ActionCommand {
     /// Add an action to an incident. It raises a ticket if it becomes overdue.
     Add {
+        /// An incident's id, or `latest`.
         id: String,
+        /// What is to be done.
         text: String,
         /// Who does it.
         #[arg(long)]
@@ -132,7 +153,10 @@ enum MaintenanceCommand {
         duration: SignedDuration,
     },
     /// End a window early, or cancel it.
-    End { id: String },
+    End {
+        /// The window's id, as `maintenance list` shows it.
+        id: String,
+    },
     /// List the windows that have not ended.
     List,
 }

@@ -228,6 +228,9 @@ fn readers_follow_a_ramp_and_a_total_outage_opens_one_incident() {
         status["healthy"] == true
     });
     let prometheus = cluster.balancers[0].replace(":7410", ":9090").parse().unwrap();
-    wait_for_data(prometheus, "absent(last_over_time(ALERTS{host=~\"r4|r5\"}[1h]))");
+    wait_for_data(
+        prometheus,
+        "absent(last_over_time(ALERTS{alertname=~\"Host.+|Process.+|NodeBehind\", host=~\"r4|r5\"}[1h]))",
+    );
     cluster.assert_total_outage_documents_itself(&webhook);
 }

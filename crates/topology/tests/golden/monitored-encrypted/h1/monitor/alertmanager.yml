@@ -20,7 +20,7 @@ route:
         - severity=~"page"
       routes:
         - matchers:
-            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"
+            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted|Incident.+"
           group_by:
             - "..."
     - receiver: receiver-1
@@ -29,7 +29,7 @@ route:
         - severity=~"page|ticket"
       routes:
         - matchers:
-            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"
+            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted|Incident.+"
           group_by:
             - "..."
     - receiver: receiver-2
@@ -39,7 +39,7 @@ route:
       repeat_interval: 24h
       routes:
         - matchers:
-            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted"
+            - alertname=~"HostLost|ProcessDown|PostgresDown|.+Interrupted|Incident.+"
           group_by:
             - "..."
 receivers:

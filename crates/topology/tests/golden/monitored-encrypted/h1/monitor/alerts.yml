@@ -216,10 +216,10 @@ groups:
     rules:
       - alert: NodeBehind
         expr: |-
-          (shanraq_height + 1 < scalar(max(shanraq_height offset 1m)))
+          (shanraq_height{standby=""} + 1 < scalar(max(shanraq_height offset 1m)))
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
-          or (shanraq_height + 1 < scalar(max(shanraq_height offset 1m))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NodeBehind", alertstate="firing"}
+          or (shanraq_height{standby=""} + 1 < scalar(max(shanraq_height offset 1m))) and ignoring (alertname, alertstate, severity) ALERTS{alertname="NodeBehind", alertstate="firing"}
           or max without (alertname, alertstate, severity) (ALERTS{alertname="NodeBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 1m
         keep_firing_for: 20s
@@ -972,6 +972,45 @@ groups:
           summary: Prometheus on {{ $labels.host }} is failing to evaluate some of its rules.
           runbook_url: docs/runbooks/monitor.md
           cause_url: https://192.0.2.1:7482/alerts/RulesFail?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+  - name: operations
+    interval: 15s
+    rules:
+      - alert: IncidentServiceFails
+        expr: |-
+          (shanraq_incident_job_failing > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="IncidentServiceFails", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 5m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.
+          runbook_url: docs/runbooks/incidents.md
+          cause_url: https://192.0.2.1:7482/alerts/IncidentServiceFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: AbuseDetected
+        expr: |-
+          (sum by (what) (increase(shanraq_guard_noticed_total[10m])) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AbuseDetected", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The nodes detected {{ $labels.what }}, which may be an attack.
+          runbook_url: docs/runbooks/incidents.md
+          cause_url: https://192.0.2.1:7482/alerts/AbuseDetected?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: AutoscalerNeedsAttention
+        expr: |-
+          (max by (flag) (shanraq_autoscale_flag{flag!="forecast_dropped"}) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="AutoscalerNeedsAttention", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 15m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The autoscaler has reported {{ $labels.flag }} for 15 minutes.
+          runbook_url: docs/runbooks/capacity.md
+          cause_url: https://192.0.2.1:7482/alerts/AutoscalerNeedsAttention?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
   - name: outlook
     interval: 1m
     rules:
@@ -999,3 +1038,15 @@ groups:
           summary: Metric {{ $labels.figure }} deviates from its baseline for this hour in previous weeks.
           runbook_url: docs/runbooks/unusual.md
           cause_url: https://192.0.2.1:7482/alerts/UnusualActivity?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: WriterSaturates
+        expr: |-
+          (time() + 86400 * (shanraq:capacity:writer_days_left < 90))
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WriterSaturates", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 6h
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll " .*" "" }}. Move it to a host with faster cores, or split the load into shards, each in a cluster of its own. Readers do not help.
+          runbook_url: docs/runbooks/capacity.md
+          cause_url: https://192.0.2.1:7482/alerts/WriterSaturates?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}

@@ -280,7 +280,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "rollout",
-        allowed: &["topology", "storage", "toml-file", "connect", "pki"],
+        allowed: &["autoscale", "topology", "storage", "toml-file", "connect", "pki"],
         forbidden: ASYNC_CRATES,
     },
     Rule {
@@ -291,6 +291,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "key-rotation",
         allowed: &[
+            "autoscale",
             "account-keys",
             "key-providers",
             "rollout",
@@ -304,7 +305,15 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "local-cluster",
-        allowed: &["rollout", "topology", "storage", "toml-file", "connect", "pki"],
+        allowed: &[
+            "autoscale",
+            "rollout",
+            "topology",
+            "storage",
+            "toml-file",
+            "connect",
+            "pki",
+        ],
         forbidden: ASYNC_CRATES,
     },
     Rule {

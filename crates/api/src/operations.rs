@@ -215,7 +215,7 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("GET", "/healthz/deep", Schema("Health")).error_statuses(&[503])),
     Operation::new(AnyNode, Nothing, "ready", "Check that this node accepts requests. With role=writer, check that it is the writer; with \
             role=reader, that it serves reads from its own state.")
-        .rest(RestBinding::new("GET", "/readyz", Schema("Ready")).parameters(&["Role"]).error_statuses(&[400, 503])),
+        .rest(RestBinding::new("GET", "/readyz", Schema("Ready")).parameters(&["Role"]).error_statuses(&[400, 404, 503])),
     Operation::new(AnyNode, Watch, "status", "Get the node's status and the writer that it knows of.")
         .rest(RestBinding::new("GET", "/status", Schema("NodeStatus")))
         .grpc("Status"),

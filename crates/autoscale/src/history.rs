@@ -63,6 +63,8 @@ pub struct History {
     /// The start of the current run of observations with a load. Times are Unix seconds.
     pub(crate) measured_since: Option<i64>,
     pub(crate) last_change: Option<i64>,
+    /// When the budget last removed a reader.
+    pub(crate) last_budget_cut: Option<i64>,
     /// When each planned reader was started. The last one is stopped first.
     pub(crate) reader_starts: Vec<i64>,
     /// The time between the last two observations.
@@ -85,6 +87,7 @@ impl History {
             recent_demand: SlidingMax::default(),
             measured_since: None,
             last_change: None,
+            last_budget_cut: None,
             reader_starts: Vec::new(),
             pause_seconds: 0,
             last_observation: None,
@@ -160,6 +163,9 @@ impl History {
         let (previous, desired) = (decision.previous_readers, decision.desired_readers);
         if decision.is_change() || self.was_changed_elsewhere(previous) {
             self.last_change = Some(now);
+        }
+        if desired < previous && decision.rule == crate::Rule::Budget {
+            self.last_budget_cut = Some(now);
         }
         if desired > previous && decision.latency_readers == Some(desired) {
             self.latency.reader_added(&decision.observation, desired);

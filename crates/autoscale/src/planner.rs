@@ -6,6 +6,10 @@ use crate::history::History;
 use crate::peaks;
 use crate::policy::{DAY, Mode, Policy};
 
+/// After a hard budget has removed a reader, none is added for this long. The first savings would otherwise start
+/// one that the budget cannot keep until it serves.
+const BUDGET_COOLDOWN_SECONDS: i64 = DAY / 2;
+
 /// Decides how many readers should run. `policy` must be [valid](Policy::validate), and `history` should
 /// already have [observed](History::observe) `observation`. [`History::step`] makes both calls.
 #[must_use]
@@ -55,7 +59,17 @@ pub(crate) fn decide(observation: &Observation, history: &History, policy: &Poli
     if desired > policy.max_readers {
         (desired, rule) = (policy.max_readers, Rule::Maximum);
     }
-    if let Some(affordable) = decision.cost.affordable_readers.filter(|_| policy.hard_budget)
+    let was_cut = |at| (0..BUDGET_COOLDOWN_SECONDS).contains(&(observation.now.as_second() - at));
+    let ceiling = if history.last_budget_cut.is_some_and(was_cut) {
+        current
+    } else {
+        u32::MAX
+    };
+    let affordable = decision
+        .cost
+        .affordable_readers
+        .map(|readers| readers.min(ceiling));
+    if let Some(affordable) = affordable.filter(|_| policy.hard_budget)
         && desired > affordable.max(policy.min_readers)
     {
         (desired, rule) = (affordable.max(policy.min_readers), Rule::Budget);

@@ -76,6 +76,21 @@ fn a_hard_budget_is_kept_for_a_whole_month_of_overload() {
 }
 
 #[test]
+fn a_hard_budget_that_pays_for_half_a_reader_does_not_start_one_every_few_minutes() {
+    let policy = Policy {
+        hard_budget: true,
+        min_readers: 0,
+        ..budget_for(0.5)
+    };
+    let (mut cluster, mut actions) = (Cluster::new(policy, 0), 0);
+    for second in (0..20 * DAY).step_by(300) {
+        cluster.second = second;
+        actions += u32::from(cluster.step(900.0).is_change());
+    }
+    assert!((1..=20 * 8).contains(&actions), "{actions} actions");
+}
+
+#[test]
 fn a_hard_budget_flags_the_demand_that_it_refuses() {
     let decision = mid_month(
         Policy {

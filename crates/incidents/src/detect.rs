@@ -130,15 +130,28 @@ impl Records {
         (now.duration_since(incident.last_signal) >= quiet_period).then_some(Event { at: now, key, fact })
     }
 
-    /// The open incidents that nobody has acknowledged within the time that their severity allows.
+    /// The open incidents that nobody has acknowledged within the time that a severity allows. One that began as a
+    /// ticket and became a page escalates once for each.
     pub fn to_escalate(
         &self,
         now: Timestamp,
         allowed: impl Fn(Severity) -> SignedDuration,
-    ) -> Vec<&Incident> {
-        let is_late = |it: &&Incident| now.duration_since(it.severity_since) >= allowed(it.severity);
-        let unacknowledged = self.open_incidents().filter(|it| it.acknowledged.is_none());
-        unacknowledged.filter(is_late).collect()
+    ) -> Vec<(&Incident, Severity)> {
+        let mut late = Vec::new();
+        for incident in self.open_incidents().filter(|it| it.acknowledged.is_none()) {
+            let earlier =
+                (incident.opened < incident.severity_since).then_some((Severity::Ticket, incident.opened));
+            for (severity, since) in earlier
+                .into_iter()
+                .chain([(incident.severity, incident.severity_since)])
+            {
+                let due = since.checked_add(allowed(severity)).unwrap_or(Timestamp::MAX);
+                let was_current = severity == incident.severity
+                    || due < incident.severity_since && !incident.was_acknowledged;
+                late.extend((due <= now && was_current).then_some((incident, severity)));
+            }
+        }
+        late
     }
 
     fn is_in_maintenance(&self, at: Timestamp) -> bool {

@@ -1,6 +1,6 @@
 //! An incident, and the things that belong to one.
 
-use crate::event::{Alert, Category, Severity};
+use crate::event::{Alert, Category, Severity, Step};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -26,8 +26,12 @@ pub struct Incident {
     /// Whether a person declared it or published an update, so that a person must also resolve it.
     pub needs_person: bool,
     pub acknowledged: Option<(Timestamp, String)>,
+    /// Whether anybody ever did, even at a lower severity.
+    pub(crate) was_acknowledged: bool,
+    /// The last step that a person took, for recognizing a repeated request.
+    pub(crate) last_step: Option<(Timestamp, String, Step)>,
     pub resolved: Option<Timestamp>,
-    /// As the probe measured it. Absent until shortly after the recovery.
+    /// As the probe has measured it so far. It is final shortly after the recovery.
     pub downtime: Option<SignedDuration>,
     /// The texts for the public status page, oldest first.
     pub updates: Vec<(Timestamp, String)>,
@@ -65,6 +69,8 @@ pub struct Maintenance {
     pub title: String,
     pub start: Timestamp,
     pub end: Timestamp,
+    /// When it was announced, or ended by hand.
+    pub changed: Timestamp,
     /// Whether a rollout announced it. Such a window is not public, and it pauses autoscaling.
     pub is_rollout: bool,
 }

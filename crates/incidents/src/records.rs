@@ -10,6 +10,9 @@ const CONTEXT_BEFORE: SignedDuration = SignedDuration::from_mins(10);
 /// Two monitors notice the same change within this time.
 const DUPLICATE_WINDOW: SignedDuration = SignedDuration::from_secs(30);
 
+/// A person who repeats their last step within this time has submitted a form twice, or has retried.
+const REPEAT_WINDOW: SignedDuration = SignedDuration::from_mins(2);
+
 /// Everything that follows from a set of events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Records {
@@ -167,12 +170,13 @@ impl Records {
                     title: title.clone(),
                     start: *start,
                     end: *end,
+                    changed: at,
                     is_rollout: *is_rollout,
                 });
             }
             Fact::MaintenanceEnded { maintenance, by } => {
                 if let Some(window) = self.maintenance.iter_mut().rfind(|it| it.id == *maintenance) {
-                    window.end = window.end.min(at).max(window.start);
+                    (window.end, window.changed) = (window.end.min(at).max(window.start), at);
                     let text = format!("Ended the maintenance: {}", window.title);
                     self.add_context(at, Some(by), text);
                 }
@@ -296,6 +300,8 @@ impl Records {
                 firing: BTreeSet::new(),
                 needs_person: trigger.category != Category::Availability,
                 acknowledged: None,
+                was_acknowledged: false,
+                last_step: None,
                 resolved: None,
                 downtime: None,
                 updates: Vec::new(),
@@ -322,10 +328,24 @@ impl Records {
 }
 
 fn take_step(incident: &mut Incident, at: Timestamp, key: &str, by: Option<&str>, step: &Step) {
+    if let Some(by) = by {
+        let previous = incident.last_step.replace((at, by.to_owned(), step.clone()));
+        let is_same = |(then, name, earlier): (Timestamp, String, Step)| {
+            at.duration_since(then) < REPEAT_WINDOW && name == by && earlier == *step
+        };
+        let adds_text = matches!(
+            step,
+            Step::Note { .. } | Step::Publish { .. } | Step::AddAction { .. }
+        );
+        if adds_text && previous.is_some_and(is_same) {
+            return;
+        }
+    }
     let text = match step {
         Step::Acknowledge => {
             let by = by.unwrap_or_default().to_owned();
             incident.acknowledged.get_or_insert((at, by));
+            incident.was_acknowledged = true;
             "Acknowledged the incident.".to_owned()
         }
         Step::Note { text } => text.clone(),

@@ -1,7 +1,7 @@
 //! Validates what people ask for, and turns it into events.
 
 use crate::event::{Category, Event, Fact, Step};
-use crate::incident::{Incident, short_id};
+use crate::incident::{Incident, Maintenance, short_id};
 use crate::records::Records;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -135,6 +135,18 @@ impl Records {
         let end = end.ok_or_else(|| invalid("duration", "must be positive, and at most 7 days"))?;
         if now.duration_since(start) > BACKDATING_MAX {
             return Err(invalid("start", "is in the past"));
+        }
+        let is_same = |it: &&Maintenance| it.title == title && it.start.max(start) < it.end.min(end);
+        if let Some(window) = self
+            .maintenance()
+            .iter()
+            .find(is_same)
+            .filter(|_| !request.is_rollout)
+        {
+            let id = &window.id;
+            return Err(Refusal::Conflict(format!(
+                "the window {id} has this title and overlaps this period"
+            )));
         }
         by.event(now, |by| Fact::Maintenance {
             title,

@@ -87,10 +87,9 @@ fn impact(incident: &Incident, now: Timestamp) -> Vec<(&'static str, String)> {
                 format!("{month:.1} % of a month's, {year:.2} % of a year's"),
             ));
         }
-        None if incident.category == Category::Availability => rows.push((
-            "Downtime",
-            "not measured; it is read from Prometheus shortly after the recovery".to_owned(),
-        )),
+        None if incident.category == Category::Availability => {
+            rows.push(("Downtime", "not measured yet".to_owned()))
+        }
         None => {}
     }
     rows

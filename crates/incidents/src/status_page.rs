@@ -57,8 +57,8 @@ impl StatusPage<'_> {
                 "The service is unavailable during planned maintenance.",
             ),
             Some(false) => ("outage", "The service is unavailable."),
-            _ if self.incidents().any(Incident::is_open) => ("degraded", "We are working on an incident."),
             None => ("unknown", "The status of the service is unknown."),
+            _ if self.incidents().any(Incident::is_open) => ("degraded", "We are working on an incident."),
             Some(true) if is_in_maintenance => ("maintenance", "Planned maintenance is in progress."),
             Some(true) => ("operational", "The service is operating normally."),
         }
@@ -74,9 +74,12 @@ impl StatusPage<'_> {
 
     /// The incidents with a published update, newest first.
     fn incidents(&self) -> impl Iterator<Item = &Incident> {
-        let is_recent = |at| self.now.duration_since(at) < SignedDuration::from_hours(24 * DAYS);
         let all = self.records.incidents().iter().rev();
-        all.filter(move |it| !it.updates.is_empty() && it.resolved.is_none_or(is_recent))
+        all.filter(move |it| !it.updates.is_empty() && it.resolved.is_none_or(|at| self.is_recent(at)))
+    }
+
+    fn is_recent(&self, at: Timestamp) -> bool {
+        self.now.duration_since(at) < SignedDuration::from_hours(24 * DAYS)
     }
 
     fn last_days(&self, count: usize) -> &[Day] {
@@ -132,6 +135,9 @@ impl StatusPage<'_> {
                     p.muted { "As of " (time(self.now)) ". If that is more than a few minutes ago, this page is out of date." }
                     h2 { "Uptime" }
                     p { "Last 30 days: " (percent(uptime(self.last_days(30)))) ". Last 90 days: " (percent(uptime(self.days))) "." }
+                    @if let Some(first) = self.days.iter().position(|day| day.watched_s > 0.0).filter(|index| *index > 0) {
+                        p.muted { "Measurements began on " (self.days[first].date) "." }
+                    }
                     div.days role="img" aria-label="Uptime of each day" { @for day in self.days { (day_bar(day)) } }
                     @if self.maintenance().next().is_some() { h2 { "Planned maintenance" } }
                     @for window in self.maintenance() {
@@ -158,9 +164,12 @@ impl StatusPage<'_> {
                 title { (self.title) }
                 updated { (format!("{:.0}", self.now)) }
                 author { name { (self.title) } }
-                @for window in self.maintenance() {
-                    @let title = format!("Maintenance from {} to {}", plain_time(window.start), plain_time(window.end));
-                    (entry(window.id.clone(), title, window.start, &window.title))
+                @for window in self.records.maintenance().iter().filter(|it| !it.is_rollout && self.is_recent(it.end)) {
+                    @let title = match window.start == window.end {
+                        true => format!("Cancelled: maintenance from {}", plain_time(window.start)),
+                        false => format!("Maintenance from {} to {}", plain_time(window.start), plain_time(window.end)),
+                    };
+                    (entry(window.id.clone(), title, window.changed, &window.title))
                 }
                 @for incident in self.incidents() {
                     @let title = format!("Incident of {}", plain_time(incident.opened));

@@ -95,6 +95,43 @@ fn an_incident_escalates_until_it_is_acknowledged_and_again_when_it_gets_worse()
 }
 
 #[test]
+fn an_escalated_ticket_stays_escalated_and_escalates_again_as_a_page() {
+    let mut monitor = Monitor::new("h1");
+    monitor.sees(0, &[LOST]);
+    monitor.sees(500, &[LOST, DOWN]);
+    let records = monitor.records();
+    let levels = |second| {
+        let late = records.to_escalate(at(second), |_| SignedDuration::from_secs(100));
+        late.into_iter().map(|(_, severity)| severity).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        [levels(550), levels(600)],
+        [vec![Severity::Ticket], vec![Severity::Ticket, Severity::Page]]
+    );
+}
+
+#[test]
+fn a_request_that_is_sent_twice_takes_effect_once() {
+    let mut monitor = Monitor::new("h1");
+    monitor.sees(100, &[DOWN]);
+    for second in [110, 112, 900] {
+        monitor
+            .step(second, StepKind::Publish, Some("We are working on it."))
+            .unwrap();
+    }
+    assert_eq!(monitor.records().incidents()[0].updates.len(), 2);
+    monitor.announces(5_000, "New disks", false);
+    let again = incidents::MaintenanceRequest {
+        title: "New disks".to_owned(),
+        start: Some(at(5_001)),
+        duration: SignedDuration::from_hours(1),
+        is_rollout: false,
+    };
+    let refusal = monitor.records().announce(&monitor.requester(), &again, at(901));
+    assert!(matches!(refusal, Err(Refusal::Conflict(_))));
+}
+
+#[test]
 fn a_firing_alert_blocks_the_resolution_unless_it_is_forced() {
     let mut monitor = Monitor::new("h1");
     monitor.sees(100, &[DOWN]);

@@ -51,6 +51,11 @@ fn the_status_page_shows_only_what_was_published() {
         assert!(*name == "status.json" || !text.contains("<script>"), "{name}");
     }
     assert!(files["index.html"].contains("99.999 %"));
+    assert!(
+        !files["feed.atom"].contains("<updated>2027-01-15T01"),
+        "an entry is dated in the future"
+    );
+    assert_eq!(status(&page(&monitor, None, 140)), "unknown");
 }
 
 #[test]

@@ -20,6 +20,9 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
+/// A reader serves for this long after its stop signal, so that the load balancer and busy clients leave it first.
+const READER_DRAIN: std::time::Duration = std::time::Duration::from_secs(4);
+
 /// The output of `serve --json`, printed once the node is serving.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Listening {
@@ -170,9 +173,18 @@ impl Server {
             let Some(member) = &self.member else {
                 return api::serve(node, listeners.api, api_config, stop).await;
             };
+            let is_reader = self
+                .config
+                .cluster
+                .as_ref()
+                .is_some_and(|cluster| cluster.only_reads);
+            let is_draining = api_config.is_draining.clone();
             let stop = async {
                 tokio::select! {
-                    () = stop => {}
+                    () = stop => if is_reader {
+                        is_draining.store(true, std::sync::atomic::Ordering::Relaxed);
+                        tokio::time::sleep(READER_DRAIN).await;
+                    },
                     exit = member.wait_for_exit() => cluster::on_member_exit(&exit),
                 }
             };

@@ -77,7 +77,11 @@ pub(crate) async fn route_request(State(state): State<ApiState>, request: Reques
     let result = match cluster.serving_node(required_node, consistency).await {
         WriterLocation::Local => match state.admit_deferred(&context) {
             Ok(()) if is_balanced_read => {
-                let response = cluster.serve_balanced_read(request, next).await;
+                let is_draining = state
+                    .config
+                    .is_draining
+                    .load(std::sync::atomic::Ordering::Relaxed);
+                let response = cluster.serve_balanced_read(request, next, is_draining).await;
                 Ok(with_durability(response, durability.map(|_| Durability::Local)))
             }
             Ok(()) => match durability.filter(|_| !context.operation.is_some_and(Operation::is_stream)) {

@@ -423,6 +423,15 @@ pub(crate) async fn ready(State(state): State<ApiState>, RawQuery(query): RawQue
             return Err(ApiError::invalid_parameter("role", reason));
         }
     };
+    // For this status, HAProxy stops sending connections without cutting the open ones.
+    if matches!(role, ReadinessRole::Reader)
+        && state
+            .config
+            .is_draining
+            .load(std::sync::atomic::Ordering::Relaxed)
+    {
+        return Err(ApiError::NotFound("reader that accepts new connections"));
+    }
     if !is_ready(&state, role) {
         return Err(ApiError::Unavailable {
             retry_after: std::time::Duration::from_secs(1),

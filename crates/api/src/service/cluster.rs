@@ -70,13 +70,21 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Serves a read that another node could also serve. If this node has more than its share, makes the
-    /// client reconnect.
-    pub(crate) async fn serve_balanced_read(&self, mut request: Request, next: Next) -> Response {
+    /// Serves a read that another node could also serve. If this node has more than its share or is about to
+    /// stop, makes the client reconnect.
+    pub(crate) async fn serve_balanced_read(
+        &self,
+        mut request: Request,
+        next: Next,
+        is_draining: bool,
+    ) -> Response {
+        // HTTP/2 has its own way to end a connection safely at shutdown.
+        let must_leave = is_draining && request.version() != Version::HTTP_2;
         let connection = request.extensions_mut().remove::<ConnectionHandle>();
         let connection_to_close = connection.filter(|connection| {
             self.read_balancer
                 .record_read(connection, || self.members.peer_read_rates())
+                || must_leave
         });
         let (version, started) = (request.version(), Instant::now());
         let mut response = next.run(request).await;

@@ -19,6 +19,8 @@ pub struct ApiConfig {
     pub bounds: Arc<LiveBounds>,
     /// The status of the node's live settings. Clones share it.
     pub settings: Arc<SharedSettingsStatus>,
+    /// Set shortly before a reader stops. It then refuses new readers, and asks the current ones to reconnect.
+    pub is_draining: Arc<std::sync::atomic::AtomicBool>,
     /// The maximum size of a REST request body or a gRPC message.
     pub max_request_bytes: usize,
     /// The maximum number of open connections. Further connections wait to be accepted.
@@ -70,6 +72,7 @@ impl Default for ApiConfig {
         Self {
             bounds: Arc::default(),
             settings: Arc::default(),
+            is_draining: Arc::default(),
             max_request_bytes: wire::REQUEST_BYTES_MAX,
             max_connections: 4_096,
             load_balancers: Vec::new(),

@@ -43,7 +43,7 @@ pub struct Incident {
     pub resolved: Option<Uint64>,
     /// The time to recovery, or the time so far.
     pub duration_seconds: f64,
-    /// How long the probe found the ledger unavailable. Absent until shortly after the recovery.
+    /// How long the probe found the ledger unavailable so far. It is final shortly after the recovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub downtime_seconds: Option<f64>,
 }

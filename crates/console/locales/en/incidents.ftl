@@ -16,6 +16,7 @@ incidents-status-overdue = overdue
 incidents-status-done = done
 incidents-opened = Opened
 incidents-acknowledged-by = Acknowledged by
+incidents-duration = Time to recovery
 incidents-firing = Firing alerts
 incidents-since = Since { $date }
 incidents-failures = Availability incidents

@@ -16,6 +16,7 @@ incidents-status-overdue = мерзімі өтті
 incidents-status-done = орындалды
 incidents-opened = Ашылды
 incidents-acknowledged-by = Қабылдаған
+incidents-duration = Қалпына келу уақыты
 incidents-firing = Белсенді ескертулер
 incidents-since = { $date } бастап
 incidents-failures = Қолжетімділік инциденттері

@@ -16,6 +16,7 @@ incidents-status-overdue = просрочено
 incidents-status-done = выполнено
 incidents-opened = Открыт
 incidents-acknowledged-by = Принял в работу
+incidents-duration = Время восстановления
 incidents-firing = Активные оповещения
 incidents-since = С { $date }
 incidents-failures = Инциденты доступности

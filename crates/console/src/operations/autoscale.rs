@@ -77,7 +77,7 @@ fn summary(v: &Visitor, planner: &Value) -> Markup {
 /// The last 24 hours and the next 24.
 fn chart(v: &Visitor, planner: &Value) -> Markup {
     let start = planner["decision"].number("time").saturating_sub(DAY_NS);
-    let line = |label, list: &str, field: &str| {
+    let line = |style, label, list: &str, field: &str| {
         let point = |it: &Value| {
             Some((
                 it.number("time").saturating_sub(start) as f64 / (2 * DAY_NS) as f64,
@@ -86,14 +86,15 @@ fn chart(v: &Visitor, planner: &Value) -> Markup {
         };
         Line {
             label,
+            style,
             points: planner.list(list).iter().filter_map(point).collect(),
         }
     };
     let lines = [
-        line(t!(v, "autoscale-load"), "past", "load"),
-        line(t!(v, "autoscale-capacity"), "past", "capacity"),
-        line(t!(v, "autoscale-forecast"), "forecast", "load"),
-        line(t!(v, "autoscale-upper-bound"), "forecast", "upper_bound"),
+        line(0, t!(v, "autoscale-load"), "past", "load"),
+        line(1, t!(v, "autoscale-capacity"), "past", "capacity"),
+        line(2, t!(v, "autoscale-forecast"), "forecast", "load"),
+        line(3, t!(v, "autoscale-upper-bound"), "forecast", "upper_bound"),
     ];
     html! {
         (TimeChart {

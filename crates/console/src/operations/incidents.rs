@@ -89,7 +89,7 @@ fn incident_table(v: &Visitor, incidents: &[Value]) -> Markup {
         th { (t!(v, "incidents-incident")) }
         th { (t!(v, "incidents-status")) }
         th.secondary { (t!(v, "incidents-opened")) }
-        th.number { (t!(v, "ops-duration")) }
+        th.number { (t!(v, "incidents-duration")) }
     };
     let rows = html! {
         @for incident in incidents {
@@ -297,7 +297,7 @@ fn summary(v: &Visitor, details: &Value) -> Markup {
             html! { @if !incident["resolved"].is_null() { (v.precise_time(incident.number("resolved"))) } },
         ),
         (
-            t!(v, "ops-duration"),
+            t!(v, "incidents-duration"),
             html! { (duration(v, &incident["duration_seconds"])) },
         ),
         (

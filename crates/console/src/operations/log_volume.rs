@@ -44,15 +44,22 @@ fn chart(v: &Visitor, volume: &Value, field: &str, title: &str) -> Markup {
             .for_each(|(sum, count)| *sum += count.as_u64().unwrap_or(0));
     }
     let interval_s = volume["interval_seconds"].as_f64().unwrap_or(60.0);
-    let line = |(name, counts): (&str, Vec<u64>)| {
+    let line = |(index, (name, counts)): (usize, (&str, Vec<u64>))| {
         let last = (counts.len().max(2) - 1) as f64;
         let point = |(index, count): (usize, &u64)| (index as f64 / last, *count as f64 * 60.0 / interval_s);
         Line {
             label: format!("{name}: {}", v.amount(counts.iter().sum::<u64>(), 0)),
+            style: match (field, name) {
+                ("level", "info") => 0,
+                ("level", "warn") => 1,
+                ("level", "fatal") => 2,
+                ("level", _) => 3,
+                _ => index,
+            },
             points: counts.iter().enumerate().map(point).collect(),
         }
     };
-    let lines: Vec<Line> = sums.into_iter().map(line).collect();
+    let lines: Vec<Line> = sums.into_iter().enumerate().map(line).collect();
     let clock = |offset_s: f64| {
         let time = crate::dates::timestamp(volume.number("since") + (offset_s * 1e9) as u128);
         time.strftime("%H:%M").to_string()

@@ -67,6 +67,8 @@ pub(crate) fn sparkline(values: &[f64]) -> Markup {
 /// One series of a [`TimeChart`]. Each point has its position from 0 to 1, and its value.
 pub(crate) struct Line {
     pub(crate) label: String,
+    /// One of six appearances, which repeat: 1 is orange, and 3 is red.
+    pub(crate) style: usize,
     pub(crate) points: Vec<(f64, f64)>,
 }
 
@@ -92,10 +94,9 @@ impl Render for TimeChart<'_> {
             )
         };
         let classes = || {
-            (0..6)
-                .cycle()
-                .map(|index| format!("series-{index}"))
-                .zip(self.lines)
+            self.lines
+                .iter()
+                .map(|line| (format!("series-{}", line.style % 6), line))
         };
         html! {
             div.chart {

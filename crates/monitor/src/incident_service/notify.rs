@@ -7,7 +7,7 @@ use crate::failure_log::FailureLog;
 use anyhow::Result;
 use connect::Tls;
 use connect::http::HttpRequest;
-use incidents::{Records, Severity};
+use incidents::{Event, Incident, Records, Severity};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use service::tasks::{BackgroundTask, NextRun, Shutdown};
@@ -41,9 +41,19 @@ impl Notify {
         })
     }
 
+    fn escalations<'a>(&self, records: &'a Records, now: Timestamp) -> Vec<(&'a Incident, Severity)> {
+        let times = self.config.times;
+        records.to_escalate(now, |severity| {
+            SignedDuration::from_secs(i64::from(match severity {
+                Severity::Page => times.escalate_after_seconds,
+                Severity::Ticket => times.escalate_tickets_after_seconds,
+            }))
+        })
+    }
+
     /// The alerts that should be firing, as Alertmanager's API takes them.
     fn alerts(&self, records: &Records, now: Timestamp) -> Vec<Value> {
-        let Config { cluster, times, .. } = &self.config;
+        let cluster = &self.config.cluster;
         let runbook = format!("{}/incidents.md", self.config.runbooks.trim_end_matches('/'));
         let alert = |name: &str, severity: &str, (label, value): (&str, &str), summary: &str| {
             json!({
@@ -52,24 +62,20 @@ impl Notify {
                 "endsAt": now + LIFETIME,
             })
         };
-        let allowed = |severity| {
-            SignedDuration::from_secs(i64::from(match severity {
-                Severity::Page => times.escalate_after_seconds,
-                Severity::Ticket => times.escalate_tickets_after_seconds,
-            }))
-        };
         let mut alerts = Vec::new();
-        for incident in records.to_escalate(now, allowed) {
+        for (incident, severity) in self.escalations(records, now) {
             let summary = format!(
                 "Nobody has acknowledged incident {}: {}",
                 incident.id, incident.title
             );
-            alerts.push(alert(
+            let mut escalation = alert(
                 "IncidentUnacknowledged",
                 "escalation",
                 ("incident", &incident.id),
                 &summary,
-            ));
+            );
+            escalation["labels"]["incident_severity"] = severity.as_str().into();
+            alerts.push(escalation);
         }
         let updates = records.incidents().iter().flat_map(|incident| &incident.updates);
         for (at, text) in updates.filter(|(at, _)| now.duration_since(*at) < UPDATE_PERIOD) {
@@ -101,12 +107,29 @@ impl BackgroundTask for Notify {
     const NAME: &'static str = "incident-notify";
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
-        let alerts = self.alerts(&self.incidents.store.records(), now());
+        let (records, now) = (self.incidents.store.records(), now());
+        let alerts = self.alerts(&records, now);
         if !alerts.is_empty() {
-            let body = Value::from(alerts).to_string();
+            let (body, mut is_accepted) = (Value::from(alerts).to_string(), false);
             for (alertmanager, failures) in &mut self.alertmanagers {
-                failures.note(alertmanager.call("/api/v2/alerts", HttpRequest::Post(&body)));
+                is_accepted |= failures
+                    .note(alertmanager.call("/api/v2/alerts", HttpRequest::Post(&body)))
+                    .is_some();
             }
+            let escalations = self
+                .escalations(&records, now)
+                .into_iter()
+                .filter(|_| is_accepted);
+            let event = |(incident, severity): (&Incident, Severity)| {
+                let (id, severity) = (&incident.id, severity.as_str());
+                let text =
+                    format!("Incident {id} escalated, because nobody had acknowledged it as a {severity}.");
+                Event {
+                    key: format!("escalation/{id}/{severity}"),
+                    ..Event::change(now, text, None)
+                }
+            };
+            self.incidents.record(escalations.map(event).collect());
         }
         NextRun::After(INTERVAL)
     }

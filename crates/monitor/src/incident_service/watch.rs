@@ -22,6 +22,8 @@ const FAILOVERS: &str = "max by (term, writer, reason, checks) (shanraq_failover
 const DOWNTIME_BEFORE: SignedDuration = SignedDuration::from_secs(90);
 /// By this long after the recovery, the probe has counted all of the downtime and has been scraped.
 const DOWNTIME_AFTER: SignedDuration = SignedDuration::from_secs(20);
+/// How often the downtime of a continuing outage is updated.
+const INTERIM_EVERY_S: i64 = 30;
 /// If Prometheus has no figure by then, it never will.
 const DOWNTIME_GIVE_UP: SignedDuration = SignedDuration::from_hours(6);
 
@@ -103,7 +105,18 @@ impl Watch {
             fill_labels(template, &alert.labels)
         };
         let (mut before, mut events) = (records.firing_on(host), Vec::new());
-        for (second, after) in steps {
+        let settled = self
+            .prometheus
+            .query_range(&is_settled_query(host), [first, last, STEP_S])?;
+        let settled: BTreeSet<i64> = settled
+            .into_iter()
+            .flat_map(|(_, points)| points)
+            .map(|(second, _)| second)
+            .collect();
+        for (second, mut after) in steps {
+            if !settled.contains(&second) {
+                after.extend(before.iter().cloned());
+            }
             let at = Timestamp::from_second(second)?;
             events.extend(records.alert_events(host, at, [&before, &after], &mut summary));
             before = after;
@@ -152,29 +165,30 @@ impl Watch {
         Ok(events)
     }
 
-    /// Measures the downtime of each recent outage once it has ended.
+    /// Measures the downtime of each recent outage while it lasts, and a last time once it has ended.
     fn downtime_events(&self) -> Result<Vec<Event>> {
         let (records, now) = (self.incidents.store.records(), now());
         let is_outage = |incident: &&Incident| incident.category == Category::Availability;
         let (mut previous_end, mut events) = (Timestamp::MIN, Vec::new());
         for incident in records.incidents().iter().filter(is_outage) {
-            let Some(recovered) = incident.recovered() else {
-                continue;
-            };
-            let (start, end) = (
-                previous_end.max(incident.opened - DOWNTIME_BEFORE),
-                recovered + DOWNTIME_AFTER,
-            );
+            let start = previous_end.max(incident.opened - DOWNTIME_BEFORE);
+            let final_end = incident.recovered().map(|recovered| recovered + DOWNTIME_AFTER);
+            let final_end = final_end.filter(|end| *end <= now);
+            let interim_end = Timestamp::from_second(now.as_second() / INTERIM_EVERY_S * INTERIM_EVERY_S)?;
+            let end = final_end.unwrap_or(interim_end);
             previous_end = end;
-            let key = format!("downtime/{}/{}", incident.id, recovered.as_millisecond());
-            if !(end..end + DOWNTIME_GIVE_UP).contains(&now) || records.has_event(&key) {
+            let key = format!("downtime/{}/{}", incident.id, end.as_millisecond());
+            if end <= incident.opened || end + DOWNTIME_GIVE_UP < now || records.has_event(&key) {
                 continue;
             }
             let span = format!("{}s", end.duration_since(start).as_secs().max(2 * STEP_S));
             let samples = self
                 .prometheus
                 .query_instant(&topology::probe_increase("down_seconds", &span), end)?;
-            events.extend(samples.first().map(|(_, seconds)| Event {
+            let recorded_s = incident.downtime.unwrap_or_default().as_secs_f64();
+            let measured = samples.first().map(|(_, seconds)| *seconds);
+            let measured = measured.filter(|seconds| final_end.is_some() || *seconds > recorded_s + 1.0);
+            events.extend(measured.map(|seconds| Event {
                 at: now,
                 key,
                 fact: Fact::Downtime {
@@ -195,6 +209,13 @@ impl BackgroundTask for Watch {
         self.failures.note(result);
         NextRun::After(INTERVAL)
     }
+}
+
+/// Has a value while a host's Prometheus has been running for long enough to fire the alerts that it fired before a
+/// restart. At other times, a missing alert has not ended.
+fn is_settled_query(host: &str) -> String {
+    let labels = format!("{{job=\"prometheus\", host=\"{host}\"}}");
+    format!("time() - timestamp(up{labels}) < 30 and on () time() - process_start_time_seconds{labels} > 75")
 }
 
 fn to_alert(mut labels: Labels) -> Alert {

@@ -148,8 +148,8 @@ enum MaintenanceCommand {
         /// A time with its offset, such as 2027-01-31T22:00Z. Default: now.
         #[arg(long)]
         start: Option<Timestamp>,
-        /// Such as 90m or 2h.
-        #[arg(long)]
+        /// Such as 90m, 2h or 1d.
+        #[arg(long, value_parser = parse_duration)]
         duration: SignedDuration,
     },
     /// End a window early, or cancel it.
@@ -227,6 +227,13 @@ pub fn run(args: &IncidentArgs) -> Result<()> {
         Action::StatusPage { out } => session.fetch_status_page(out)?,
     }
     Ok(())
+}
+
+fn parse_duration(text: &str) -> Result<SignedDuration, &'static str> {
+    let duration = text
+        .parse()
+        .and_then(|span: jiff::Span| span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()));
+    duration.map_err(|_| "must be a duration such as 90m, 2h or 1d")
 }
 
 fn step(step: StepKind, text: Option<&String>) -> StepRequest {

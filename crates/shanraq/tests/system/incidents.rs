@@ -178,6 +178,8 @@ fn monitors_that_were_apart_agree_on_one_incident_and_escalate_it_without_the_cl
     ];
     assert_eq!(fields, ["trigger", "the-routing-key", "critical"]);
 
+    assert_eq!(trigger["payload"]["source"], "bank");
+
     monitors.incident(&["ack", "latest"]);
     monitors.incident(&["publish", "latest", "Payments are delayed."]);
     let update = mail.wait_for("customers@localhost", "Payments are delayed.");

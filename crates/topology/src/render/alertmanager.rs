@@ -20,7 +20,7 @@ const UNGROUPED_ALERTS: &str = "HostLost|ProcessDown|PostgresDown|.+Interrupted|
 /// Maps our severities to PagerDuty's, from which it derives the urgency.
 const PAGERDUTY_SEVERITY: &str = "{{ if eq .CommonLabels.severity \"page\" \"escalation\" }}critical\
     {{ else if eq .CommonLabels.severity \"ticket\" }}warning{{ else }}info{{ end }}";
-const SUMMARY: &str = "{{ .CommonLabels.cluster }}: {{ (index .Alerts 0).Annotations.summary }}";
+const SUMMARY: &str = "{{ .CommonLabels.alertname }}: {{ (index .Alerts 0).Annotations.summary }}";
 
 /// Groups alerts with the same name into one notification. `group_wait` covers the next rule evaluation, and
 /// `group_interval` is shorter than the rules' `keep_firing_for`.
@@ -114,6 +114,7 @@ fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -
             "send_resolved": send_resolved,
             "severity": PAGERDUTY_SEVERITY,
             "description": SUMMARY,
+            "source": "{{ or .CommonLabels.host .CommonLabels.cluster \"shanraq\" }}",
         });
         if let Some(url) = &receiver.pagerduty_url {
             pagerduty["url"] = json!(url);

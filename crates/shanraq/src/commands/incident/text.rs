@@ -39,7 +39,7 @@ pub fn list(incidents: &Value) -> Vec<String> {
 pub fn status(details: &Value) -> Vec<String> {
     let incident = &details["incident"];
     vec![format!(
-        "incident {} is {}",
+        "recorded; incident {} is {}",
         text(&incident["id"]),
         text(&incident["status"])
     )]

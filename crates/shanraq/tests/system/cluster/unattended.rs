@@ -5,7 +5,8 @@ use crate::support::mail::wait_until;
 use crate::support::webhook::{Webhook, wait_for_data};
 use client::{Client, Freshness};
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -103,6 +104,26 @@ async fn read(address: &str, number: u64, active: &AtomicU64, stop: &AtomicBool)
     (count, errors)
 }
 
+/// Reads over HTTP/1.1 without any retry. It reconnects only when the server asks it to.
+fn read_without_retries(address: &str, stop: &AtomicBool) -> std::io::Result<()> {
+    while !stop.load(Relaxed) {
+        let mut connection = BufReader::new(TcpStream::connect(address)?);
+        let mut head = String::new();
+        while !head.contains("connection: close") && !stop.load(Relaxed) {
+            let request =
+                "HEAD /v1/accounts/1 HTTP/1.1\r\nhost: localhost\r\nshanraq-consistency: any\r\n\r\n";
+            connection.get_mut().write_all(request.as_bytes())?;
+            head.clear();
+            while connection.read_line(&mut head)? > 2 {}
+            if !head.starts_with("HTTP/1.1 200") {
+                return Err(std::io::Error::other(format!("the response was {head:?}")));
+            }
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    }
+    Ok(())
+}
+
 impl Cluster {
     fn wait_for_readers(&self, expected: [&str; 2]) {
         wait_until(&format!("the readers are {expected:?}"), || {
@@ -134,14 +155,21 @@ impl Cluster {
                 .map(|number| scope.spawn(read_as(number)))
                 .collect();
             let ramp = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-                for (clients, readers) in [
+                for (step, (clients, readers)) in [
                     (4, ["stopped", "stopped"]),
                     (17, ["serving", "stopped"]),
                     (READ_CLIENTS, ["serving", "serving"]),
-                    (12, ["serving", "stopped"]),
+                    (11, ["serving", "stopped"]),
                     (4, ["stopped", "stopped"]),
-                ] {
+                ]
+                .into_iter()
+                .enumerate()
+                {
                     active.store(clients, Relaxed);
+                    // These connect while all readers run, and would notice one that stops without draining.
+                    for _ in 0..if step == 3 { 6 } else { 0 } {
+                        scope.spawn(|| read_without_retries(address, stop).unwrap());
+                    }
                     self.wait_for_readers(readers);
                 }
             }));
@@ -201,9 +229,15 @@ impl Cluster {
         self.wait_for_public_status("operational");
         let details = wait_until("the downtime is measured", || {
             Some(self.ask_monitor(&["incident", "show", id]))
-                .filter(|it| it["incident"]["downtime_seconds"].is_number())
+                .filter(|it| it["firing"] == json!([]) && it["incident"]["downtime_seconds"].is_number())
         });
         eprintln!("{}", details["review"].as_str().unwrap());
+        assert!(
+            details["review"]
+                .as_str()
+                .unwrap()
+                .contains("escalated, because nobody")
+        );
         let list = self.ask_monitor(&["incident", "list"]);
         assert_eq!(list.as_array().unwrap().len(), 1, "{list:#}");
     }

@@ -82,7 +82,19 @@ fn on_kubernetes_keda_follows_the_planner_in_the_first_node_pod() {
         certificates: Some(crate::support::fixed_certificates(&topology)),
         ..fixed_secrets()
     };
-    let workloads = objects(&topology, &secrets).unwrap().workloads;
+    let objects = objects(&topology, &secrets).unwrap();
+    let pod = objects
+        .secrets
+        .iter()
+        .find_map(|it| topology::PodFiles::from_secret(it, "node-0"))
+        .unwrap();
+    let config = pod
+        .files
+        .iter()
+        .find(|file| file.path.ends_with("logs.toml"))
+        .unwrap();
+    assert!(config.text.contains("listen = \"0.0.0.0:7482\"") && config.text.contains("[autoscale]"));
+    let workloads = objects.workloads;
     let find = |kind: &str, name: &str| {
         let mut objects = workloads.iter().filter(|it| it["kind"] == kind);
         &objects.find(|it| it["metadata"]["name"] == name).unwrap()["spec"]

@@ -5,7 +5,7 @@ use super::HEADER;
 use super::node::plain_network_line;
 use super::prometheus::LEDGER_KEY_FILE;
 use super::tls::{ServiceTls, scheme};
-use crate::address::host_port;
+use crate::address::{host_port, listen_address};
 use crate::{Host, ProcessKind, Role, Topology};
 use serde_json::{Map, Value, json};
 use std::fmt::Write;
@@ -23,7 +23,7 @@ listen = \"{listen}\"
 {plain}",
         name = host.name,
         logs = host.directories.log.display(),
-        listen = host_port(host, ports.logs),
+        listen = listen_address(topology, host, ports.logs),
         plain = plain_network_line(topology, host),
     );
     if topology.has_monitor_service(host) {

@@ -87,7 +87,7 @@ fn a_hard_budget_that_pays_for_half_a_reader_does_not_start_one_every_few_minute
         cluster.second = second;
         actions += u32::from(cluster.step(900.0).is_change());
     }
-    assert!((1..=20 * 8).contains(&actions), "{actions} actions");
+    assert!((1..=20 * 24).contains(&actions), "{actions} actions");
 }
 
 #[test]

@@ -181,7 +181,7 @@ backend refused
     text += &node_pool("nodes", "/readyz?role=reader", 300, topology);
     text += &haproxy_fallback::backup_server_lines(topology);
     text += &node_pool("writer", "/readyz?role=writer", 500, topology);
-    text += "    option allbackups\n";
+    text += "    http-check disable-on-404\n    option allbackups\n";
     for node in topology.hosts_with(Role::Node) {
         let (name, address) = (&node.name, host_port(node, topology.ports.node));
         let _ = writeln!(

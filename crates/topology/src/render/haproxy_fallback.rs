@@ -28,6 +28,7 @@ backend patient
     option httpchk
     http-check send meth GET uri /readyz?role=reader ver HTTP/1.1 hdr host patient
     http-check expect status 200
+    http-check disable-on-404
     timeout check 5s
     default-server send-proxy-v2 check check-send-proxy inter 1s fastinter 100ms fall 2 rise 1{check}
 {servers}",
@@ -39,6 +40,9 @@ backend patient
 
 /// The backup servers of a pool. A node that also fails the long-timeout check is frozen, so its connections
 /// are closed.
+///
+/// A reader that is about to stop answers 404. It then gets no new connections, and keeps its open ones. HAProxy
+/// requires that setting in every pool that tracks the same checks.
 pub fn backup_server_lines(topology: &Topology) -> String {
     let server = |node: &Host| {
         let (name, address) = (&node.name, host_port(node, topology.ports.node));
@@ -47,5 +51,5 @@ pub fn backup_server_lines(topology: &Topology) -> String {
         )
     };
     let servers: String = topology.hosts_with(Role::Node).map(server).collect();
-    format!("    option allbackups\n{servers}")
+    format!("    http-check disable-on-404\n    option allbackups\n{servers}")
 }

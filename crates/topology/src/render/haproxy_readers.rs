@@ -14,8 +14,7 @@ use std::fmt::Write;
 ///
 /// The health checks are more tolerant than those of the API pool, on which writes wait. Otherwise all
 /// readers of a merely busy node would reconnect at once, and their handshakes would overload the next node.
-/// An unresponsive node loses its connections after three seconds. A reader that is about to stop answers 404, and
-/// keeps them.
+/// An unresponsive node loses its connections after three seconds.
 pub fn readers_section(topology: &Topology, host: &Host) -> String {
     let Some(port) = topology.ports.balancer_readers else {
         return String::new();
@@ -35,7 +34,6 @@ backend readers
     option httpchk
     http-check send meth GET uri /readyz?role=reader ver HTTP/1.1 hdr host readers
     http-check expect status 200
-    http-check disable-on-404
     retries 3
     default-server tcp-ut {TCP_USER_TIMEOUT} send-proxy-v2 check check-send-proxy inter 1s fastinter 500ms downinter 500ms fall 2 rise 1 on-marked-down shutdown-sessions{check}
 ",

@@ -50,7 +50,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "state",
-        allowed: &["access", "controls", "ledger", "records"],
+        allowed: &["access", "controls", "ledger", "records", "shards"],
         forbidden: IMPURE_CRATES,
     },
     Rule {
@@ -202,7 +202,9 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "journal",
-        allowed: &["access", "ledger", "records", "controls", "state", "storage"],
+        allowed: &[
+            "access", "ledger", "records", "controls", "shards", "state", "storage",
+        ],
         forbidden: ASYNC_CRATES,
     },
     Rule {
@@ -330,6 +332,7 @@ const RULES: &[Rule] = &[
             "history",
             "metrics",
             "regions",
+            "shards",
         ],
         forbidden: &["axum", "tonic", "hyper"],
     },

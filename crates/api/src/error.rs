@@ -176,6 +176,12 @@ pub enum ApiError {
     /// The state of an incident does not allow a step.
     #[error("{0}")]
     IncidentStepRefused(String),
+    /// The request is of a kind that cannot cross shards.
+    #[error("not_across_shards: {0}; nothing was done")]
+    NotAcrossShards(node::NotAcrossShards),
+    /// A shard cannot be added or weighted, or a control cannot be combined with shards.
+    #[error("{0}; nothing was done")]
+    ShardsRefused(String),
     /// Deep health checks failed. The text lists the checks and the reasons.
     #[error("the node is unhealthy. {0}")]
     Unhealthy(String),
@@ -355,6 +361,8 @@ impl ApiError {
             Self::SettingsUnreadable(_) => problem_type("API-0051", "settings-unreadable", "The settings cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::MonitorUnreachable(_) => problem_type("API-0052", "monitor-unreachable", "Alerts and logs cannot be read", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::IncidentStepRefused(_) => problem_type("API-0071", "incident-step-refused", "The incident does not allow this step", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::NotAcrossShards(_) => problem_type("API-0072", "not-across-shards", "The request cannot cross shards", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
+            Self::ShardsRefused(_) => problem_type("API-0073", "shards-refused", "The shards do not allow this change", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::Unhealthy(_) => problem_type("API-0027", "unwell", "The node is unhealthy", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::Unauthenticated(_) => problem_type("API-0018", "unauthenticated", "Authentication required", S::UNAUTHORIZED, Code::Unauthenticated),
             Self::NotAllowed(_) | Self::Forbidden(_) => problem_type("API-0019", "not-allowed", "Permission denied", S::FORBIDDEN, Code::PermissionDenied),
@@ -648,6 +656,8 @@ mod tests {
             ApiError::LockLost,
             ApiError::MonitorUnreachable("connection refused".into()),
             ApiError::IncidentStepRefused("the incident is still open".into()),
+            ApiError::NotAcrossShards(node::NotAcrossShards::Chain),
+            ApiError::ShardsRefused(String::new()),
             ApiError::NotFound("transfer"),
             ApiError::RulesNotActive,
             ApiError::Unauthenticated("a key is required"),
@@ -704,6 +714,8 @@ mod tests {
             "API-0029 409 Aborted urn:shanraq:problem:lock-lost",
             "API-0052 503 Unavailable urn:shanraq:problem:monitor-unreachable",
             "API-0071 422 FailedPrecondition urn:shanraq:problem:incident-step-refused",
+            "API-0072 422 FailedPrecondition urn:shanraq:problem:not-across-shards",
+            "API-0073 422 FailedPrecondition urn:shanraq:problem:shards-refused",
             "API-0016 404 NotFound urn:shanraq:problem:not-found",
             "API-0017 422 FailedPrecondition urn:shanraq:problem:not-in-force",
             "API-0018 401 Unauthenticated urn:shanraq:problem:unauthenticated",

@@ -6,7 +6,7 @@
 
 mod row;
 
-pub(crate) use row::{Operation, RequiredNode, ResponseKind, RestBinding};
+pub(crate) use row::{Operation, RequiredNode, RequiredShard, ResponseKind, RestBinding};
 
 use auth::action::{
     self, ACCOUNTS, ACCOUNTS_AND_TRANSFERS, ALL_TARGETS, Action, LEDGERS_AND_ACCOUNTS, Permission,
@@ -19,6 +19,7 @@ use Permission::{
     ReadAccess, ReadAudit, ReadBooks, ReadControls, Review, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
+use RequiredShard::{Any, Named};
 use ResponseKind::{AnyObject, File, Metrics, Page, Redirect, Schema};
 
 /// Far more than a query filter or a ledger description needs.
@@ -47,19 +48,19 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 159] = [
+pub(crate) static OPERATIONS: [Operation; 162] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
             .request_body("CreateAccounts").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateAccounts"),
     Operation::from_action(Writer, action::CREATE_TRANSFERS, "Create transfers, in order; one result per transfer.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers", Schema("TransferResults"))
             .request_body("CreateTransfers").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateTransfers"),
     Operation::new(Writer, Post, "cancelTransfers", "Cancel scheduled transfers, in order; one result per id.")
-        .with_targets(TRANSFERS).changes_state()
+        .on_shard(Any).with_targets(TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/cancel", Schema("CancelResults"))
             .request_body("Lookup"))
         .grpc("CancelTransfers"),
@@ -67,27 +68,27 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .grpc("LockImports"),
     Operation::from_action(Writer, action::PUT_TRANSFER, "Book, hold or schedule one transfer. The status says whether it was accepted.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("PUT", "/v1/transfers/{id}", Schema("Booking"))
             .request_body("NewTransfer").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId"]).books(&[BOOKED, SCHEDULED])),
     Operation::new(Writer, Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+        .on_shard(Any).with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds", Schema("Booking"))
             .request_body("CreateRefund").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
     Operation::new(Writer, Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+        .on_shard(Any).with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal", Schema("Booking"))
             .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED])),
     Operation::new(Writer, Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
-        .with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+        .on_shard(Any).with_targets(TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
         .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal", Schema("Booking"))
             .request_body("CreateReversal").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId"]).books(&[BOOKED])),
     Operation::new(Reader, ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
-        .with_targets(ACCOUNTS)
+        .on_shard(Any).with_targets(ACCOUNTS)
         .rest(RestBinding::new("POST", "/v1/transfers/preview", Schema("Preview"))
             .request_body("NewTransfer").max_body_bytes(SMALL_BODY_BYTES_MAX)),
     Operation::new(Reader, ReadBooks, "previewTransaction", "Evaluate a transaction without booking it. You must also be allowed to book it.")
-        .with_targets(ACCOUNTS)
+        .on_shard(Any).with_targets(ACCOUNTS)
         .rest(RestBinding::new("POST", "/v1/transactions/preview", Schema("Preview"))
             .request_body("CreateTransaction").error_statuses(&[422])),
     Operation::new(Writer, ManageAccounts, "describeAccount", "Replace an account's name and aliases.")
@@ -103,15 +104,15 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("POST", "/v1/accounts/search", Schema("AccountPage"))
             .request_body("SearchAccounts").max_body_bytes(SMALL_BODY_BYTES_MAX)),
     Operation::new(Reader, ReadBooks, "getBalanceSeries", "Get an account's balance at evenly spaced times.")
-        .with_targets(ACCOUNTS).equivalent_to(&action::GET_ACCOUNT_BALANCE)
+        .on_shard(Any).with_targets(ACCOUNTS).equivalent_to(&action::GET_ACCOUNT_BALANCE)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/balances", Schema("BalanceSeries"))
             .parameters(&["AccountId", "SeriesFrom", "SeriesTo", "SeriesPoints"]).error_statuses(&[404])),
     Operation::new(Reader, ReadBooks, "listHolds", "List the open holds of an account, newest first.")
-        .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS)
+        .on_shard(Any).with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/holds", Schema("TransferPage"))
             .parameters(&["AccountId", "Limit", "Page"]).error_statuses(&[404])),
     Operation::new(Reader, ReadBooks, "getStatement", "Download an account's statement, of up to 32 MiB. It is complete, or the request fails.")
-        .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS).long_running()
+        .on_shard(Any).with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS).long_running()
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/statement", File)
             .parameters(&["AccountId", "StatementFrom", "StatementTo", "StatementFormat", "StatementTimeZone", "StatementPending"]).error_statuses(&[404, 422])),
     Operation::new(Reader, ReadBooks, "getPaymentMapping", "Get the mapping with which uploaded payment files are imported.")
@@ -138,20 +139,22 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("GET", "/v1/payment-files/{id}", Schema("ReceiptPage"))
             .parameters(&["ReceiptId", "OnlyRefused", "ReceiptLimit", "ReceiptPageToken"]).error_statuses(&[404])),
     Operation::from_action(Writer, action::CREATE_TRANSACTION, "Move money between any number of accounts atomically.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/transactions", Schema("TransactionResult"))
             .request_body("CreateTransaction").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
         .grpc("CreateTransaction"),
     // A stream may also create accounts and describe ledgers. Each request in it needs the same permission as
     // the standalone operation.
     Operation::from_action(Writer, action::SUBMIT, "Create accounts and transfers, with any number of requests in flight.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .grpc("Submit"),
     Operation::from_action(Reader, action::LOOKUP_ACCOUNTS, "Look up accounts by id, in request order; missing accounts are omitted.")
+        .on_shard(Any)
         .rest(RestBinding::new("POST", "/v1/accounts/lookup", Schema("AccountPage"))
             .request_body("Lookup"))
         .grpc("LookupAccounts"),
     Operation::from_action(Reader, action::LOOKUP_TRANSFERS, "Look up transfers by id, in request order; missing transfers are omitted.")
+        .on_shard(Any)
         .rest(RestBinding::new("POST", "/v1/transfers/lookup", Schema("TransferPage"))
             .request_body("Lookup"))
         .grpc("LookupTransfers"),
@@ -165,22 +168,24 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
             .request_body("QueryTransfers").max_body_bytes(SMALL_BODY_BYTES_MAX))
         .grpc("QueryTransfers"),
     Operation::new(Reader, ReadBooks, "getAccount", "Get the current state of an account.")
-        .with_targets(ACCOUNTS)
+        .on_shard(Any).with_targets(ACCOUNTS)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}", Schema("StoredAccount"))
             .parameters(&["AccountId"]).error_statuses(&[404])),
     Operation::from_action(Reader, action::GET_ACCOUNT_TRANSFERS, "List the transfers and expiries of an account.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/transfers", Schema("TransferPage"))
             .parameters(LIST_PARAMETERS).error_statuses(&[404])),
     Operation::from_action(Reader, action::GET_ACCOUNT_BALANCE, "Get an account's balances, now or at a point in time.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/v1/accounts/{id}/balance", Schema("Balance"))
             .parameters(&["AccountId", "At"]).error_statuses(&[404]))
         .grpc("AccountBalance"),
     Operation::new(Reader, ReadBooks, "getTransfer", "Get an applied transfer, with its refunds or what became of the hold.")
-        .with_targets(TRANSFERS)
+        .on_shard(Any).with_targets(TRANSFERS)
         .rest(RestBinding::new("GET", "/v1/transfers/{id}", Schema("StoredTransfer"))
             .parameters(&["TransferId"]).error_statuses(&[404])),
     Operation::new(Reader, ReadBooks, "transferStates", "Look up transfer states by id: scheduled, applied, or failed with a reason.")
-        .with_targets(TRANSFERS)
+        .on_shard(Any).with_targets(TRANSFERS)
         .rest(RestBinding::new("POST", "/v1/transfers/states", Schema("TransferStates"))
             .request_body("Lookup"))
         .grpc("TransferStates"),
@@ -189,7 +194,7 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
             .parameters(&["OfAccount", "Limit", "SchedulePage"]))
         .grpc("ScheduledTransfers"),
     Operation::new(Reader, ReadBooks, "getTransaction", "Get a committed transaction.")
-        .with_targets(TRANSFERS)
+        .on_shard(Any).with_targets(TRANSFERS)
         .rest(RestBinding::new("GET", "/v1/transactions/{id}", Schema("StoredTransaction"))
             .parameters(&["TransactionId"]).error_statuses(&[404])),
     Operation::new(Reader, ReadBooks, "listLedgers", "List every ledger that has a description or an account.")
@@ -207,32 +212,48 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
             .parameters(&["LedgerId"]))
         .grpc("TrialBalance"),
     Operation::new(AnyNode, ReadBooks, "feed", "Stream all final blocks from a given height, then follow new ones.")
-        .with_targets(ALL_TARGETS)
+        .on_shard(Named).with_targets(ALL_TARGETS)
         .grpc("Feed"),
     Operation::new(AnyNode, Nothing, "health", "Check that the process is responding.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/healthz", Schema("Health"))),
     Operation::new(AnyNode, Watch, "deepHealth", "Run the deep health checks: disk, clock, chain tip, keys and lag.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/healthz/deep", Schema("Health")).error_statuses(&[503])),
     Operation::new(AnyNode, Nothing, "ready", "Check that this node accepts requests. With role=writer, check that it is the writer; with \
             role=reader, that it serves reads from its own state.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/readyz", Schema("Ready")).parameters(&["Role"]).error_statuses(&[400, 404, 503])),
     Operation::new(AnyNode, Watch, "status", "Get the node's status and the writer that it knows of.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/status", Schema("NodeStatus")))
         .grpc("Status"),
     Operation::new(Writer, Operate, "handover", "The writer finishes its pending requests and steps down. Its process then restarts.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/cluster/handover", Schema("NodeStatus"))
             .parameters(&["To"]).error_statuses(&[400, 404, 503, 504])),
     Operation::new(Writer, Operate, "activateRules", "Activate a newer rules version. Every service that reads the journal must support it.")
-        .changes_state()
+        .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/cluster/activate", Schema("NodeStatus"))
             .parameters(&["RulesVersion"]).error_statuses(&[400, 503, 504])),
     Operation::new(Writer, Watch, "getActivity", "Get the writer's throughput, refusals and latency over the last hour.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/activity", Schema("Activity"))),
     Operation::new(AnyNode, Watch, "getClusterMap", "List the nodes and PostgreSQL servers with their roles and state.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/cluster/map", Schema("ClusterMap")).error_statuses(&[400])),
     Operation::new(AnyNode, Watch, "getRegionMap", "List the regions with their roles, the replication lag, and the failovers with their gaps.")
         .rest(RestBinding::new("GET", "/cluster/regions", Schema("RegionMap")).error_statuses(&[400])),
+    Operation::new(Writer, Watch, "listShards", "List the shards with their weights, their nodes and the transfers in doubt.")
+        .rest(RestBinding::new("GET", "/v1/shards", Schema("ShardList"))),
+    Operation::new(Writer, Operate, "addShard", "Add the shard with the next number. Repeating the request completes an interrupted one.")
+        .changes_state().long_running()
+        .rest(RestBinding::new("PUT", "/v1/shards/{shard}", Schema("ShardList"))
+            .request_body("SetShardWeight").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["ShardNumber"]).error_statuses(&[422])),
+    Operation::new(Writer, Operate, "setShardWeight", "Set a shard's share of new customers. Existing accounts never move.")
+        .changes_state()
+        .rest(RestBinding::new("PUT", "/v1/shards/{shard}/weight", Schema("ShardList"))
+            .request_body("SetShardWeight").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["ShardNumber"]).error_statuses(&[422])),
     Operation::new(Reader, Watch, "listDurability", "List the ledgers whose durability across regions has been set.")
         .rest(RestBinding::new("GET", "/v1/durability", Schema("DurabilityList"))),
     Operation::new(Writer, Operate, "setDurability", "Choose whether a ledger's writes wait for the partner region.")
@@ -275,14 +296,17 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
     Operation::new(AnyNode, Watch, "getAutoscaling", "Get the read load, its forecast, the readers and the last 100 scaling decisions.")
         .rest(RestBinding::new("GET", "/cluster/autoscale", Schema("Autoscaling")).error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Watch, "getBackups", "Get the archive's lag, the base backups and the results of restore drills.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/backups", Schema("Backups"))),
     Operation::new(Writer, Operate, "startDrill", "Start a restore drill on the writer's host, unless one is running.")
-        .changes_state()
+        .on_shard(Named).changes_state()
         .rest(RestBinding::new("POST", "/v1/backups/drills", Schema("Backups")).error_statuses(&[422])),
     // The writer generates the reports, so it has the newest.
     Operation::new(Writer, Watch, "reports", "List the reports on writer changes, newest first.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/cluster/reports", Schema("ReportList")).error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Watch, "latestReport", "Get the report on the latest writer change.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/cluster/reports/latest", Schema("Report"))
             .error_statuses(&[400, 404, 503])),
     Operation::new(Writer, Nothing, "openAccess", "Create the first administrator and enable authentication.")
@@ -294,7 +318,7 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("POST", "/v1/access/recover", Schema("GivenKey"))
             .request_body("RecoverAccess").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
     Operation::new(AnyNode, Nothing, "me", "Get your identity and the operations that you may call.")
-        .identifies_caller()
+        .on_shard(Any).identifies_caller()
         .rest(RestBinding::new("GET", "/v1/access/me", Schema("Me"))),
     Operation::new(Writer, ReadAccess, "listActors", "List users and service accounts with their roles.")
         .rest(RestBinding::new("GET", "/v1/access/actors", Schema("ActorList"))),
@@ -396,6 +420,7 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
     Operation::new(Writer, ReadAccess, "reviewAccess", "List every user's rights, credentials and last activity, with conflicts of duties.")
         .rest(RestBinding::new("GET", "/v1/access/review", Schema("AccessReview"))),
     Operation::new(Writer, ReadAccess, "getDataKeys", "List the data keys that the writer has loaded, and their provider.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/data-keys", Schema("DataKeys"))),
     Operation::from_action(Writer, action::GET_APPROVAL_RULES, "Get the rules of two-person approval.")
         .rest(RestBinding::new("GET", "/v1/approval-rules", Schema("ApprovalRulesInForce"))),
@@ -427,6 +452,7 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("POST", "/v1/cases/{id}/closure", Schema("StoredCase"))
             .request_body("CloseCase").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["CaseId"]).error_statuses(&[404, 422])),
     Operation::new(Writer, ReadAudit, "getAudit", "Get the audit trail's settings, the log's public keys and the state of its witnesses.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit", Schema("AuditStatus"))),
     Operation::new(Writer, ManageAccess, "setAudit", "Turn the audit trail on or off, or replace its witnesses.")
         .changes_state()
@@ -437,14 +463,19 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
             .parameters(&["AuditFrom", "AuditTo", "AuditUser", "AuditOperation", "AuditCredential", "AuditRefused", "AuditNetwork",
                 "AuditTrace", "AuditAccount", "AuditTransfer", "AuditLimit", "AuditPageToken"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "getCheckpoint", "Get a signed and cosigned checkpoint that covers every block so far.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/log/checkpoint", File).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "getTile", "Get a tile or an entry bundle of the log, as C2SP tlog-tiles defines them.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/log/tile/{*path}", File).parameters(&["TilePath"]).error_statuses(&[404, 422])),
     Operation::new(Writer, ReadAudit, "getInclusionProof", "Prove that a block's hash is in the log.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/log/inclusion", Schema("LogProof")).parameters(&["LogIndex", "LogSize"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "getConsistencyProof", "Prove that the log at one size extends the log at a smaller size.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/log/consistency", Schema("LogProof")).parameters(&["OldLogSize", "LogSize"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "exportBlocks", "Download the next blocks of an export. You must be allowed to read all books.")
+        .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/blocks", File).parameters(&["FirstBlock", "LastBlock"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "proveTransfer", "Download the proof of a transfer. You must be allowed to read all books.")
         .rest(RestBinding::new("GET", "/v1/transfers/{id}/proof", File).parameters(&["TransferId", "ProofSize"]).error_statuses(&[404, 422])),
@@ -589,9 +620,10 @@ pub(crate) static OPERATIONS: [Operation; 159] = [
         .rest(RestBinding::new("GET", "/v1/erasures", Schema("ErasureList"))
             .parameters(&["OnlyOpen", "ItemOffset"])),
     Operation::new(AnyNode, Watch, "metrics", "Get metrics in the Prometheus text format.")
-        .open_to(SpecialCredential::Monitor)
+        .on_shard(Any).open_to(SpecialCredential::Monitor)
         .rest(RestBinding::new("GET", "/metrics", Metrics)),
     Operation::new(AnyNode, Nothing, "openapi", "Get this document.")
+        .on_shard(Any)
         .rest(RestBinding::new("GET", "/openapi.json", AnyObject("An OpenAPI document."))),
 ];
 

@@ -27,6 +27,7 @@ use crate::service::config::{ApiConfig, ServerTls};
 use crate::service::control_checks::ControlChecks;
 use crate::service::metrics::Metrics;
 use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
+use crate::service::shard_network::{self, ShardNetwork};
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
 use crate::service::workers::Workers;
@@ -102,7 +103,19 @@ pub async fn serve(
         api: listener,
         members: None,
     };
-    run_boxed(node, None, listeners, config, Box::pin(shutdown)).await
+    run_boxed(node, None, Some(listeners), config, Box::pin(shutdown)).await
+}
+
+/// Like [`serve`], for an added shard that only the other shards of its process reach.
+///
+/// # Errors
+/// Returns an error if traces cannot be exported.
+pub async fn serve_embedded(
+    node: Node,
+    config: ApiConfig,
+    shutdown: impl Future<Output = ()> + Send,
+) -> std::io::Result<()> {
+    run_boxed(node, None, None, config, Box::pin(shutdown)).await
 }
 
 /// Like [`serve`], for a cluster member. Requests that need the writer are forwarded to it.
@@ -121,7 +134,7 @@ pub async fn serve_member(
         forwarder: build_forwarder(config.tls.outbound.clone()),
         read_balancer: Arc::new(ReadBalancer::new()),
     };
-    run_boxed(node, Some(cluster), listeners, config, Box::pin(shutdown)).await
+    run_boxed(node, Some(cluster), Some(listeners), config, Box::pin(shutdown)).await
 }
 
 /// Serves another service's routes, such as its metrics, with the API's TLS support and slow-client timeouts.
@@ -157,7 +170,7 @@ pub fn serve_router(
 fn run_boxed(
     node: Node,
     cluster: Option<Cluster>,
-    listeners: Listeners,
+    listeners: Option<Listeners>,
     config: ApiConfig,
     shutdown: BoxFuture<'_, ()>,
 ) -> BoxFuture<'_, std::io::Result<()>> {
@@ -167,15 +180,19 @@ fn run_boxed(
 async fn run(
     node: Node,
     cluster: Option<Cluster>,
-    listeners: Listeners,
+    listeners: Option<Listeners>,
     config: ApiConfig,
     shutdown: impl Future<Output = ()> + Send,
 ) -> std::io::Result<()> {
     let (stop_sender, stopping) = watch::channel(false);
-    let relying_party = match (&config.relying_party, &cluster) {
-        (None, None) => Some(localhost_relying_party(&listeners.api, &config.tls)?),
-        (relying_party, _) => relying_party.clone(),
+    let (api_listener, member_listener) = listeners.map_or((None, None), |it| (Some(it.api), it.members));
+    let address = api_listener.as_ref().map(TcpListener::local_addr).transpose()?;
+    let relying_party = match (&config.relying_party, &cluster, address) {
+        (None, None, Some(address)) => Some(localhost_relying_party(address, &config.tls)?),
+        (relying_party, ..) => relying_party.clone(),
     };
+    let shards = (config.shards.clone())
+        .map(|it| Arc::new(ShardNetwork::new(it, node.keys(), config.tls.outbound.clone())));
     let member_name = cluster.as_ref().map(|cluster| cluster.members.name());
     let tracer = config
         .traces
@@ -199,13 +216,14 @@ async fn run(
         config: Arc::new(config),
         metrics: Arc::new(Metrics::new()),
         activity: Arc::default(),
-        control_checks: Arc::new(ControlChecks::new(listeners.api.local_addr()?.ip().is_loopback())),
+        control_checks: Arc::new(ControlChecks::new(address.is_none_or(|it| it.ip().is_loopback()))),
         health_cache: Arc::default(),
         import_workers: Workers::default(),
         statement_workers: Workers::default(),
         observer: Arc::new(RequestObserver::new(tracer.clone())),
         stopping,
         cluster,
+        shards,
     };
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(&state);
@@ -213,14 +231,23 @@ async fn run(
     tokio::spawn(state.record_activity());
     let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
     let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
+    let shard_tasks = state.shards.as_ref().map(|network| {
+        let channels = state.gateway.connect_shards(network.clone());
+        network.set_embedded_routes(state.gateway.shard(), Some(member_acceptor.router.clone()));
+        [
+            tokio::spawn(channels),
+            tokio::spawn(state.clone().report_to_first_shard()),
+        ]
+        .map(AbortOnDrop)
+    });
     let audit_state = state.clone();
     let audit_tasks = AbortOnDrop(tokio::spawn(async move { audit_state.run_audit_tasks().await }));
     let compliance_work =
         (!config.is_read_only).then(|| AbortOnDrop(tokio::spawn(state.gateway.compliance_work())));
     let control_checks = AbortOnDrop(tokio::spawn(state.clone().check_controls_periodically()));
     let result = tokio::select! {
-        result = api_acceptor.run(listeners.api, &graceful) => result,
-        result = member_acceptor.run_if_bound(listeners.members, &graceful) => result,
+        result = api_acceptor.run_if_bound(api_listener, &graceful) => result,
+        result = member_acceptor.run_if_bound(member_listener, &graceful) => result,
         () = shutdown => Ok(()),
     };
     stop_sender.send_replace(true);
@@ -232,6 +259,10 @@ async fn run(
     }
     drop((audit_tasks, compliance_work, control_checks));
     state.finish_audit().await;
+    drop(shard_tasks);
+    if let Some(network) = &state.shards {
+        network.set_embedded_routes(state.gateway.shard(), None);
+    }
     if let Some(tracer) = tracer {
         tracer.flush(TRACE_FLUSH_TIMEOUT).await;
     }
@@ -247,9 +278,9 @@ impl<T> Drop for AbortOnDrop<T> {
 }
 
 /// The default passkey origin of a standalone node, for browsers on the same machine.
-fn localhost_relying_party(listener: &TcpListener, tls: &ServerTls) -> std::io::Result<RelyingParty> {
+fn localhost_relying_party(address: SocketAddr, tls: &ServerTls) -> std::io::Result<RelyingParty> {
     let scheme = if tls.api.is_some() { "https" } else { "http" };
-    let url = format!("{scheme}://localhost:{}", listener.local_addr()?.port());
+    let url = format!("{scheme}://localhost:{}", address.port());
     RelyingParty::new(&url).map_err(Error::other)
 }
 
@@ -261,7 +292,8 @@ fn router(state: &ApiState) -> Router {
             "/grpc.health.v1.Health/{method}",
             grpc::health_service(state.clone()),
         )
-        .merge(grpc::reflection_routes(state.clone()));
+        .merge(grpc::reflection_routes(state.clone()))
+        .merge(shard_network::routes(state));
     match &state.cluster {
         Some(_) => router
             .route(

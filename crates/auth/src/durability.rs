@@ -232,7 +232,10 @@ impl Gateway {
             (RequestBody::PutDocuments(_), None) => Need::RegionIfPaired,
             // Operators must be able to log in and revoke rights in every state.
             (
-                RequestBody::ChangeAccess(_) | RequestBody::ActivateRules(_) | RequestBody::Controls(_),
+                RequestBody::ChangeAccess(_)
+                | RequestBody::ActivateRules(_)
+                | RequestBody::Controls(_)
+                | RequestBody::Shards(_),
                 None,
             ) => {
                 priority = Priority::Critical;

@@ -49,6 +49,9 @@ pub enum AuthError {
     /// The request concerns durability across regions, and the cluster has none.
     #[error("the cluster has no regions")]
     NoRegions,
+    /// A shard cannot be added or weighted, for the reason given.
+    #[error("{0}")]
+    PlacementRefused(String),
     /// The deadline passed before the request was submitted.
     #[error("the deadline passed")]
     DeadlineExceeded,

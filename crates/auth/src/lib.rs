@@ -25,6 +25,7 @@ pub mod login;
 mod privacy_work;
 mod probed;
 mod revocations;
+mod sharding;
 mod users;
 
 pub use action::{Action, Permission};
@@ -40,4 +41,5 @@ pub use explain::{Explanation, TrialAccount, TrialRequest};
 pub use gateway::{Gateway, Observer};
 pub use probed::{PROBE_LEDGER, probe_accounts, probe_transfer_id};
 pub use revocations::{Revocations, revocations};
+pub use sharding::ShardPort;
 pub use users::*;

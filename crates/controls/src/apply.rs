@@ -51,6 +51,13 @@ fn name_of(access: &Access, actor: u64) -> Option<&str> {
 }
 
 impl Controls {
+    /// The command that directly follows a proposal's approval. With shards, transfers follow later instead.
+    #[must_use]
+    pub fn permit_for(&self, access: &Access, proposal: &Proposal) -> Option<Permit> {
+        let permit = proposal.permit(access)?;
+        (!self.is_sharded || matches!(permit, Permit::Access { .. })).then_some(permit)
+    }
+
     /// Applies a command at time `now`.
     pub fn apply(&mut self, access: &Access, now: TimestampNs, command: &Command) {
         self.permit = None;
@@ -67,6 +74,10 @@ impl Controls {
                 };
                 self.decide(*proposal, status, actor, now, reason);
             }
+            Action::Executed { proposal, refused } => self.edit_proposal(*proposal, |proposal| {
+                proposal.is_deferred = false;
+                proposal.refused.clone_from(refused);
+            }),
             Action::Exempt { exception, command } => {
                 self.record_exception(access, now, exception);
                 self.permit = command.clone().map(|command| {
@@ -122,8 +133,12 @@ impl Controls {
         let Some(proposal) = self.proposal(id).cloned() else {
             return;
         };
-        self.permit = proposal.permit(access).map(Arc::new);
+        self.permit = self.permit_for(access, &proposal).map(Arc::new);
         match &proposal.request.content {
+            Content::Transfers { .. } if self.is_sharded => {
+                self.edit_proposal(id, |proposal| proposal.is_deferred = true);
+                self.index_payments(&proposal);
+            }
             Content::Transfers { .. } | Content::Access(_) => {}
             Content::PaymentFile { .. } => self.index_payments(&proposal),
             Content::Setting(setting) => self.set(access, now, proposal.maker, setting),

@@ -5,6 +5,7 @@ use crate::compliance::{ComplianceAction, Finding};
 use crate::privacy::PrivacyAction;
 use crate::{AuditBatch, CaseKind, Content, ExternalSubject, LogIdentity, NewProposal, Setting};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An action and its sender.
@@ -44,6 +45,13 @@ pub enum Action {
         proposal: u64,
         /// Why.
         reason: String,
+    },
+    /// Reports that the shards have decided on the transfers of an approved proposal.
+    Executed {
+        /// The proposal's number.
+        proposal: u64,
+        /// The results of the transfers that were refused: the number of each, by name.
+        refused: BTreeMap<String, u32>,
     },
     /// Lets the next entry bypass approval.
     Exempt {
@@ -129,6 +137,7 @@ impl Command {
     pub fn is_from_system(&self) -> bool {
         match &self.action {
             Action::Exempt { .. }
+            | Action::Executed { .. }
             | Action::Observe { .. }
             | Action::OpenCase { .. }
             | Action::StartLog(_)
@@ -147,6 +156,7 @@ impl Command {
         match &self.action {
             Action::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Action::Privacy(_) => ledger::PRIVACY_SINCE,
+            Action::Executed { .. } => ledger::SHARDS_SINCE,
             Action::Set(setting) => setting.first_rules_version(),
             Action::Propose(new) => match &new.content {
                 Content::Setting(setting) => setting.first_rules_version(),

@@ -20,6 +20,7 @@ pub mod privacy;
 mod proposals;
 mod protection;
 mod refusal;
+mod sharding;
 mod snapshot;
 
 pub use audit::{AuditBatch, AuditSettings, LogIdentity, UserActivity, Witness};
@@ -29,6 +30,7 @@ pub use content::{Content, Difference, ExternalSubject, Setting};
 pub use proposals::{Decision, NewProposal, Proposal, ProposalStatus};
 pub use protection::{AmountRule, ApprovalRules, GuardedCommand, Permit, Reason};
 pub use refusal::{Refusal, is_approver};
+pub use sharding::NotWithShards;
 pub use snapshot::RestoreError;
 
 use ledger::TransferId;
@@ -63,6 +65,8 @@ pub struct Controls {
     audit: audit::AuditState,
     compliance: compliance::Compliance,
     privacy: privacy::Privacy,
+    /// Whether a shard was ever added.
+    is_sharded: bool,
 }
 
 impl Controls {

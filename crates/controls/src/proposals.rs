@@ -52,6 +52,10 @@ pub struct Proposal {
     pub decision: Option<Decision>,
     /// The results of the approved transfers that the ledger refused: the number of each, by name.
     pub refused: BTreeMap<String, u32>,
+    /// Whether the approved transfers still have to be sent to their shards. Until then, they are exempt like the
+    /// payments of an approved file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_deferred: bool,
     /// When an approved payment file was stopped before it expired.
     stopped_at: Option<u64>,
     /// The size of the encoded content.
@@ -128,10 +132,10 @@ impl Proposal {
         }
     }
 
-    /// Whether this is an approved payment file that may still be paid.
+    /// Whether this is an approved payment file, or a deferred request, that may still be paid.
     #[must_use]
     pub fn is_payable(&self, now: TimestampNs) -> bool {
-        matches!(self.request.content, Content::PaymentFile { .. })
+        (self.is_deferred || matches!(self.request.content, Content::PaymentFile { .. }))
             && self.status(now) == ProposalStatus::Approved
             && now.0 < self.expires_at()
     }
@@ -194,6 +198,7 @@ impl Controls {
             transfer_count: transfers.len(),
             totals,
             decision: None,
+            is_deferred: false,
             stopped_at: None,
             refused: BTreeMap::new(),
             bytes: request.content.encode().len(),
@@ -238,7 +243,7 @@ impl Controls {
 
     /// Indexes the payments of an approved file.
     pub(crate) fn index_payments(&mut self, proposal: &Proposal) {
-        if let Content::PaymentFile { events, .. } = &proposal.request.content {
+        if let Some(events) = proposal.request.content.transfers() {
             for (index, transfer) in events.events.iter().enumerate() {
                 self.approved_payments
                     .insert_mut(transfer.id, (proposal.id, index));

@@ -170,6 +170,21 @@ impl ChainSums {
     }
 }
 
+/// Whether two transfers are equal, and so are the transfers to which they are linked. A part of an approved chain
+/// must not pass for the whole.
+fn is_in_same_chain(one: (&[Transfer], usize), other: (&[Transfer], usize)) -> bool {
+    let neighbourhood = |(transfers, index): (&[Transfer], usize)| {
+        let is_linked = |transfer: &Transfer| transfer.flags.contains(TransferFlags::LINKED);
+        let previous = transfers[..index].last().copied().filter(is_linked);
+        let next = transfers
+            .get(index + 1)
+            .copied()
+            .filter(|_| is_linked(&transfers[index]));
+        (previous, transfers[index], next)
+    };
+    neighbourhood(one) == neighbourhood(other)
+}
+
 /// The most that a transfer can newly commit. Posting or voiding commits nothing, because the hold was judged.
 pub(crate) fn new_amount(transfer: &Transfer) -> u128 {
     let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
@@ -304,10 +319,11 @@ impl Controls {
                 .proposal(id)
                 .filter(|it| it.is_payable(now) && u128::from(it.maker) == actor.0)?;
             let plan = proposal.request.content.transfers()?;
-            Some(
-                undated(&plan.events[position]) == undated(transfer)
-                    && metadata_at(plan, position) == metadata_at(events, index),
-            )
+            let is_same = match proposal.is_deferred {
+                true => is_in_same_chain((&plan.events, position), (&events.events, index)),
+                false => undated(&plan.events[position]) == undated(transfer),
+            };
+            Some(is_same && metadata_at(plan, position) == metadata_at(events, index))
         };
         self.approved_payments.get(&transfer.id).and_then(matches_plan) == Some(true)
     }

@@ -50,6 +50,7 @@ pub enum Refusal {
     Duplicate,
     Compliance(ComplianceRefusal),
     Privacy(PrivacyRefusal),
+    NotWithShards(crate::NotWithShards),
 }
 
 fn require(condition: bool, refusal: Refusal) -> Result<(), Refusal> {
@@ -84,7 +85,7 @@ impl Controls {
                 self.check_may_approve(access, actor, proposal)?;
                 check_second_factor(access, now, actor, session)?;
                 require(proposal.request.hash == *hash, Refusal::WrongHash)?;
-                match (&proposal.request.content, proposal.permit(access)) {
+                match (&proposal.request.content, self.permit_for(access, proposal)) {
                     (Content::Setting(setting), _) => {
                         self.check_setting(access, now, proposal.maker, setting)
                     }
@@ -102,6 +103,10 @@ impl Controls {
                     true => Ok(()),
                     false => self.require_approver(access, actor).map(drop),
                 }
+            }
+            Action::Executed { proposal, .. } => {
+                let proposal = self.proposal(*proposal).filter(|it| it.is_deferred);
+                require(proposal.is_some(), Refusal::Duplicate)
             }
             Action::Exempt {
                 exception: Exception::SignOn,
@@ -155,6 +160,9 @@ impl Controls {
         actor: u64,
         setting: &Setting,
     ) -> Result<(), Refusal> {
+        if let Some(conflict) = setting.conflict_with_shards().filter(|_| self.is_sharded) {
+            return Err(Refusal::NotWithShards(conflict));
+        }
         if let Setting::Compliance(setting) = setting {
             return self
                 .compliance
@@ -364,6 +372,7 @@ impl fmt::Display for Refusal {
             Self::Duplicate => "this was already recorded",
             Self::Compliance(refusal) => return refusal.fmt(formatter),
             Self::Privacy(refusal) => return refusal.fmt(formatter),
+            Self::NotWithShards(conflict) => return conflict.fmt(formatter),
         })
     }
 }

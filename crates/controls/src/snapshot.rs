@@ -39,6 +39,8 @@ struct Snapshot {
     compliance: Compliance,
     #[serde(default, skip_serializing_if = "Privacy::is_unused")]
     privacy: Privacy,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_sharded: bool,
 }
 
 fn pairs<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<(K, V)> {
@@ -76,6 +78,7 @@ impl Controls {
             delay_max_ns: self.audit.delay_max_ns,
             compliance: self.compliance.clone(),
             privacy: self.privacy.clone(),
+            is_sharded: self.is_sharded,
         };
         serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
     }
@@ -99,6 +102,7 @@ impl Controls {
             permit: None,
             compliance: it.compliance,
             privacy: it.privacy,
+            is_sharded: it.is_sharded,
             cases: it.cases.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             audit: AuditState {
                 settings: it.audit_settings.map(Arc::new),

@@ -103,6 +103,21 @@ impl Reader {
         let (_, blob) = RecordReader::new(&view, RecordKind::Accounts).account(u64::from(account.0))?;
         blob.map(|blob| view.read_blob(blob)).transpose()
     }
+
+    /// Whether any row satisfies `is_match`, failed ids included. Reads the whole history.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub fn any_row(&self, is_match: impl Fn(&ledger::Row) -> bool) -> Result<bool, HistoryError> {
+        let view = self.current_view.load_full();
+        let mut records = RecordReader::new(&view, RecordKind::Rows);
+        for number in 0..view.end(RecordKind::Rows) {
+            if is_match(&records.row(number)?.0) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 fn to_archive_fault(error: HistoryError) -> ArchiveFault {

@@ -132,6 +132,12 @@ impl PostgresReader {
         Ok(self.final_head.height())
     }
 
+    /// The shard whose journal this reads.
+    #[must_use]
+    pub fn shard(&self) -> ShardId {
+        self.shard
+    }
+
     /// Whether the journal has no blocks at all. The head cannot tell, because it stays 0 until a term has
     /// two blocks.
     ///

@@ -111,6 +111,10 @@ impl Draft {
             }
             Command::Documents(command) => return self.put_documents(start, command),
             Command::Controls(command) => return self.put_controls_command(start, command),
+            Command::Shard(step) => {
+                let timestamps = outcome.elsewhere.expect("a step takes timestamps");
+                return self.put_shard_command(start, step, timestamps);
+            }
             Command::Ledger(command) | Command::Refund(command) => command,
         };
         match &command.body {
@@ -147,6 +151,9 @@ impl Draft {
                 }
                 (Command::Documents(command), Results::Documents(_)) => self.put_documents(start, command),
                 (Command::Controls(command), Results::None) => self.put_controls_command(start, command),
+                (Command::Shard(step), Results::Shard(timestamps)) => {
+                    self.put_shard_command(start, step, *timestamps)
+                }
                 _ => panic!("the results do not belong to the entry's command"),
             },
             (Some(CommandBody::CreateAccounts(events)), Results::Accounts(results)) => {
@@ -250,6 +257,7 @@ impl Draft {
             None if *command == Command::BeginEpoch => kind::BEGIN_EPOCH,
             None if matches!(command, Command::Documents(_)) => kind::PUT_DOCUMENTS,
             None if matches!(command, Command::Controls(_)) => kind::CONTROLS,
+            None if matches!(command, Command::Shard(_)) => kind::SHARD,
             None => kind::ACCESS,
             Some(_) if matches!(command, Command::Refund(_)) => kind::REFUND,
             Some(CommandBody::CreateAccounts(_)) => kind::CREATE_ACCOUNTS,
@@ -380,6 +388,14 @@ impl Draft {
     fn put_controls_command(&mut self, start: usize, command: &controls::Command) {
         self.body.put_bytes(&command.encode());
         self.body.put_bytes(&command.attachment);
+        self.leaves.add_group(start, EVENTS_PER_GROUP);
+    }
+
+    /// Like a command of the controls, the entry fills a leaf.
+    fn put_shard_command(&mut self, start: usize, step: &shards::Command, timestamps: u16) {
+        self.body.put_bytes(&step.encode());
+        self.body.put_varint(timestamps.into());
+        self.event_count += 1;
         self.leaves.add_group(start, EVENTS_PER_GROUP);
     }
 

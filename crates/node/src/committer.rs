@@ -199,6 +199,12 @@ pub fn publish_durable_block(
     if let Some(access) = batch.access.take() {
         shared.access.store(Arc::new(access));
     }
+    if let Some(placement) = batch.placement.take() {
+        shared.placement.store(Some(Arc::new(placement)));
+    }
+    if !batch.outgoing.is_empty() {
+        shared.outbox.add(std::mem::take(&mut batch.outgoing));
+    }
     for (_, reply) in &batch.replies {
         shared.metrics.count_reply(reply);
     }

@@ -103,6 +103,11 @@ impl Follower {
         if shared.controls.load().revision() != self.sequencer.controls().revision() {
             shared.controls.store(Arc::new(self.sequencer.controls().clone()));
         }
+        if shared.placement.load().as_deref() != self.sequencer.placement() {
+            shared
+                .placement
+                .store(self.sequencer.placement().cloned().map(Arc::new));
+        }
         shared.queue_block_summary(|| (&block).into());
         let (head, bytes) = (Head::from_block(&block), memory_bytes(&block));
         // Cache the block before publishing its height: for a while, the change feed may find it nowhere

@@ -60,6 +60,7 @@ pub fn consumes_key(reply: &Reply) -> bool {
         | Reply::DocumentsWritten
         | Reply::Controls(_)
         | Reply::RulesActivated(_)
+        | Reply::Shards(_)
         | Reply::ImportLocksHeld(_) => true,
     }
 }

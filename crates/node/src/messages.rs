@@ -52,6 +52,8 @@ pub enum RequestBody {
         sha256: String,
         events: Events<Transfer>,
     },
+    /// Apply steps of the cross-shard protocol in order, up to the first that is refused or that fills the block.
+    Shards(Vec<shards::Command>),
 }
 
 impl RequestBody {
@@ -70,6 +72,7 @@ impl RequestBody {
             | Self::RenewImportLocks(_) => 1,
             Self::CancelScheduled(ids) => ids.len(),
             Self::ChangeAccess(changes) => changes.len(),
+            Self::Shards(steps) => steps.len(),
         }
     }
 }
@@ -105,6 +108,46 @@ pub enum Reply {
     ImportLocksHeld(bool),
     /// The command of the controls is in the block at this height, or the payment file may be paid.
     Controls(Height),
+    Shards(StepsApplied),
+}
+
+/// The result of [`RequestBody::Shards`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StepsApplied {
+    /// Why a step was not applied. Duplicates are skipped without a refusal.
+    pub refusal: Option<shards::Refusal>,
+    /// If the steps deliver messages, how many of their sender's this shard has journaled.
+    pub receipt: Option<shards::Receipt>,
+}
+
+/// Why a request cannot be spread over shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotAcrossShards {
+    #[error("{}", shards::Refusal::NotAcrossShards)]
+    Chain,
+    #[error("{}", shards::Refusal::ReservedId)]
+    ReservedId,
+    #[error("a request with an idempotency key, and an import, can only create ids of shard 0")]
+    FirstShardOnly,
+    #[error("a preview needs all of its accounts and holds on one shard")]
+    Preview,
+}
+
+impl From<shards::Refusal> for SubmitError {
+    fn from(refusal: shards::Refusal) -> Self {
+        match refusal {
+            shards::Refusal::NotAcrossShards => Self::NotAcrossShards(NotAcrossShards::Chain),
+            shards::Refusal::ReservedId => Self::NotAcrossShards(NotAcrossShards::ReservedId),
+            // The shards disagree about the placement, which a message in flight will correct.
+            _ => Self::SHARD_UNAVAILABLE,
+        }
+    }
+}
+
+impl SubmitError {
+    pub(crate) const SHARD_UNAVAILABLE: Self = Self::Unavailable {
+        retry_after: Duration::from_millis(100),
+    };
 }
 
 /// Why a request has no reply.
@@ -166,6 +209,9 @@ pub enum SubmitError {
     /// Screening is on, and the request could not be screened or must wait for a rescreen. Nothing was done.
     #[error("the request cannot be screened now; nothing was done")]
     ScreeningUnavailable,
+    /// The request is of a kind that cannot cross shards. Nothing was done.
+    #[error("{0}; nothing was done")]
+    NotAcrossShards(NotAcrossShards),
     /// The request has no events or too many.
     #[error("{0}")]
     Invalid(&'static str),
@@ -192,6 +238,9 @@ pub enum ReadError {
     /// Privacy is on, but the node has not been able to load the account keys.
     #[error("the account keys cannot be loaded from the key store")]
     AccountKeysUnavailable,
+    /// The read is of a kind that cannot cross shards.
+    #[error(transparent)]
+    NotAcrossShards(#[from] NotAcrossShards),
 }
 
 /// An account with its decrypted metadata.
@@ -210,7 +259,8 @@ pub struct AccountView {
 pub struct TransferView {
     /// The row number, used for paging.
     pub number: RowNumber,
-    /// Of kind `Applied` or `Expired`.
+    /// Of kind `Applied` or `Expired`. If an account is on another shard than the row, its number is
+    /// [`ledger::AccountNumber::NONE`] and its totals are unknown.
     pub row: Row,
     /// The JSON text as submitted.
     pub metadata: Option<Vec<u8>>,
@@ -258,6 +308,7 @@ pub struct TrialBalance {
 /// The totals of one code in a trial balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrialBalanceLine {
+    /// 0 for the money that is in transit between shards.
     pub code: ledger::Code,
     /// The number of accounts with this code.
     pub account_count: u64,

@@ -81,6 +81,7 @@ impl Metrics {
             | crate::Reply::DocumentsWritten
             | crate::Reply::Controls(_)
             | crate::Reply::RulesActivated(_)
+            | crate::Reply::Shards(_)
             | crate::Reply::ImportLocksHeld(_) => {}
         }
     }

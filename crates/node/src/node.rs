@@ -6,17 +6,20 @@ mod customer_text;
 mod feed;
 mod holds;
 mod journal_search;
+mod ledger_reads;
 mod preview;
 mod queries;
 mod regions;
 mod replication;
 mod scans;
 mod schedule;
+pub(crate) mod sharding;
 #[cfg(test)]
 mod supply_tests;
 
 pub use customer_text::{StoredText, TextCensus};
 pub use feed::ChangeFeed;
+pub use ledger_reads::AccountFilter;
 pub use queries::run_query;
 
 use crate::Clock as _;
@@ -76,6 +79,7 @@ struct Inner {
     /// Held for the whole of a promotion.
     promotion_lock: Mutex<()>,
     threads: Mutex<Option<NodeThreads>>,
+    sharding: sharding::Sharding,
 }
 
 /// A shared slot for the journal reader, which a promotion replaces.
@@ -190,6 +194,7 @@ impl Node {
                 key_file: DataLayout::new(options).key_file,
             },
             promotion_lock: Mutex::new(()),
+            sharding: sharding::Sharding::default(),
             threads: Mutex::new(Some(start_threads(
                 NodeResources { storage, clock, lock },
                 options,
@@ -283,7 +288,8 @@ impl Node {
         self.inner.threads.lock().expect("the node mutex is not poisoned")
     }
 
-    /// Enqueues a request. Commands are applied in call order, and the reply arrives once it is final.
+    /// Enqueues a request, on whichever shards it concerns. This shard's own commands are applied in call order, and
+    /// the reply arrives once it is final.
     ///
     /// # Errors
     /// Immediate rejections: [`SubmitError::Overloaded`], `Unavailable`, `StorageFull`, `Invalid`.
@@ -299,6 +305,18 @@ impl Node {
     /// # Errors
     /// As [`Node::submit`].
     pub fn submit_for(
+        &self,
+        share: Share,
+        request: Request,
+        preconditions: Option<Preconditions>,
+    ) -> Result<PendingReply, SubmitError> {
+        match self.all_shards() {
+            Some(shards) => shards.submit(share, request, preconditions),
+            None => self.submit_here(share, request, preconditions),
+        }
+    }
+
+    fn submit_here(
         &self,
         share: Share,
         request: Request,
@@ -386,6 +404,8 @@ impl Node {
             "the node is shutting down"
         } else if shared.inbox.is_follower() {
             "the node follows another writer"
+        } else if self.awaits_first_shard() {
+            "the shard has not been added to the ledger yet"
         } else if shared.inbox.is_storage_full() {
             "storage is full"
         } else if shared.journal_is_unresponsive() {
@@ -415,7 +435,8 @@ impl Node {
     pub fn access(&self) -> Arc<Access> {
         let access = self.inner.shared.access.load_full();
         match !access.requires_authentication()
-            && self.inner.shared.requires_authentication.load(Ordering::Relaxed)
+            && (self.inner.shared.requires_authentication.load(Ordering::Relaxed)
+                || self.awaits_first_shard())
         {
             true => Arc::new(access.with_authentication_required()),
             false => access,
@@ -545,6 +566,7 @@ impl Node {
     /// Writes all metrics.
     pub fn write_metrics(&self, exposition: &mut metrics::Exposition) {
         crate::metrics::write_metrics(&self.inner.shared, exposition);
+        self.write_shard_metrics(exposition);
     }
 }
 

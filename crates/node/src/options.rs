@@ -9,6 +9,8 @@ use std::sync::Arc;
 pub struct NodeOptions {
     /// The data directory; one process at a time.
     pub directory: PathBuf,
+    /// The shard whose journal the node holds. 0 in a ledger without shards.
+    pub shard: u32,
     /// The data key file; defaults to `keys` in the data directory.
     pub key_file: Option<PathBuf>,
     /// Where the account keys are kept, if privacy is to be used.
@@ -44,6 +46,7 @@ impl NodeOptions {
     pub fn new(directory: impl Into<PathBuf>) -> Self {
         Self {
             directory: directory.into(),
+            shard: 0,
             key_file: None,
             key_store: None,
             queue_requests_max: 65_536,

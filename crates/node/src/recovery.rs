@@ -48,6 +48,12 @@ impl DataLayout {
         }
     }
 
+    /// The data directory of an added shard that runs in the process of shard 0.
+    #[must_use]
+    pub fn shard_directory(first_shard: &Path, number: u32) -> PathBuf {
+        first_shard.join("shards").join(number.to_string())
+    }
+
     /// Rejects a directory in which `restore` or `migrate` has not finished.
     ///
     /// # Errors
@@ -119,11 +125,13 @@ impl OpenJournal {
             .map_err(|source| file_error(&options.directory, source))?;
         let has_segments = journal::has_segments(&**storage, &layout.journal)
             .map_err(|source| file_error(&layout.journal, source))?;
-        let keys = match has_segments {
+        // An added shard shares the keys of shard 0.
+        let keys = match has_segments || options.shard > 0 {
             true => KeyRing::read_file(&**storage, &layout.key_file)?,
             false => KeyRing::read_or_create(&**storage, &layout.key_file)?,
         };
         let journal_options = LocalOptions {
+            shard: journal::ShardId(options.shard),
             segment_bytes: options.segment_bytes,
             ..LocalOptions::default()
         };

@@ -7,7 +7,9 @@
 //! is durable.
 
 mod approvals;
+mod cross_shard;
 mod dedicated_blocks;
+mod job;
 mod screening;
 
 use crate::holds::HoldAgeTracker;
@@ -19,13 +21,15 @@ use crate::reads::{DeferredReply, StateRead};
 use crate::recovery::apply_block;
 use crate::reply::{BlockTimes, ReplySender};
 use crate::shared::SharedState;
-use crate::{NodeError, NodeOptions, Reply, Request, RequestBody, SubmitError};
+use crate::{NodeError, NodeOptions, Preconditions, Reply, Request, RequestBody, SubmitError};
 use access::{Access, ChangeResult};
 use controls::Controls;
+use cross_shard::CrossShard;
 use dedicated_blocks::DedicatedEntry;
 use journal::{Block, Draft};
 use ledger::{AccountNumber, ActorId, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
 use records::Records;
+use shards::{Envelope, Placement, Refusal, ShardId};
 use state::{Command, Snapshot, State};
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -66,6 +70,10 @@ pub struct Batch {
     pub records: Option<Records>,
     /// The controls after this block, if they changed.
     pub controls: Option<Controls>,
+    /// The placement after this block, if it changed.
+    pub placement: Option<Placement>,
+    /// The messages to other shards that may be sent once the block is durable.
+    pub outgoing: Vec<Envelope>,
     /// Whether an entry commits audit records.
     pub has_audit_records: bool,
     /// The timestamp of the first entry. The draft loses it when it is appended.
@@ -113,6 +121,7 @@ pub struct Sequencer<A: Archive> {
     outcome_pool: OutcomePool,
     hold_ages: HoldAgeTracker,
     import_locks: ImportLocks,
+    cross_shard: CrossShard,
     rows_at_snapshot: RowNumber,
     /// The ledger time from which the last snapshot counts as old. A snapshot taken by an earlier process is
     /// always old.
@@ -154,6 +163,7 @@ impl<A: Archive> Sequencer<A> {
             outcome_pool: OutcomePool::default(),
             hold_ages,
             import_locks: ImportLocks::default(),
+            cross_shard: CrossShard::new(ShardId(options.shard)),
             rows_at_snapshot: snapshot_rows,
             snapshot_old_at: TimestampNs(0),
             block_events_max: options.block_events_max,
@@ -192,17 +202,19 @@ impl<A: Archive> Sequencer<A> {
     ) -> Result<(), NodeError> {
         let QueuedWrite {
             request,
-            mut preconditions,
+            preconditions,
             mut reply,
             ..
         } = write;
         reply.times.dequeued_at = Some(instant);
-        if request.deadline.is_some_and(|deadline| deadline <= instant) {
+        let deadline = request.deadline;
+        if deadline.is_some_and(|deadline| deadline <= instant) {
             reply.send(Err(SubmitError::Expired));
             return Ok(());
         }
         let command = match action_for(request) {
             RequestAction::Command(command) => command,
+            RequestAction::Shards(steps) => return self.apply_steps(now, instant, steps, reply),
             RequestAction::ActivateRules(version) => {
                 return self.request_rules_activation(now, version, reply);
             }
@@ -221,6 +233,30 @@ impl<A: Archive> Sequencer<A> {
                 return Ok(());
             }
         };
+        let write = CommandWrite {
+            command,
+            preconditions,
+            deadline,
+            reply,
+        };
+        self.apply_command(now, instant, write)
+    }
+
+    fn apply_command(
+        &mut self,
+        now: TimestampNs,
+        instant: Instant,
+        write: CommandWrite,
+    ) -> Result<(), NodeError> {
+        let Some((write, crosses_shards)) = self.admit_on_shard(now, write)? else {
+            return Ok(());
+        };
+        let CommandWrite {
+            command,
+            mut preconditions,
+            deadline,
+            reply,
+        } = write;
         let holder = preconditions.as_ref().and_then(|it| it.import_lock_holder);
         if holder.is_some_and(|holder| !self.import_locks.renew(holder, instant)) {
             reply.send(Err(SubmitError::LockLost));
@@ -279,15 +315,32 @@ impl<A: Archive> Sequencer<A> {
         if let Command::Controls(command) = command {
             return self.apply_controls_command(now, command, hits.payments, reply);
         }
-        let actor = command.actor();
+        let marker = markers.map(|markers| idempotency::marker_command(command.actor(), &markers).into());
+        if crosses_shards {
+            let write = CommandWrite {
+                command,
+                preconditions,
+                deadline,
+                reply,
+            };
+            return self.begin_across_shards(now, write, hits.payments, marker);
+        }
         self.record_hits(now, hits.payments)?;
         let response = self.apply(now, command)?;
         self.record_hits(now, hits.holders)?;
         let response = response.expect("a client's command has a reply");
-        if let Some(markers) = markers.filter(|_| idempotency::consumes_key(&response)) {
-            self.apply(now, idempotency::marker_command(actor, &markers).into())?;
-        }
+        self.record_marker(now, marker.filter(|_| idempotency::consumes_key(&response)))?;
         self.open_block.replies.push((reply, response));
+        Ok(())
+    }
+
+    /// Journals the use of an idempotency key, unless one of its two hashes happens to have a shard's prefix.
+    fn record_marker(&mut self, now: TimestampNs, marker: Option<Command>) -> Result<(), NodeError> {
+        if let Some(marker) = marker
+            && self.state.shard_refusal(&self.history, now, &marker)?.is_none()
+        {
+            self.apply(now, marker)?;
+        }
         Ok(())
     }
 
@@ -323,7 +376,11 @@ impl<A: Archive> Sequencer<A> {
         let body =
             CommandBody::ApplyScheduled(ledger.due_transfers(command_timestamp, SCHEDULED_PER_COMMAND));
         let actor = ActorId(0);
-        self.apply(now, ledger::Command { actor, body }.into())?;
+        let command = ledger::Command { actor, body }.into();
+        if self.state.shard_refusal(&self.history, now, &command)? == Some(Refusal::Busy) {
+            return Ok(false);
+        }
+        self.apply(now, command)?;
         Ok(true)
     }
 
@@ -358,8 +415,18 @@ impl<A: Archive> Sequencer<A> {
         self.state.controls()
     }
 
+    /// The current placement, if there are shards.
+    pub fn placement(&self) -> Option<&Placement> {
+        self.state.placement()
+    }
+
     /// Publishes frequently read values, so that other threads need not query the sequencer.
     pub fn publish_state(&mut self, shared: &SharedState) {
+        if let Some(shards) = self.state.shards() {
+            shared
+                .open_attempts
+                .store(shards.open_attempts(), Ordering::Relaxed);
+        }
         let ledger = self.state.ledger();
         let scheduled = ledger.scheduled_len() as u64;
         let oldest_hold_ns = self
@@ -504,6 +571,7 @@ impl<A: Archive> Sequencer<A> {
         let controls = self.state.controls();
         batch.controls = (controls.revision() != self.sealed_controls_revision).then(|| controls.clone());
         self.sealed_controls_revision = controls.revision();
+        self.cross_shard.collect_changes(&self.state, &mut batch);
         for read in self.block_boundary_reads.drain(..) {
             let (response, _) = read.execute(
                 &mut self.state,
@@ -593,7 +661,12 @@ impl<A: Archive> Sequencer<A> {
         let mut outcome = self.outcome_pool.take();
         outcome.clear();
         self.state.apply(&self.history, now, &command, &mut outcome)?;
-        self.open_block.draft.push(outcome.timestamp, &command, &outcome);
+        Ok(self.add_entry(&command, outcome))
+    }
+
+    /// Adds an applied command to the open block, and returns its reply.
+    fn add_entry(&mut self, command: &Command, mut outcome: Outcome) -> Option<Reply> {
+        self.open_block.draft.push(outcome.timestamp, command, &outcome);
         self.open_block.first_timestamp = self.open_block.draft.first_timestamp();
         self.open_block.has_audit_records |= command.audit_batch().is_some();
         self.track_changes(&outcome);
@@ -609,6 +682,7 @@ impl<A: Archive> Sequencer<A> {
                 Some(Reply::Cancelled(std::mem::take(&mut outcome.cancelled)))
             }
             Some(CommandBody::ExpirePending { .. } | CommandBody::ApplyScheduled(_)) => None,
+            None if matches!(command, Command::Shard(_)) => None,
             None if matches!(command, Command::Documents(_)) => Some(Reply::DocumentsWritten),
             None => outcome
                 .elsewhere
@@ -616,7 +690,7 @@ impl<A: Archive> Sequencer<A> {
                 .map(Reply::Access),
         };
         self.open_block.outcomes.push(outcome);
-        Ok(reply)
+        reply
     }
 
     fn track_changes(&mut self, outcome: &Outcome) {
@@ -633,9 +707,18 @@ impl<A: Archive> Sequencer<A> {
     }
 }
 
+/// A write that asks for one command.
+struct CommandWrite {
+    command: Command,
+    preconditions: Option<Box<Preconditions>>,
+    deadline: Option<Instant>,
+    reply: ReplySender,
+}
+
 /// What the sequencer must do for a request.
 enum RequestAction {
     Command(Command),
+    Shards(Vec<shards::Command>),
     /// Activate a rules version, which needs a dedicated block.
     ActivateRules(u32),
     AcquireLocks(LockRequest),
@@ -658,6 +741,7 @@ fn action_for(request: Request) -> RequestAction {
         RequestBody::PutDocuments(documents) => {
             return RequestAction::Command(Command::Documents(records::Command { actor, documents }));
         }
+        RequestBody::Shards(steps) => return RequestAction::Shards(steps),
         RequestBody::ActivateRules(version) => return RequestAction::ActivateRules(version),
         RequestBody::LockImports(request) => return RequestAction::AcquireLocks(request),
         RequestBody::RenewImportLocks(holder) => return RequestAction::RenewLocks(holder),
@@ -691,6 +775,8 @@ impl Batch {
             access: None,
             records: None,
             controls: None,
+            placement: None,
+            outgoing: Vec::new(),
             has_audit_records: false,
             first_timestamp: TimestampNs(0),
             times: None,

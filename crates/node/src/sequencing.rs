@@ -93,6 +93,7 @@ impl SequencerLoop {
         if can_write && !sequencer.is_full() {
             sequencer.expire_holds(now)?;
             sequencer.apply_scheduled(now)?;
+            sequencer.resume_waiting_writes(now, clock.instant())?;
         }
         process_writes(sequencer, queue, shared, now, clock)?;
         let mut batch = None;

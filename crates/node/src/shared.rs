@@ -4,14 +4,16 @@ use crate::NodeOptions;
 use crate::inbox::{Inbox, StorageArea};
 use crate::limits::{BackpressureLimits, LiveLimits};
 use crate::metrics::Metrics;
+use crate::outbox::Outbox;
 use crate::reads::StateRead;
 use crate::recent::RecentBlocks;
 use crate::recovery::Recovered;
 use access::Access;
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use journal::Block;
 use ledger::Height;
 use records::Records;
+use shards::{Placement, ShardId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -68,6 +70,14 @@ pub struct SharedState {
     pub append_started_at: AtomicInstant,
     /// The journal is on other machines and may be unreachable for a long time.
     pub journal_is_remote: AtomicBool,
+    /// The shard whose journal the node holds.
+    pub shard: ShardId,
+    /// The placement as of the last final block. `None` without shards, and until an added shard has joined.
+    pub placement: ArcSwapOption<Placement>,
+    /// The number of chains that this shard coordinates and has not answered yet.
+    pub open_attempts: AtomicUsize,
+    /// This writer's final messages to other shards.
+    pub outbox: Outbox,
 }
 
 /// The time of the latest occurrence of an event, shared between threads.
@@ -166,6 +176,10 @@ impl SharedState {
             last_append_at: AtomicInstant::new(),
             append_started_at: AtomicInstant::new(),
             journal_is_remote: AtomicBool::new(false),
+            shard: ShardId(options.shard),
+            placement: ArcSwapOption::from_pointee(recovered.state.placement().cloned()),
+            open_attempts: AtomicUsize::new(recovered.state.shards().map_or(0, |it| it.open_attempts())),
+            outbox: Outbox::default(),
         }
     }
 

@@ -5,6 +5,7 @@
 //! caller is delayed while there is spare capacity. Two callers whose hashes collide are treated as one.
 
 use crate::inbox::QueuedWrite;
+use shards::codec::{Codec, DecodeError};
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +23,16 @@ const ALLOWANCE_EVENTS_TOTAL_MAX: usize = 65_536;
 /// The fair-queuing bucket that a write is charged to. The default is the node's own, which has priority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share(u16);
+
+impl Codec for Share {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        u16::read(input).map(|number| Self(number % SHARE_COUNT as u16))
+    }
+}
 
 impl Share {
     /// A caller's share, from a uniformly distributed hash of its identity.

@@ -5,25 +5,42 @@ use crate::{TrialBalance, TrialBalanceLine};
 use ledger::{Account, Amount, Balances, Height, LedgerId};
 use std::collections::BTreeMap;
 
-/// The totals of those accounts of a ledger that `include` selects.
-pub fn compute(view: &LedgerView, ledger: LedgerId, include: impl Fn(&Account) -> bool) -> TrialBalance {
+/// The totals of those of the accounts that are in the ledger.
+pub fn compute(view: &LedgerView, ledger: LedgerId, accounts: impl Iterator<Item = Account>) -> TrialBalance {
+    from_lines(
+        view,
+        ledger,
+        accounts.filter(|it| it.ledger == ledger).map(line_of),
+    )
+}
+
+pub fn line_of(account: Account) -> TrialBalanceLine {
+    TrialBalanceLine {
+        code: account.code,
+        account_count: 1,
+        balances: account.balances,
+    }
+}
+
+/// Adds up lines, of which several may have the same code.
+pub fn from_lines(
+    view: &LedgerView,
+    ledger: LedgerId,
+    lines: impl Iterator<Item = TrialBalanceLine>,
+) -> TrialBalance {
     let mut by_code = BTreeMap::new();
     let mut totals = Balances::default();
     let mut account_count = 0;
-    for account in view
-        .snapshot
-        .accounts()
-        .filter(|account| account.ledger == ledger && include(account))
-    {
-        let line = by_code.entry(account.code).or_insert(TrialBalanceLine {
-            code: account.code,
+    for part in lines {
+        let line = by_code.entry(part.code).or_insert(TrialBalanceLine {
+            code: part.code,
             account_count: 0,
             balances: Balances::default(),
         });
-        account_count += 1;
-        line.account_count += 1;
-        add_balances(&mut line.balances, &account.balances);
-        add_balances(&mut totals, &account.balances);
+        account_count += part.account_count;
+        line.account_count += part.account_count;
+        add_balances(&mut line.balances, &part.balances);
+        add_balances(&mut totals, &part.balances);
     }
     TrialBalance {
         description: view.description(ledger),
@@ -33,6 +50,25 @@ pub fn compute(view: &LedgerView, ledger: LedgerId, include: impl Fn(&Account) -
         by_code: by_code.into_values().collect(),
         account_count,
     }
+}
+
+/// The line for the money in transit between shards, which is what the totals of all mirror and transit accounts net
+/// to. `None` if there is none.
+pub fn in_transit(totals: impl Iterator<Item = Balances>) -> Option<TrialBalanceLine> {
+    let mut sum = Balances::default();
+    totals.for_each(|it| add_balances(&mut sum, &it));
+    let excess = |one: Amount, other: Amount| Amount(one.0.saturating_sub(other.0));
+    let balances = Balances {
+        debits_pending: excess(sum.debits_pending, sum.credits_pending),
+        debits_posted: excess(sum.debits_posted, sum.credits_posted),
+        credits_pending: excess(sum.credits_pending, sum.debits_pending),
+        credits_posted: excess(sum.credits_posted, sum.debits_posted),
+    };
+    (balances != Balances::default()).then_some(TrialBalanceLine {
+        code: ledger::Code(0),
+        account_count: 0,
+        balances,
+    })
 }
 
 /// The result of checking that every ledger balances at one height.

@@ -108,8 +108,9 @@ pub fn verify_with_storage(
     storage
         .create_directory(&scratch_directory)
         .map_err(|source| file_error(&scratch_directory, source))?;
-    let result = Verification::new(storage, &scratch_directory, &keys)
-        .and_then(|verification| verification.run(storage, &layout, &keys, &mut progress));
+    let result = Verification::new(storage, &scratch_directory, &keys).and_then(|verification| {
+        verification.run(storage, &layout, (&keys, ShardId(options.shard)), &mut progress)
+    });
     remove_directory(&scratch_directory)?;
     result
 }
@@ -145,32 +146,26 @@ impl Verification {
         mut self,
         storage: &Arc<dyn Storage>,
         layout: &DataLayout,
-        keys: &KeyRing,
+        (keys, shard): (&KeyRing, ShardId),
         progress: &mut impl FnMut(VerifyStage, u64, u64),
     ) -> Result<VerifyReport, NodeError> {
         let total_bytes = segment_bytes(&**storage, &layout.journal)?;
         let (mut bytes_read, mut fatal_error) = (0, None);
-        let summary = journal::walk(
-            &**storage,
-            &layout.journal,
-            keys,
-            ShardId(0),
-            &mut |block_report| {
-                bytes_read += block_report.disk_bytes;
-                progress(VerifyStage::Replay, bytes_read, total_bytes);
-                if let Some(problem) = block_report.problem {
-                    self.report.add_problem(problem.to_string());
-                }
-                // After the first problem the state is unknown, so the walk continues but the replay stops.
-                if let (Some(block), true) = (block_report.block, self.report.is_ok())
-                    && let Err(error) = self.replay_block(block)
-                {
-                    fatal_error = Some(error);
-                    return ControlFlow::Break(());
-                }
-                ControlFlow::Continue(())
-            },
-        )?;
+        let summary = journal::walk(&**storage, &layout.journal, keys, shard, &mut |block_report| {
+            bytes_read += block_report.disk_bytes;
+            progress(VerifyStage::Replay, bytes_read, total_bytes);
+            if let Some(problem) = block_report.problem {
+                self.report.add_problem(problem.to_string());
+            }
+            // After the first problem the state is unknown, so the walk continues but the replay stops.
+            if let (Some(block), true) = (block_report.block, self.report.is_ok())
+                && let Err(error) = self.replay_block(block)
+            {
+                fatal_error = Some(error);
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        })?;
         if let Some(fatal_error) = fatal_error {
             return Err(fatal_error);
         }

@@ -7,7 +7,7 @@ use crate::Records;
 use ledger::{
     Amount, Archive, ArchiveFault, Ledger, Outcome, RowKind, Transfer, TransferFlags, TransferId, Used,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Why transfers are not valid refunds. They are then not applied, and their ids stay unused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,14 @@ pub enum RefundRefusal {
 }
 
 impl RefundRefusal {
+    /// All refusals, in the order of their numbers.
+    pub const ALL: [Self; 4] = [
+        Self::NotRefundable,
+        Self::IsRefund,
+        Self::ExceedsRefundable,
+        Self::NothingToRefund,
+    ];
+
     /// The name used in the API.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -77,6 +85,18 @@ impl Records {
             .refunds
             .range((original, TransferId(0))..=(original, TransferId(u128::MAX)));
         refunds.map(|((_, refund), _)| *refund)
+    }
+
+    /// Records with only the refunds of these transfers.
+    #[must_use]
+    pub fn refunds_of(&self, originals: &[TransferId]) -> Self {
+        let mut subset = Self::default();
+        for original in originals.iter().collect::<BTreeSet<_>>() {
+            for refund in self.refund_ids(*original) {
+                subset.insert_refund(*original, refund, self.refunds[&(*original, refund)]);
+            }
+        }
+        subset
     }
 
     /// The id of the transfer that this one refunds, if it is a refund.

@@ -22,8 +22,9 @@ pub(crate) fn join(
     backup: Option<&BackupSettings>,
 ) -> Result<Member> {
     let node_options = config.node_options();
-    let postgres = config.journal.postgres.as_ref();
-    let mut postgres = postgres.context("journal.postgres: is missing")?.options()?;
+    let mut postgres = config
+        .postgres_options()?
+        .context("journal.postgres: is missing")?;
     postgres.connect.connect_timeout_ms = CONNECT_TIMEOUT_MS;
     postgres.connect.application_name = format!("shanraq {}", cluster.name);
     let keys = journal::read_or_create_keys(&DataLayout::new(&node_options).key_file, |placeholder_keys| {

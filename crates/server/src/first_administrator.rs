@@ -11,7 +11,9 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Creates the first administrator, and rejects every client until it exists. In a cluster, whichever node
 /// first becomes the writer creates it.
 pub(crate) fn create(config: &Config, node: &Node) -> Result<()> {
-    let Some(changes) = config.access.first_administrator_changes(&node.access())? else {
+    let changes = config.access.first_administrator_changes(&node.access())?;
+    // An added shard gets its users from shard 0.
+    let Some(changes) = changes.filter(|_| config.shard_number() == 0) else {
         return Ok(());
     };
     node.require_authentication();

@@ -19,10 +19,9 @@ const PROMOTION_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Whether the journal of a standalone node has no block yet.
 pub(crate) fn is_empty(config: &Config) -> Result<bool> {
-    let Some(postgres) = &config.journal.postgres else {
+    let Some(options) = config.postgres_options()? else {
         return Ok(!data_directory::holds_ledger(&config.node.directory)?);
     };
-    let options = postgres.options()?;
     Ok(PostgresReader::open(options.connect, options.shard, placeholder_keys())?.is_empty()?)
 }
 
@@ -34,10 +33,9 @@ fn placeholder_keys() -> KeyRing {
 /// Opens the node as the writer, with a progress bar for a long replay.
 pub(crate) fn open(config: &Config, tasks: &mut TaskRunner) -> Result<Node> {
     let options = config.node_options();
-    with_progress(|progress| match &config.journal.postgres {
+    with_progress(|progress| match config.postgres_options()? {
         None => Ok(Node::open(&options, progress)?),
         Some(postgres) => {
-            let postgres = postgres.options()?;
             let keys = read_or_create_keys(&DataLayout::new(&options).key_file, |temporary_keys| {
                 let connect = postgres.connect.clone();
                 Ok(PostgresReader::open(connect, postgres.shard, temporary_keys)?)
@@ -109,8 +107,10 @@ pub fn read_or_create_keys(
     if path.exists() {
         return Ok(KeyRing::read_file(&FileSystem, path)?);
     }
-    match open_reader(placeholder_keys())?.head() {
-        Height(0) => Ok(KeyRing::read_or_create(&FileSystem, path)?),
+    let reader = open_reader(placeholder_keys())?;
+    match reader.head() {
+        // An added shard shares the keys of shard 0.
+        Height(0) if reader.shard() == journal::ShardId(0) => Ok(KeyRing::read_or_create(&FileSystem, path)?),
         _ => Ok(KeyRing::read_file(&FileSystem, path)?),
     }
 }

@@ -11,6 +11,7 @@ mod cluster_metrics;
 mod component_cpu;
 pub mod config;
 mod data_keys;
+mod embedded_shards;
 mod first_administrator;
 pub mod journal;
 pub mod maintenance;

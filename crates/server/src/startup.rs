@@ -2,9 +2,10 @@
 //! order.
 
 use crate::config::Config;
+use crate::embedded_shards::EmbeddedServers;
 use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
-use api::{ApiConfig, Listeners};
+use api::{ApiConfig, Listeners, ShardsConfig};
 use backup::archiving::{Archiving, require_own_archive};
 use backup::data_directory;
 use backup::drill::DrillScheduler;
@@ -59,7 +60,7 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
     }
     let is_new = config.journal.postgres.is_none() && !data_directory::holds_ledger(&config.node.directory)?;
     let server = Server::start(config, log_level)?;
-    if is_new {
+    if is_new && config.shard_number() == 0 {
         // A mistyped path would otherwise look like a ledger that lost all its data.
         let directory = data_directory::absolute_path(&config.node.directory);
         tracing::warn!(directory = %directory.display(), "there is no ledger in this directory yet; creating an empty one");
@@ -78,8 +79,25 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
 impl Server {
     /// Opens the journal, replays it, and starts the background tasks.
     pub fn start(config: &Config, log_level: LogLevelHandle) -> Result<Self> {
+        if !config.embeds_shards() {
+            return Self::start_shard(config, config.remote_shards(), Some(log_level));
+        }
+        let shards = ShardsConfig::Embedded(Arc::default());
+        let mut server = Self::start_shard(config, shards.clone(), None)?;
+        let added_shards = EmbeddedServers::start(config, &server.node, shards)?;
+        server.tasks.spawn(added_shards)?;
+        Ok(server)
+    }
+
+    /// Only a cluster member needs `log_level`.
+    pub(crate) fn start_shard(
+        config: &Config,
+        shards: ShardsConfig,
+        log_level: Option<LogLevelHandle>,
+    ) -> Result<Self> {
         let backup = config.backup_settings()?;
         let (mut tasks, mut api_config) = (TaskRunner::default(), config.api_config());
+        api_config.shards = Some(shards);
         let key_file = DataLayout::new(&config.node_options()).key_file;
         data_keys::wait_for_provider(&key_file);
         let (node, member) = match &config.cluster {
@@ -99,7 +117,7 @@ impl Server {
         data_keys::load_account_keys(&node);
         first_administrator::create(config, &node)?;
         let (mut settings_follower, mut monitored) = (None, monitoring::Components::default());
-        if let (Some(cluster), Some(member)) = (&config.cluster, &member) {
+        if let (Some(cluster), Some(member), Some(log_level)) = (&config.cluster, &member, log_level) {
             monitored.cluster = Some(monitoring::Cluster::new(config, cluster, member)?);
             api_config
                 .collectors
@@ -194,14 +212,26 @@ impl Server {
             }
             Ok(())
         })?;
+        self.shut_down();
+        tracing::info!("stopped; every accepted request was answered");
+        Ok(())
+    }
+
+    /// Like [`Server::serve`], for an added shard in the process of shard 0.
+    pub(crate) fn serve_embedded(mut self, stop: impl Future<Output = ()> + Send) -> Result<()> {
+        let api_config = std::mem::take(&mut self.api_config);
+        (self.runtime).block_on(api::serve_embedded(self.node.clone(), api_config, stop))?;
+        self.shut_down();
+        Ok(())
+    }
+
+    fn shut_down(&mut self) {
         self.node.stop();
         // Another process may go on writing to a journal in PostgreSQL, but not to a local one.
         if let (Some(archiving), None) = (&self.archiving, &self.config.journal.postgres) {
             archiving.mark_complete();
         }
         self.tasks.shut_down();
-        tracing::info!("stopped; every accepted request was answered");
-        Ok(())
     }
 }
 

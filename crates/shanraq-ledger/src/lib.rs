@@ -80,6 +80,9 @@ pub const COMPLIANCE_SINCE: u32 = 7;
 /// The rules version that adds erasure, legal holds and retention. It does not change the ledger's own rules.
 pub const PRIVACY_SINCE: u32 = 8;
 
+/// The rules version that adds shards. It does not change the ledger's own rules.
+pub const SHARDS_SINCE: u32 = 8;
+
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;
 

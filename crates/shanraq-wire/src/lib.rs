@@ -28,6 +28,8 @@ pub const CONSISTENCY: &str = "shanraq-consistency";
 /// gRPC metadata and HTTP header in a cluster with regions. In a request, `region` demands that the result is stored
 /// in both regions. In a response, `region` or `local` says where it is stored.
 pub const DURABILITY: &str = "shanraq-durability";
+/// The request header that names the shard whose node should serve a request.
+pub const SHARD: &str = "shanraq-shard";
 /// gRPC metadata of `CreateTransfers`: the decimal id of a lock holder that must still hold its import locks.
 pub const IMPORT_LOCK: &str = "shanraq-import-lock";
 /// gRPC metadata of `QueryTransfers` for one account and ledger: rejects the query if the caller's policies

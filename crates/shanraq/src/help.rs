@@ -12,7 +12,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Compliance", &["screening", "limit", "aml", "reconcile", "period", "compliance"]),
     ("Data protection", &["privacy", "person", "cards"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
-    ("Cluster", &["cluster", "region", "pki", "journal", "projection", "fence", "rewind"]),
+    ("Cluster", &["cluster", "shard", "region", "pki", "journal", "projection", "fence", "rewind"]),
     ("Monitoring", &["health", "activity", "logs", "incident", "slo", "capacity", "autoscale", "probe", "bench"]),
     ("Shell integration", &["completion", "man"]),
 ];

@@ -66,6 +66,7 @@ impl Shards {
                 .check_address(receipt.from, receipt.to)
                 .and_then(|()| self.channel(receipt.from).check_receipt(receipt)),
             Command::Tick => Ok(()),
+            Command::Start(_) => refuse_if(self.placement.shard_count() > 1, PlacementError::PrefixTaken),
             Command::ReservePrefix(prefix) => self.check_reservation(*prefix),
             Command::AddShard(prefix) => self.check_home(ShardId::FIRST).and_then(|()| {
                 let is_reserved = self.reserved_prefix == Some(*prefix);
@@ -99,7 +100,7 @@ impl Shards {
         }
         let result = match body {
             CommandBody::CreateTransfers(request) => {
-                return verdict(self.check_local_transfers(ledger, archive, &request.events, is_refund));
+                return self.check_transfers(ledger, archive, &request.events, is_refund);
             }
             CommandBody::CreateAccounts(request) => account_chains(&request.events).try_for_each(|chain| {
                 self.check_home(home_of_accounts(&self.placement, chain)?)?;
@@ -119,6 +120,20 @@ impl Shards {
     /// entry that added it.
     fn has_started(&self) -> bool {
         self.shard == ShardId::FIRST || self.receipt(ShardId::FIRST).position.number > 0
+    }
+
+    /// Like [`Shards::check_local`], for one or more chains of transfers.
+    ///
+    /// # Errors
+    /// Same as [`Shards::check`].
+    pub fn check_transfers(
+        &self,
+        ledger: &Ledger,
+        archive: &dyn Archive,
+        events: &[Transfer],
+        is_refund: bool,
+    ) -> Result<Option<Refusal>, ArchiveFault> {
+        verdict(self.check_local_transfers(ledger, archive, events, is_refund))
     }
 
     fn check_local_transfers(
@@ -221,6 +236,7 @@ impl Shards {
             Message::Placement(_) => peer == ShardId::FIRST,
             // These may arrive after a timeout has ended the attempt.
             Message::Vote { .. } | Message::Abort(_) | Message::Finished { .. } => true,
+            Message::Payload(_) => true,
         };
         refuse_if(!is_expected, ChannelFault::Unexpected(peer))
     }

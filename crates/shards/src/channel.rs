@@ -5,7 +5,7 @@
 //! delivery. The hash reveals a peer whose history was rewritten. It does not authenticate the peer: the transport
 //! must do that.
 
-use crate::codec::{Codec, struct_codec};
+use crate::codec::{Codec, enum_codec, struct_codec};
 use crate::message::Message;
 use crate::{Refusal, ShardId};
 use ledger::TimestampNs;
@@ -40,6 +40,23 @@ pub struct Envelope {
 struct_codec! { Envelope { from, to, position, sent_at, previous_hash, acknowledged, message } }
 
 impl Envelope {
+    /// Roughly how many bytes the message takes, for limiting the size of a transmission.
+    #[must_use]
+    pub fn approximate_bytes(&self) -> usize {
+        const ITEM_BYTES: usize = 200;
+        ITEM_BYTES
+            + match &self.message {
+                Message::Prepare { share, .. } => {
+                    let metadata = share.legs.iter().filter_map(|leg| leg.metadata.as_ref());
+                    share.legs.len() * ITEM_BYTES + metadata.map(|it| it.len()).sum::<usize>()
+                }
+                Message::Vote { vote, .. } => vote.accounts.len() * ITEM_BYTES,
+                Message::Finished { totals, .. } => totals.len() * ITEM_BYTES,
+                Message::Payload(bytes) => bytes.len(),
+                Message::Commit(_) | Message::Abort(_) | Message::Expire(_) | Message::Placement(_) => 0,
+            }
+    }
+
     /// FNV-1a with 128 bits.
     fn compute_hash(&self) -> u128 {
         const OFFSET_BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
@@ -83,6 +100,7 @@ pub enum ChannelFault {
     #[error("a message from shard {0} contradicts this shard's state; restore all shards to one time")]
     Unexpected(ShardId),
 }
+enum_codec! { ChannelFault { 1 => Damaged(peer), 2 => Diverged(peer), 3 => Unexpected(peer) } }
 
 /// Both directions between this shard and one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

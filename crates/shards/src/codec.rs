@@ -1,13 +1,12 @@
-//! The binary encoding of commands, messages and snapshots.
+//! The binary encoding of commands, messages and snapshots, and of the calls between the nodes of different shards.
 //!
 //! Integers are little-endian, collections have a 4-byte count, and an enum or option starts with a 1-byte tag. The
 //! encoding is canonical: whatever decodes, encodes to the same bytes. Decoding never panics, and allocates in
 //! proportion to the input, whatever count the input claims.
 
-use ledger::{
-    AccountId, ActorId, Amount, Balances, Code, Control, CreateTransferResult, EncryptedMetadata,
-    EventMetadata, Events, LedgerId, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
-};
+mod ledger_types;
+
+use ledger::EncryptedMetadata;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Why bytes could not be decoded.
@@ -27,18 +26,30 @@ pub enum DecodeError {
 /// The first byte of everything that is stored or sent.
 const FORMAT_VERSION: u8 = 1;
 
-pub(crate) trait Codec: Sized {
+/// A type with a binary encoding.
+pub trait Codec: Sized {
+    /// Appends the encoding.
     fn write(&self, out: &mut Vec<u8>);
+
+    /// Decodes a value from the start of `input`, and advances past it.
+    ///
+    /// # Errors
+    /// [`DecodeError`].
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError>;
 }
 
-pub(crate) fn encode(value: &impl Codec) -> Vec<u8> {
+/// Encodes a value with the format version.
+pub fn encode(value: &impl Codec) -> Vec<u8> {
     let mut out = vec![FORMAT_VERSION];
     value.write(&mut out);
     out
 }
 
-pub(crate) fn decode<T: Codec>(mut bytes: &[u8]) -> Result<T, DecodeError> {
+/// Parses the output of [`encode`].
+///
+/// # Errors
+/// [`DecodeError`].
+pub fn decode<T: Codec>(mut bytes: &[u8]) -> Result<T, DecodeError> {
     let version = u8::read(&mut bytes)?;
     if version != FORMAT_VERSION {
         return Err(DecodeError::Version(version));
@@ -48,6 +59,7 @@ pub(crate) fn decode<T: Codec>(mut bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 /// Encodes the fields of a struct in the order given.
+#[macro_export]
 macro_rules! struct_codec {
     ($name:ty { $($field:tt),+ }) => {
         impl $crate::codec::Codec for $name {
@@ -61,9 +73,10 @@ macro_rules! struct_codec {
         }
     };
 }
-pub(crate) use struct_codec;
+pub use struct_codec;
 
 /// Encodes an enum as its tag and its fields. The tags are part of the disk format and must never be renumbered.
+#[macro_export]
 macro_rules! enum_codec {
     ($name:ty { $($tag:literal => $variant:ident $(($value:ident))? $({ $($field:ident),+ })?),+ $(,)? }) => {
         impl $crate::codec::Codec for $name {
@@ -90,7 +103,7 @@ macro_rules! enum_codec {
         }
     };
 }
-pub(crate) use enum_codec;
+pub use enum_codec;
 
 macro_rules! integer_codec {
     ($($name:ty),+) => {
@@ -133,6 +146,23 @@ impl<T: Codec> Codec for Option<T> {
 
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
         bool::read(input)?.then(|| T::read(input)).transpose()
+    }
+}
+
+impl<T: Codec, E: Codec> Codec for Result<T, E> {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.is_ok().write(out);
+        match self {
+            Ok(value) => value.write(out),
+            Err(error) => error.write(out),
+        }
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        Ok(match bool::read(input)? {
+            true => Ok(T::read(input)?),
+            false => Err(E::read(input)?),
+        })
     }
 }
 
@@ -226,52 +256,13 @@ impl Codec for EncryptedMetadata {
     }
 }
 
-impl Codec for TransferFlags {
+impl Codec for String {
     fn write(&self, out: &mut Vec<u8>) {
-        self.bits().write(out);
+        write_count(self.len(), out);
+        out.extend_from_slice(self.as_bytes());
     }
 
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        u16::read(input).map(Self::from_bits_retain)
-    }
-}
-
-impl Codec for CreateTransferResult {
-    fn write(&self, out: &mut Vec<u8>) {
-        self.code().write(out);
-    }
-
-    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        Self::from_code(u16::read(input)?).ok_or(DecodeError::Invalid("result code"))
-    }
-}
-
-impl Codec for Control {
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(*self as u8);
-    }
-
-    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        let number = u8::read(input)?;
-        let control = Self::ALL.iter().find(|control| **control as u8 == number);
-        control.copied().ok_or(DecodeError::Invalid("control"))
-    }
-}
-
-struct_codec! { AccountId { 0 } }
-struct_codec! { ActorId { 0 } }
-struct_codec! { Amount { 0 } }
-struct_codec! { Code { 0 } }
-struct_codec! { LedgerId { 0 } }
-struct_codec! { TimestampNs { 0 } }
-struct_codec! { TransferId { 0 } }
-struct_codec! { Balances { debits_pending, debits_posted, credits_pending, credits_posted } }
-struct_codec! { EventMetadata { index, sealed } }
-struct_codec! { Events<Transfer> { events, metadata } }
-struct_codec! { TransferReply { result, timestamp, debit, credit, reason } }
-struct_codec! {
-    Transfer {
-        id, debit_account_id, credit_account_id, amount, pending_id, user_data_128, user_data_64, user_data_32,
-        timeout, ledger, code, flags, timestamp
+        Self::from_utf8(EncryptedMetadata::read(input)?.to_vec()).map_err(|_| DecodeError::Invalid("text"))
     }
 }

@@ -3,8 +3,8 @@
 use crate::codec::{self, DecodeError, enum_codec, struct_codec};
 use crate::{ChannelFault, Envelope, PlacementError, Prefix, Receipt};
 use ledger::{
-    ActorId, ArchiveFault, Control, CreateTransferResult, Events, Outcome, TimestampNs, Transfer, TransferId,
-    TransferReply,
+    AccountId, ActorId, ArchiveFault, Control, CreateTransferResult, EncryptedMetadata, Events, Outcome,
+    TimestampNs, Transfer, TransferId, TransferReply,
 };
 
 /// One transfer or one linked chain, as a client sent it.
@@ -16,8 +16,22 @@ pub struct Chain {
     pub is_refund: bool,
     /// Every event but the last is linked.
     pub events: Events<Transfer>,
+    /// What the controls need to know when the chain is decided.
+    pub conditions: Conditions,
 }
-struct_codec! { Chain { actor, is_refund, events } }
+struct_codec! { Chain { actor, is_refund, events, conditions } }
+
+/// What was established about a chain before it began. Only the [`crate::Controls`] read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Conditions {
+    /// The chain was authorized on the assumption that these accounts do not exist.
+    pub missing_accounts: Vec<AccountId>,
+    /// The revision of the sanctions lists against which the chain was screened.
+    pub screening_revision: u64,
+    /// The transfers that screening refuses.
+    pub refused: Vec<TransferId>,
+}
+struct_codec! { Conditions { missing_accounts, screening_revision, refused } }
 
 /// Identifies one attempt to commit a chain, on its coordinator. It is the timestamp of the [`Command::Begin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,6 +56,8 @@ pub enum Command {
     AddShard(Prefix),
     /// On shard 0, publishes new weights, by shard number.
     SetWeights(Vec<u32>),
+    /// On shard 0, before any shard is added: sets the internal prefix. The caller verifies it like a reserved one.
+    Start(Prefix),
 }
 enum_codec! {
     Command {
@@ -52,6 +68,7 @@ enum_codec! {
         5 => ReservePrefix(prefix),
         6 => AddShard(prefix),
         7 => SetWeights(weights),
+        8 => Start(prefix),
     }
 }
 
@@ -95,6 +112,21 @@ pub struct Effects {
     pub outcome: Outcome,
     /// The attempts that ended with this command.
     pub answers: Vec<(AttemptId, Answer)>,
+    /// The chain that this shard, as its home, has booked or failed with this command.
+    pub decision: Option<Decision>,
+    /// What a peer has sent with [`crate::Shards::send_payload`].
+    pub payload: Option<EncryptedMetadata>,
+}
+
+/// A chain with its results. Its events take the command's last timestamps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// The timestamp of the first event.
+    pub timestamp: TimestampNs,
+    /// The chain.
+    pub chain: Chain,
+    /// One per event, without the totals of other shards' accounts.
+    pub replies: Vec<TransferReply>,
 }
 
 /// Why a command may not be applied. It is then not journaled, and no id is used.
@@ -107,7 +139,10 @@ pub enum Refusal {
     #[error("a transfer involves an account of another shard")]
     NeedsProtocol,
     /// The chain is of a kind that cannot cross shards.
-    #[error("the chain cannot cross shards")]
+    #[error(
+        "the ids of a chain, and of the holds and transfers that it resolves or refunds, must be on one shard; a balancing, \
+         closing, imported or scheduled transfer, and an amount above 2^80, also need their accounts there"
+    )]
     NotAcrossShards,
     /// An id has the internal prefix.
     #[error("an id has the prefix that is reserved for internal use")]
@@ -134,6 +169,12 @@ pub enum Refusal {
     /// The change to the placement is invalid.
     #[error(transparent)]
     Placement(#[from] PlacementError),
+}
+enum_codec! {
+    Refusal {
+        1 => WrongShard, 2 => NeedsProtocol, 3 => NotAcrossShards, 4 => ReservedId, 5 => Busy, 6 => NotOneChain,
+        7 => Duplicate, 8 => Gap, 9 => TooEarly, 10 => Channel(fault), 11 => Placement(error),
+    }
 }
 
 /// A failure after which the machine, the ledger and the controls must be discarded.

@@ -44,12 +44,12 @@ pub trait Controls {
     fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs);
 
     /// Lets the coordinator refuse a whole chain without using its ids, in the step that would book it. The code is
-    /// passed to the caller in [`crate::Answer::Vetoed`].
+    /// passed to the caller in [`crate::Answer::Vetoed`]. It is called before the chain's first [`Controls::admit`].
     ///
     /// # Errors
     /// [`ArchiveFault`] if a transfer cannot be looked up.
     fn veto(
-        &self,
+        &mut self,
         ledger: &Ledger,
         archive: &dyn Archive,
         chain: &Chain,
@@ -78,7 +78,7 @@ impl Controls for NoControls {
 
     fn release(&mut self, _: &Transfer, _: AccountNumber, _: TimestampNs) {}
 
-    fn veto(&self, _: &Ledger, _: &dyn Archive, _: &Chain) -> Result<Option<u16>, ArchiveFault> {
+    fn veto(&mut self, _: &Ledger, _: &dyn Archive, _: &Chain) -> Result<Option<u16>, ArchiveFault> {
         Ok(None)
     }
 

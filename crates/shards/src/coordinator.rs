@@ -11,10 +11,10 @@ use crate::controls::CoordinatorGuard;
 use crate::machine::Step;
 use crate::message::{Cause, Leg, LegTotals, Message, Objection, Share, Vote};
 use crate::routing::named_ids;
-use crate::{Answer, AttemptId, Chain, Fault, ShardId, Shards};
+use crate::{Answer, AttemptId, Chain, Decision, Fault, ShardId, Shards};
 use ledger::{
-    AccountFlags, AccountId, Balances, CommandBody, CreateTransferResult as Code, Events, Row, Transfer,
-    TransferFlags, TransferId, TransferReply,
+    AccountFlags, AccountId, Balances, CommandBody, CreateTransferResult as Code, Events, Row, TimestampNs,
+    Transfer, TransferFlags, TransferId, TransferReply,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,8 +135,16 @@ impl Step<'_> {
         for peer in &voting.prepared {
             self.send(*peer, decision.clone());
         }
+        let claims = voting.claims();
+        if let Answer::Decided { replies, .. } = &answer {
+            self.effects.decision = Some(Decision {
+                timestamp: TimestampNs(self.ledger.last_timestamp().0 + 1 - replies.len() as u64),
+                chain: voting.chain,
+                replies: replies.clone(),
+            });
+        }
         let finishing = Finishing {
-            claims: voting.claims(),
+            claims,
             waiting: voting.prepared,
             answer,
         };
@@ -216,6 +224,9 @@ impl Step<'_> {
             Cause::Refused(control) => (Code::IdAlreadyFailed, Some(control)),
         };
         self.consume_id(events[index].id, cause)?;
+        // Like those of any other failed chain, the events take a timestamp each.
+        let last_event = self.ledger.last_timestamp().0 + events.len() as u64;
+        self.ledger.pass(TimestampNs(last_event));
         let reply = |result| TransferReply {
             result,
             timestamp: self.timestamp(),

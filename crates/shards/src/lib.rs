@@ -18,7 +18,7 @@
 mod admission;
 mod books;
 mod channel;
-mod codec;
+pub mod codec;
 mod command;
 mod controls;
 mod coordinator;
@@ -31,11 +31,11 @@ mod snapshot;
 
 pub use channel::{ChannelFault, Envelope, Position, Receipt};
 pub use codec::DecodeError;
-pub use command::{Answer, AttemptId, Chain, Command, Effects, Fault, Refusal};
+pub use command::{Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Refusal};
 pub use controls::{Controls, NoControls, Scope};
 pub use machine::{Host, InDoubt, Shards};
 pub use placement::{Placement, PlacementError, Prefix, ShardId};
-pub use routing::{account_chains, home_of_accounts, home_of_transfers, transfer_chains};
+pub use routing::{account_chains, check_portable, home_of_accounts, home_of_transfers, transfer_chains};
 
 use ledger::Amount;
 

@@ -10,8 +10,8 @@ use crate::{
     VOTE_TIMEOUT_NS,
 };
 use ledger::{
-    AccountId, AccountNumber, Archive, Balances, Ledger, LedgerId, Outcome, RowKind, TimestampNs, Transfer,
-    TransferId,
+    AccountId, AccountNumber, Archive, Balances, EncryptedMetadata, Ledger, LedgerId, Outcome, RowKind,
+    TimestampNs, Transfer, TransferId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,6 +81,15 @@ impl Shards {
             claims: BTreeSet::new(),
             pins: BTreeMap::new(),
         })
+    }
+
+    /// The initial state of the shard to which shard 0 has sent this first message, or `None` for any other message.
+    #[must_use]
+    pub fn from_first_message(envelope: &Envelope) -> Option<Self> {
+        match (&envelope.message, envelope.from, envelope.position.number) {
+            (Message::Placement(placement), ShardId::FIRST, 1) => Self::new(envelope.to, placement.clone()),
+            _ => None,
+        }
     }
 
     /// This shard's number.
@@ -212,7 +221,7 @@ impl Shards {
             controls: host.controls,
             effects: Effects {
                 outcome,
-                answers: Vec::new(),
+                ..Effects::default()
             },
         };
         step.run(command)?;
@@ -232,6 +241,12 @@ impl Shards {
                 self.send(ledger, peer, Message::Expire(row.transfer.pending_id));
             }
         }
+    }
+
+    /// Queues bytes for a peer, whose [`Effects::payload`] returns them exactly once and in order. Call it directly
+    /// after the command that causes them was applied.
+    pub fn send_payload(&mut self, ledger: &Ledger, peer: ShardId, payload: EncryptedMetadata) {
+        self.send(ledger, peer, Message::Payload(payload));
     }
 
     /// The other shard that owns the account, if there is one.
@@ -279,6 +294,10 @@ impl Step<'_> {
                 channel.acknowledge(receipt.position);
             }
             Command::Tick => self.abort_overdue(),
+            Command::Start(internal) => {
+                self.state.placement = Placement::new(*internal);
+                self.state.reserved_prefix = None;
+            }
             Command::ReservePrefix(prefix) => self.state.reserved_prefix = *prefix,
             Command::AddShard(prefix) => {
                 self.state.reserved_prefix = None;
@@ -302,6 +321,7 @@ impl Step<'_> {
             Message::Abort(attempt) => self.release_prepared(peer, *attempt)?,
             Message::Finished { attempt, totals } => self.count_finished(peer, *attempt, totals),
             Message::Expire(hold) => self.void(&[*hold])?,
+            Message::Payload(bytes) => self.effects.payload = Some(bytes.clone()),
             Message::Placement(placement) => {
                 if placement.version() > self.state.placement.version() {
                     self.state.placement = placement.clone();

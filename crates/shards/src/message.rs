@@ -28,6 +28,8 @@ pub(crate) enum Message {
     /// The hold has expired on its home shard.
     Expire(TransferId),
     Placement(Placement),
+    /// Bytes that only the caller reads.
+    Payload(EncryptedMetadata),
 }
 enum_codec! {
     Message {
@@ -38,6 +40,7 @@ enum_codec! {
         5 => Finished { attempt, totals },
         6 => Expire(hold),
         7 => Placement(placement),
+        8 => Payload(bytes),
     }
 }
 

@@ -4,7 +4,7 @@
 //! protocol's own accounts and transfers. Every other id belongs to shard 0.
 
 use crate::SHARDS_MAX;
-use crate::codec::{self, Codec, DecodeError, struct_codec};
+use crate::codec::{self, Codec, DecodeError, enum_codec, struct_codec};
 use std::fmt;
 
 const PREFIX_BITS: u32 = 40;
@@ -86,6 +86,7 @@ pub enum PlacementError {
     #[error("every shard needs one weight, and at least one weight must be above 0")]
     InvalidWeights,
 }
+enum_codec! { PlacementError { 1 => PrefixTaken, 2 => PrefixNotReserved, 3 => TooManyShards, 4 => InvalidWeights } }
 
 /// The shards' prefixes and weights, as shard 0 publishes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -189,6 +190,13 @@ impl Placement {
     pub fn owner(&self, id: u128) -> ShardId {
         let index = self.prefixes.iter().position(|prefix| prefix.contains(id));
         index.map_or(ShardId::FIRST, |index| ShardId(index as u32 + 1))
+    }
+
+    /// Moves an id that was derived from `origin`, such as that of a transaction's leg, to the shard of `origin`.
+    #[must_use]
+    pub fn derive_beside(&self, origin: u128, derived: u128) -> u128 {
+        self.prefix(self.owner(origin))
+            .map_or(derived, |prefix| prefix.id(derived))
     }
 
     /// Issues the id of a new customer's first account, on a shard chosen by the weights. The low 88 bits of `unique`

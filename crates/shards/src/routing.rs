@@ -1,6 +1,6 @@
 //! Splits a request into chains, and finds each chain's home: the one shard that owns all of its ids.
 
-use crate::{Placement, Refusal, ShardId};
+use crate::{AMOUNT_MAX, Placement, Refusal, ShardId};
 use ledger::{Account, AccountFlags, Transfer, TransferFlags};
 
 /// Splits a request into its linked chains. An unlinked transfer is a chain of one.
@@ -35,6 +35,26 @@ pub fn home_of_transfers(
         placement,
         named_ids(chain).chain(originals.map(|refund| refund.user_data_128)),
     )
+}
+
+/// Refuses a chain that names an account outside its home and cannot cross shards. Only the home shard knows the
+/// accounts of a stored hold, so it may still refuse a chain that passes.
+///
+/// # Errors
+/// [`Refusal::NotAcrossShards`].
+pub fn check_portable(placement: &Placement, home: ShardId, chain: &[Transfer]) -> Result<(), Refusal> {
+    let crosses = |event: &Transfer| {
+        let accounts = [event.debit_account_id.0, event.credit_account_id.0];
+        !resolves_hold(event)
+            && accounts
+                .iter()
+                .any(|id| is_valid(*id) && placement.owner(*id) != home)
+    };
+    let is_refused = chain
+        .iter()
+        .any(|event| event.amount > AMOUNT_MAX && crosses(event))
+        || !chain.iter().all(is_portable) && chain.iter().any(crosses);
+    (!is_refused).then_some(()).ok_or(Refusal::NotAcrossShards)
 }
 
 /// The shard to which a chain of new accounts must be sent.

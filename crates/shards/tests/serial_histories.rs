@@ -267,6 +267,7 @@ impl History {
             actor: ActorId(0),
             is_refund: false,
             events: self.place(&request),
+            conditions: Default::default(),
         };
         let time_ns = self.world.time_ns;
         let (replies, refused_by) = match self.world.call(chain)? {

@@ -4,7 +4,7 @@ use access::ChangeResult;
 use controls::GuardedCommand;
 use ledger::{
     ActorId, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
-    DescribeLedgerResult, Outcome, TransferId,
+    DescribeLedgerResult, Events, Outcome, Transfer, TransferId,
 };
 
 /// A journaled command, tagged with the state machine that handles it.
@@ -23,13 +23,28 @@ pub enum Command {
     Documents(records::Command),
     /// A command about approval, cases, compliance or the audit trail.
     Controls(controls::Command),
+    /// A step of the cross-shard protocol. If it decides a chain, the next entry repeats that chain as a ledger
+    /// command with its results, so that readers of the journal need not know the protocol.
+    Shard(Box<shards::Command>),
 }
 
 impl Command {
+    /// The command that creates these transfers.
+    #[must_use]
+    pub fn transfers(actor: ActorId, events: Events<Transfer>, is_refund: bool) -> Self {
+        let body = CommandBody::CreateTransfers(events);
+        let variant = if is_refund { Self::Refund } else { Self::Ledger };
+        variant(ledger::Command { actor, body })
+    }
+
     /// The sender, as authenticated by the API layer. 0 is the system itself.
     #[must_use]
     pub fn actor(&self) -> ActorId {
         match self {
+            Self::Shard(command) => match &**command {
+                shards::Command::Begin(chain) => chain.actor,
+                _ => ActorId(0),
+            },
             Self::BeginEpoch => ActorId(0),
             Self::Ledger(command) | Self::Refund(command) => command.actor,
             Self::Documents(command) => command.actor,
@@ -42,7 +57,9 @@ impl Command {
     #[must_use]
     pub fn ledger_command(&self) -> Option<&ledger::Command> {
         match self {
-            Self::BeginEpoch | Self::Access(_) | Self::Documents(_) | Self::Controls(_) => None,
+            Self::BeginEpoch | Self::Access(_) | Self::Documents(_) | Self::Controls(_) | Self::Shard(_) => {
+                None
+            }
             Self::Ledger(command) | Self::Refund(command) => Some(command),
         }
     }
@@ -61,6 +78,7 @@ impl Command {
             Self::Access(_) => ledger::ACCESS_SINCE,
             Self::Refund(_) | Self::Documents(_) => ledger::RECORDS_SINCE,
             Self::Controls(command) => command.first_rules_version(),
+            Self::Shard(_) => ledger::SHARDS_SINCE,
         }
     }
 
@@ -70,6 +88,14 @@ impl Command {
         match (self, self.ledger_body()) {
             (Self::Access(command), _) => GuardedCommand::Access(command),
             (Self::Controls(command), _) => GuardedCommand::Controls(command),
+            (Self::Shard(command), _) => match &**command {
+                shards::Command::Begin(chain) => GuardedCommand::Transfers {
+                    actor: chain.actor,
+                    events: &chain.events,
+                    is_refund: chain.is_refund,
+                },
+                _ => GuardedCommand::Other,
+            },
             (_, Some(CommandBody::CreateTransfers(events))) => GuardedCommand::Transfers {
                 actor: self.actor(),
                 events,
@@ -106,6 +132,7 @@ impl Command {
             Some(CommandBody::ExpirePending { .. } | CommandBody::ApplyScheduled(_)) => false,
             None => match self {
                 Self::Controls(command) => !command.is_from_system(),
+                Self::Shard(command) => matches!(**command, shards::Command::Begin(_)),
                 other => *other != Self::BeginEpoch,
             },
         }
@@ -118,6 +145,12 @@ impl From<ledger::Command> for Command {
     }
 }
 
+impl From<shards::Command> for Command {
+    fn from(command: shards::Command) -> Self {
+        Self::Shard(Box::new(command))
+    }
+}
+
 impl From<controls::Permit> for Command {
     fn from(permit: controls::Permit) -> Self {
         match permit {
@@ -127,11 +160,7 @@ impl From<controls::Permit> for Command {
                 events,
                 is_refund,
                 ..
-            } => {
-                let body = CommandBody::CreateTransfers(events);
-                let variant = if is_refund { Self::Refund } else { Self::Ledger };
-                variant(ledger::Command { actor, body })
-            }
+            } => Self::transfers(actor, events, is_refund),
         }
     }
 }
@@ -155,6 +184,8 @@ pub enum Results {
     Access(ChangeResult),
     /// The number of documents that were written.
     Documents(usize),
+    /// The number of timestamps that a step of the cross-shard protocol took.
+    Shard(u16),
 }
 
 impl Results {
@@ -169,6 +200,7 @@ impl Results {
             Self::Described(_) | Self::Access(_) => 1,
             Self::Cancelled(results) => results.len(),
             Self::Documents(count) => *count,
+            Self::Shard(timestamps) => (*timestamps).into(),
         }
     }
 
@@ -189,6 +221,7 @@ impl Results {
             Self::Cancelled(recorded) => *recorded == outcome.cancelled,
             Self::Access(recorded) => outcome.elsewhere == Some(recorded.code()),
             Self::Documents(_) => matches!(command, Command::Documents(_)),
+            Self::Shard(timestamps) => outcome.elsewhere == Some(*timestamps),
         }
     }
 }

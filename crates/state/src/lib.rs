@@ -1,4 +1,4 @@
-//! The replicated state: a set of state machines (the ledger, access control, records and controls) that share one command
+//! The replicated state: a set of state machines (the ledger, access control, records, controls and shards) that share one command
 //! order, one clock and one rules version.
 //!
 //! This crate routes each command to its state machine, assigns its timestamp, checks replays against the
@@ -9,9 +9,12 @@
 #![deny(missing_docs)]
 
 mod command;
+mod replication;
+mod sharding;
 mod snapshot;
 
 pub use command::{Command, Results};
+pub use sharding::vetoed_refund;
 pub use snapshot::Snapshot;
 
 use access::Access;
@@ -32,6 +35,12 @@ pub struct State {
     records: Records,
     controls: Controls,
     usage: Usage,
+    /// `None` until a shard is added to this ledger, or this shard to a ledger.
+    shards: Option<shards::Shards>,
+    /// The chain that the last entry decided.
+    decision: Option<shards::Decision>,
+    /// The attempts that the last step of the cross-shard protocol ended.
+    answers: Vec<(shards::AttemptId, shards::Answer)>,
 }
 
 /// Why a block cannot be applied.
@@ -120,11 +129,17 @@ impl State {
     /// Why a command of the controls may not be applied. Such a command is never journaled.
     #[must_use]
     pub fn controls_refusal(&self, now: TimestampNs, command: &Command) -> Option<Refusal> {
-        let Command::Controls(command) = command else {
-            return None;
+        let command = match command {
+            Command::Controls(command) => command,
+            Command::Shard(step)
+                if matches!(**step, shards::Command::Start(_) | shards::Command::AddShard(_)) =>
+            {
+                return self.controls.conflict_with_shards().map(Refusal::NotWithShards);
+            }
+            _ => return None,
         };
         let is_open = |id: &u128| {
-            let account = self.ledger.account(AccountId(*id));
+            let account = self.ledger.account(AccountId(*id)).filter(|_| self.owns(*id));
             account.is_some_and(|(_, it)| !it.flags.contains(AccountFlags::CLOSED))
         };
         if let Action::Privacy(PrivacyAction::BeginDestruction { accounts, .. }) = &command.action
@@ -190,7 +205,7 @@ impl State {
 
     /// Applies one command, clearing `outcome` first. `now` is the current time, or the journaled timestamp
     /// during replay. The first event gets the greater of `now` and the last timestamp plus 1. The command
-    /// must have passed [`State::refund_refusal`], [`State::controls_refusal`] and
+    /// must have passed [`State::shard_refusal`], [`State::refund_refusal`], [`State::controls_refusal`] and
     /// [`State::approval_requirement`].
     ///
     /// # Errors
@@ -204,6 +219,12 @@ impl State {
     ) -> Result<(), ArchiveFault> {
         let first_timestamp = self.next_timestamp(now);
         match command {
+            Command::Shard(step) => return self.apply_shard_command(archive, first_timestamp, step, outcome),
+            Command::Controls(command) if self.is_added_shard() && !command.findings().is_empty() => {
+                self.advance_time(first_timestamp, outcome);
+                self.report_findings(first_timestamp, command);
+                return Ok(());
+            }
             Command::Ledger(command) => self.apply_to_ledger(archive, first_timestamp, command, outcome)?,
             Command::BeginEpoch => self.advance_time(first_timestamp, outcome),
             Command::Access(command) => {
@@ -230,9 +251,11 @@ impl State {
                 self.advance_time(first_timestamp, outcome);
                 self.controls.apply(&self.access, first_timestamp, command);
                 self.usage.refuse_next(command.findings());
+                self.replicate_controls(first_timestamp, command);
                 return Ok(());
             }
         }
+        self.inform_other_shards(command, outcome);
         let result_at = |index: usize| outcome.transfers[index].result;
         self.controls
             .record_command(&self.access, first_timestamp, command.guarded(), result_at);
@@ -293,6 +316,23 @@ impl State {
         results: &Results,
         outcome: &mut Outcome,
     ) -> Result<(), ReplayError> {
+        if let Some((decided, decided_outcome)) = self.take_decision()
+            && timestamp <= self.last_timestamp()
+        {
+            *outcome = decided_outcome;
+            let is_same = (timestamp, command) == (outcome.timestamp, &decided)
+                && results.matches_outcome(command, outcome);
+            return is_same.then_some(()).ok_or_else(|| {
+                ReplayError::Diverged(
+                    "the chain differs from the one that the previous entry decided".to_owned(),
+                )
+            });
+        }
+        if let Some(refusal) = self.shard_refusal(archive, timestamp, command)? {
+            return Err(ReplayError::Diverged(format!(
+                "the journal holds a command that this shard refuses: {refusal}"
+            )));
+        }
         if let Command::Ledger(ledger::Command {
             body: ledger::CommandBody::ApplyScheduled(events),
             ..

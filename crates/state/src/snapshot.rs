@@ -10,8 +10,10 @@ use controls::Controls;
 use controls::compliance::{Counters, Usage};
 use ledger::{
     ACCESS_SINCE, COMPLIANCE_SINCE, CONTROLS_SINCE, Ledger, RECORDS_SINCE, RULES_VERSION_FIRST, RestoreError,
+    SHARDS_SINCE,
 };
 use records::Records;
+use shards::Shards;
 use std::io::{self, Write};
 
 const MAGIC: [u8; 4] = *b"SHST";
@@ -26,6 +28,8 @@ const RECORDS_SECTION: u32 = 3;
 const CONTROLS_SECTION: u32 = 4;
 /// Id of the section with the counters of the limits, present from rules version 7.
 const COUNTERS_SECTION: u32 = 5;
+/// Id of the section of the cross-shard protocol, present only on a shard that has such state.
+const SHARDS_SECTION: u32 = 6;
 
 /// A point-in-time view of the state. Cheap to clone, and can be sent to another thread.
 #[derive(Clone, Debug)]
@@ -35,6 +39,7 @@ pub struct Snapshot {
     records: Records,
     controls: Controls,
     counters: Counters,
+    shards: Option<Shards>,
 }
 
 impl State {
@@ -47,6 +52,7 @@ impl State {
             records: self.records.clone(),
             controls: self.controls.clone(),
             counters: self.usage.counters().clone(),
+            shards: self.shards.clone(),
         }
     }
 
@@ -77,7 +83,8 @@ impl State {
             return Err(RestoreError::Contradiction("the rules version is not supported"));
         }
         // Reject unknown sections instead of silently dropping their state.
-        if stored_section_count != section_count(rules_version) {
+        let has_shards = rules_version >= SHARDS_SINCE && stored_section_count > section_count(rules_version);
+        if stored_section_count != section_count(rules_version) + u32::from(has_shards) {
             return Err(RestoreError::Contradiction("the number of sections is wrong"));
         }
         let ledger_section = input.section(LEDGER_SECTION)?;
@@ -102,6 +109,13 @@ impl State {
                 .map_err(|_| RestoreError::Contradiction("the counters section is invalid"))?,
             false => Counters::default(),
         };
+        let shards = match has_shards {
+            true => Some(
+                Shards::decode(input.section(SHARDS_SECTION)?)
+                    .map_err(|_| RestoreError::Contradiction("the shards section is invalid"))?,
+            ),
+            false => None,
+        };
         if !input.0.is_empty() {
             return Err(RestoreError::Length);
         }
@@ -117,6 +131,8 @@ impl State {
             records,
             controls,
             usage: Usage::from(counters),
+            shards,
+            ..Self::default()
         })
     }
 }
@@ -146,7 +162,8 @@ impl Snapshot {
         self.ledger.encode(&mut ledger_section)?;
         out.write_all(&MAGIC)?;
         let rules_version = self.rules_version();
-        for number in [FORMAT_VERSION, rules_version, section_count(rules_version)] {
+        let sections = section_count(rules_version) + u32::from(self.shards.is_some());
+        for number in [FORMAT_VERSION, rules_version, sections] {
             out.write_all(&number.to_le_bytes())?;
         }
         write_section(out, LEDGER_SECTION, &ledger_section)?;
@@ -161,6 +178,9 @@ impl Snapshot {
         }
         if rules_version >= COMPLIANCE_SINCE {
             write_section(out, COUNTERS_SECTION, &self.counters.encode())?;
+        }
+        if let Some(shards) = &self.shards {
+            write_section(out, SHARDS_SECTION, &shards.encode())?;
         }
         Ok(())
     }

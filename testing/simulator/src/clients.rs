@@ -356,6 +356,7 @@ impl Clients {
                 | Reply::Access(_)
                 | Reply::DocumentsWritten
                 | Reply::Controls(_)
+                | Reply::Shards(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

@@ -173,7 +173,7 @@ impl Oracle {
                     self.model.controls.apply(&command.action);
                     self.model.advance_time(entry.timestamp)
                 }
-                Command::Access(_) | Command::Refund(_) | Command::Documents(_) => {
+                Command::Access(_) | Command::Refund(_) | Command::Documents(_) | Command::Shard(_) => {
                     return Err(Violation(format!(
                         "block {height}, entry {index}: a kind of command that no client sent"
                     )));
@@ -289,6 +289,6 @@ fn results_match(recorded: &Results, outcome: &Outcome) -> bool {
         Results::Expired(ids) => *ids == outcome.expired,
         Results::Described(result) => outcome.described == Some(*result),
         Results::Cancelled(results) => *results == outcome.cancelled,
-        Results::Access(_) | Results::Documents(_) => false,
+        Results::Access(_) | Results::Documents(_) | Results::Shard(_) => false,
     }
 }

@@ -33,6 +33,7 @@ impl From<AuthError> for ApiError {
                 Self::invalid_field(ErrorLocation::Header(name), detail)
             }
             AuthError::NotFound(resource) => Self::NotFound(resource),
+            AuthError::PlacementRefused(reason) => Self::ShardsRefused(reason),
             AuthError::NoRegions => Self::NoRegions,
             AuthError::RulesNotActive => Self::RulesNotActive,
             AuthError::DeadlineExceeded => Self::DeadlineExceeded,
@@ -84,6 +85,10 @@ impl From<SubmitError> for ApiError {
                 PrivacyRefusal::NoSuchHold => Self::NotFound("legal hold"),
                 other => Self::ComplianceRefused(other.to_string()),
             },
+            SubmitError::ControlsRefused(Refusal::NotWithShards(conflict)) => {
+                Self::ShardsRefused(conflict.to_string())
+            }
+            SubmitError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
             SubmitError::ScreeningUnavailable => Self::ScreeningUnavailable,
             SubmitError::ControlsRefused(refusal) => Self::ControlsRefused(refusal),
             SubmitError::LockLost => Self::LockLost,
@@ -124,6 +129,7 @@ impl From<ReadError> for ApiError {
             ReadError::Unavailable => Self::Unavailable {
                 retry_after: READ_RETRY_AFTER,
             },
+            ReadError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
             ReadError::HistoryUnreadable => Self::Internal,
             ReadError::AccountKeysUnavailable => Self::AccountKeysUnavailable,
         }

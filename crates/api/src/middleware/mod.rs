@@ -7,3 +7,4 @@ pub(crate) mod cross_site;
 pub(crate) mod headers;
 pub(crate) mod read_only;
 pub(crate) mod routing;
+pub(crate) mod shard_routing;

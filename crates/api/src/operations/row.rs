@@ -13,6 +13,17 @@ pub(crate) enum RequiredNode {
     Writer,
 }
 
+/// Which shard's nodes can serve an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequiredShard {
+    /// Shard 0, which holds the users, the controls and the documents.
+    First,
+    /// The shard that the request names, or else the one that receives it.
+    Any,
+    /// The shard that the request names, or else shard 0. Each shard gives a different answer.
+    Named,
+}
+
 /// The kind of response that an operation returns over REST.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseKind {
@@ -57,6 +68,7 @@ pub(crate) struct Operation {
     pub action: Action,
     pub summary: &'static str,
     pub required_node: RequiredNode,
+    pub required_shard: RequiredShard,
     /// Whether the operation can change the ledger, its users or the cluster.
     pub changes_state: bool,
     /// Whether the response depends on who the caller is.
@@ -87,6 +99,7 @@ impl Operation {
             action,
             summary,
             required_node,
+            required_shard: RequiredShard::First,
             changes_state: false,
             is_long_running: false,
             identifies_caller: !matches!(action.permission, Permission::Nothing),
@@ -128,6 +141,13 @@ impl Operation {
     pub(super) const fn equivalent_to(self, other: &'static Action) -> Self {
         Self {
             action: self.action.equivalent_to(other),
+            ..self
+        }
+    }
+
+    pub(super) const fn on_shard(self, required_shard: RequiredShard) -> Self {
+        Self {
+            required_shard,
             ..self
         }
     }

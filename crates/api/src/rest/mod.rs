@@ -23,6 +23,7 @@ mod regions;
 pub(crate) mod requests;
 mod routes;
 pub(crate) mod schedule;
+mod shards;
 mod statements;
 mod transfers;
 mod values;

@@ -258,6 +258,7 @@ fn parameters() -> Value {
         "SeriesPoints": parameter("query", "points", fields::int32(2, 200, "The number of points. Default: 31.")),
         "TransactionId": with_example("id", id("A transaction's id."), examples::TRANSACTION_ID.into()),
         "LedgerId": with_example("ledger", uint32("A ledger's number."), examples::LEDGER_ID.into()),
+        "ShardNumber": parameter("path", "shard", fields::int32(0, 255, "A shard's number.")),
         "ActorName": parameter("path", "name", fields::text("The name of a user or service account.")),
         "IssuerName": parameter("path", "name", fields::text("The name of an identity provider.")),
         "Port": parameter("query", "port", uint32("The port on which the command-line client listens, on the browser's machine.")),

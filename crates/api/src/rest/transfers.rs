@@ -284,7 +284,7 @@ pub(super) async fn preview_transaction(
     if !parsed.has_id {
         parsed.head.id = unused_id();
     }
-    let transfers = split_transaction(&parsed.head, &parsed.postings)?;
+    let transfers = split_transaction(&state.gateway, &parsed.head, &parsed.postings)?;
     json_response(&preview(&state, &call, &CREATE_TRANSACTION, transfers, parsed.metadata).await?)
 }
 

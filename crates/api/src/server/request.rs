@@ -65,6 +65,7 @@ async fn admit_request(
     match operation {
         // This node may be lagging, so the writer decides. The writer never forwards a request again.
         Some(operation) if state.defers_to_writer(&caller, operation, request.headers()) => {}
+        Some(operation) if state.defers_to_first_shard(&caller, operation, request.headers()) => {}
         Some(operation) => state.gateway.admit(&caller, &operation.action)?,
         None if is_for_members => state.gateway.admit_member(&caller)?,
         None => {}
@@ -154,7 +155,9 @@ pub(super) async fn request_middleware(
             }
             request.extensions_mut().insert(request_context);
             let response;
-            (response, stages) = log_context.scope(stages.scope(next.run(request))).await;
+            (response, stages) = log_context
+                .scope(stages.scope(state.route_to_shard(request, next)))
+                .await;
             response
         }
         Err(error) => error_response(error, is_grpc),

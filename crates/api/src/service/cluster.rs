@@ -11,7 +11,7 @@ use crate::service::stages::{self, Stage};
 use auth::{Gateway, Identity};
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderName, HeaderValue, Uri, Version, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, Version, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use connect::{Tls, grpc::Connector};
@@ -142,23 +142,8 @@ impl Cluster {
         *request.uri_mut() = target.map_err(|_| ApiError::Internal)?;
         *request.version_mut() = Version::HTTP_2;
         let own_name = HeaderValue::from_str(self.members.name()).map_err(|_| ApiError::Internal)?;
-        let headers = request.headers_mut();
-        // These headers describe the client's connection, not the request.
-        for name in [
-            header::CONNECTION,
-            header::HOST,
-            header::TRANSFER_ENCODING,
-            header::UPGRADE,
-        ] {
-            headers.remove(name);
-        }
-        headers.insert(FORWARDED_BY, own_name);
-        context.trace.propagate(headers);
-        // If this node could not identify the caller, the writer checks the credentials itself.
-        if !matches!(context.caller.identity, Identity::Unknown) {
-            headers.remove(header::AUTHORIZATION);
-            gateway.add_caller_headers(&context.caller, headers);
-        }
+        request.headers_mut().insert(FORWARDED_BY, own_name);
+        prepare_forwarding(request.headers_mut(), gateway, context);
         let sent_at = Instant::now();
         let result = self.forwarder.request(request).await;
         stages::record(Stage::Forward, sent_at);
@@ -177,6 +162,25 @@ impl Cluster {
                 })
             }
         }
+    }
+}
+
+/// Replaces the headers of a client's request with those that another node needs.
+pub(crate) fn prepare_forwarding(headers: &mut HeaderMap, gateway: &Gateway, context: &RequestContext) {
+    // These headers describe the client's connection, not the request.
+    for name in [
+        header::CONNECTION,
+        header::HOST,
+        header::TRANSFER_ENCODING,
+        header::UPGRADE,
+    ] {
+        headers.remove(name);
+    }
+    context.trace.propagate(headers);
+    // If this node could not identify the caller, the writer checks the credentials itself.
+    if !matches!(context.caller.identity, Identity::Unknown) {
+        headers.remove(header::AUTHORIZATION);
+        gateway.add_caller_headers(&context.caller, headers);
     }
 }
 

@@ -7,8 +7,10 @@ use connect::Tls;
 use connect::tls::Listener;
 use identity::local::RelyingParty;
 use metrics::Collector;
+use node::ShardId;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use traces::TraceOptions;
 
@@ -54,7 +56,27 @@ pub struct ApiConfig {
     pub enables_audit: bool,
     /// The routes of the web console. Default: none.
     pub console: Option<axum::Router>,
+    /// How the node reaches other shards. Default: it cannot.
+    pub shards: Option<ShardsConfig>,
 }
+
+/// Where the other shards of a ledger run.
+#[derive(Clone, Debug)]
+pub enum ShardsConfig {
+    /// In this process.
+    Embedded(Arc<EmbeddedShards>),
+    /// In processes of their own, which find each other through shard 0.
+    Remote {
+        /// The `host:port` at which other shards reach this node.
+        advertise: String,
+        /// On an added shard, the `host:port` of each node of shard 0 that can be its writer.
+        first_shard: Vec<String>,
+    },
+}
+
+/// The member routes of the shards that are running in one process.
+#[derive(Debug, Default)]
+pub struct EmbeddedShards(pub(crate) RwLock<BTreeMap<ShardId, axum::Router>>);
 
 /// A node's TLS configuration.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +110,7 @@ impl Default for ApiConfig {
             is_read_only: false,
             enables_audit: false,
             console: None,
+            shards: None,
         }
     }
 }

@@ -24,6 +24,8 @@ pub mod region_map;
 pub(crate) mod role_conflicts;
 pub mod scaling_views;
 pub(crate) mod settings;
+pub(crate) mod shard_directory;
+pub(crate) mod shard_network;
 pub(crate) mod stages;
 pub(crate) mod state;
 pub(crate) mod time;

@@ -10,6 +10,7 @@ use crate::service::config::ApiConfig;
 use crate::service::control_checks::ControlChecks;
 use crate::service::idempotency::idempotency_key;
 use crate::service::metrics::Metrics;
+use crate::service::shard_network::ShardNetwork;
 use crate::service::workers::Workers;
 use auth::{Gateway, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
@@ -18,7 +19,6 @@ use node::NodeStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
-use wire::derive_leg_id;
 use wire::keys::RequestKind;
 
 /// Shared by all handlers.
@@ -41,6 +41,8 @@ pub(crate) struct ApiState {
     pub stopping: watch::Receiver<bool>,
     /// Set if the node is a cluster member.
     pub cluster: Option<Cluster>,
+    /// Set if the node may have other shards.
+    pub shards: Option<Arc<ShardNetwork>>,
 }
 
 /// The failures found by the most recent health check.
@@ -100,7 +102,7 @@ impl ApiState {
         metadata: Option<String>,
         key: Option<&RequestKey>,
     ) -> Result<(Vec<TransferId>, TransactionResult), ApiError> {
-        let transfers = split_transaction(head, postings)?;
+        let transfers = split_transaction(&self.gateway, head, postings)?;
         let ids = transfers.iter().map(|transfer| transfer.id).collect();
         let legs = self.gateway.build_transaction(transfers, metadata.as_deref())?;
         Ok((
@@ -114,10 +116,11 @@ impl ApiState {
 
 /// Splits postings into linked transfers.
 pub(crate) fn split_transaction(
+    gateway: &Gateway,
     head: &TransactionHead,
     postings: &[Posting],
 ) -> Result<Vec<Transfer>, ApiError> {
-    ledger::split(head, postings, derive_leg_id).map_err(|error| {
+    ledger::split(head, postings, |id, index| gateway.leg_id(id, index)).map_err(|error| {
         ApiError::InvalidTransaction(match error {
             // A missing id has been replaced by 0 at this point.
             TransactionError::NoId => {

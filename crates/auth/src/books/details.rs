@@ -51,9 +51,13 @@ impl Gateway {
             true => self.hold_state(request, &filter, id).await?,
             false => None,
         };
-        let refund_of = self.node.records().original_of(&transfer);
+        let records = self
+            .node
+            .refund_records(vec![id, TransferId(transfer.user_data_128)]);
+        let records = self.await_read(request.deadline, records).await?;
+        let refund_of = records.original_of(&transfer);
         let refunds = match records::is_refundable(&transfer) && refund_of.is_none() {
-            true => Some(self.refund_state(request, &filter, id).await?),
+            true => Some(self.refund_state(request, &filter, &records, id).await?),
             false => None,
         };
         Ok(Some(Filtered(TransferDetails {
@@ -84,9 +88,9 @@ impl Gateway {
         &self,
         request: Request<'_>,
         filter: &ReadFilter,
+        records: &records::Records,
         id: TransferId,
     ) -> Result<RefundState, AuthError> {
-        let records = self.node.records();
         let ids: Vec<TransferId> = records.refund_ids(id).take(LISTED_REFUNDS_MAX).collect();
         let mut refunds = match ids.is_empty() {
             true => Vec::new(),

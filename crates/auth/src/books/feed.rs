@@ -192,12 +192,15 @@ impl<'a> BlockFilter<'a> {
     async fn readable_entries(mut self, block: &Block) -> Result<Vec<FeedEntry>, AuthError> {
         let mut entries = Vec::new();
         // Entries that only record an idempotency key, or that change users, policies, documents or controls, are not
-        // part of the feed.
+        // part of the feed. Nor are the steps of the cross-shard protocol: a transfer is in the feed of its home shard.
         let belongs_in_feed = |entry: &&Entry| {
             !node::is_marker_command(&entry.command)
                 && !matches!(
                     entry.command,
-                    state::Command::Access(_) | state::Command::Documents(_) | state::Command::Controls(_)
+                    state::Command::Access(_)
+                        | state::Command::Documents(_)
+                        | state::Command::Controls(_)
+                        | state::Command::Shard(_)
                 )
         };
         for entry in block.entries.iter().filter(belongs_in_feed) {
@@ -425,7 +428,7 @@ async fn block_rows(gateway: &Gateway, block: &Block) -> Result<Vec<TransferView
     };
     let mut rows = Vec::new();
     loop {
-        let page = gateway.node.query_transfers(None, query).await?;
+        let page = gateway.node.query_own_transfers(query).await?;
         rows.extend(page.items);
         match page.next_cursor {
             Some(after) => query.after = Some(after),

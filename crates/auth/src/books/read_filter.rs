@@ -9,7 +9,10 @@ use crate::action::{LOOKUP_ACCOUNTS, LOOKUP_TRANSFERS, Target};
 use crate::authorizer::Permissions;
 use crate::{Action, AuthError, Caller, Gateway, Request};
 use foldhash::HashMap;
-use ledger::{Account, AccountId, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, Transfer, TransferId};
+use ledger::{
+    Account, AccountId, AccountNumber, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, Transfer,
+    TransferId,
+};
 use node::{TransferRecord, TransferView};
 use std::ops::Deref;
 use std::time::Instant;
@@ -39,7 +42,8 @@ impl<T> Deref for Filtered<T> {
 pub struct VisibleTransfer {
     pub transfer: Transfer,
     pub is_expiry: bool,
-    /// The debited account's totals after the transfer, if the caller may read that account.
+    /// The debited account's totals after the transfer, if the caller may read that account and it is on the
+    /// shard from which the transfer was read.
     pub debit_balances: Option<Balances>,
     /// The credited account's totals, under the same condition.
     pub credit_balances: Option<Balances>,
@@ -63,6 +67,13 @@ fn allows(permissions: Option<&Permissions>, event: &policy::Event) -> bool {
 }
 
 impl ReadFilter {
+    /// Selects the accounts that the caller may read. `None` if that is all of them.
+    pub(super) fn account_filter(&self) -> Option<node::AccountFilter> {
+        let filter = self.clone();
+        (!self.shows_all_records())
+            .then(|| Box::new(move |account: &Account| filter.shows_account(account)) as _)
+    }
+
     pub(super) fn shows_all_records(&self) -> bool {
         self.records.as_ref().is_some_and(Permissions::is_all)
     }
@@ -184,12 +195,12 @@ impl Gateway {
                     .then(|| VisibleTransfer {
                         transfer: row.transfer,
                         is_expiry: row.kind == RowKind::Expired,
-                        debit_balances: filter
-                            .shows_totals(ids[0], facts[0])
-                            .then_some(row.debit_balances),
-                        credit_balances: filter
-                            .shows_totals(ids[1], facts[1])
-                            .then_some(row.credit_balances),
+                        debit_balances: (row.debit != AccountNumber::NONE
+                            && filter.shows_totals(ids[0], facts[0]))
+                        .then_some(row.debit_balances),
+                        credit_balances: (row.credit != AccountNumber::NONE
+                            && filter.shows_totals(ids[1], facts[1]))
+                        .then_some(row.credit_balances),
                         metadata,
                         withheld,
                     })

@@ -12,7 +12,6 @@ use ledger::{
     TransferId,
 };
 use node::{AccountEntryFilter, AccountView, BalanceAt, ReadError, TrialBalance};
-use wire::derive_leg_id;
 
 /// One page of a list.
 #[derive(Debug)]
@@ -28,7 +27,7 @@ pub enum PageToken {
     /// The item's position among all items. Only unrestricted callers may receive or send this, because it
     /// reveals the number of hidden items.
     Row(RowNumber),
-    /// The item's timestamp, which is unique.
+    /// The item's timestamp. No later page has an item with the same one.
     Time(TimestampNs),
 }
 
@@ -134,9 +133,7 @@ impl Gateway {
             let leg_count = legs.len();
             let indexes =
                 (leg_count as u32..).take(leg_count.clamp(FIRST_LOOKUP_SIZE, EVENTS_PER_REQUEST_MAX));
-            let ids: Vec<_> = indexes
-                .map(|index| TransferId(derive_leg_id(id, index)))
-                .collect();
+            let ids: Vec<_> = indexes.map(|index| TransferId(self.leg_id(id, index))).collect();
             let found = self.visible_transfers(request, &filter, ids.clone()).await?;
             let in_order = found
                 .into_iter()
@@ -285,10 +282,7 @@ impl Gateway {
     /// Every ledger that the caller may read and that has a description or a readable account.
     pub async fn ledgers(&self, request: Request<'_>) -> Result<Filtered<Vec<LedgerDescription>>, AuthError> {
         let filter = self.read_filter(request, None)?;
-        let account_read_filter = filter.clone();
-        let read = self
-            .node
-            .list_ledgers(move |account| account_read_filter.shows_account(account));
+        let read = self.node.list_ledgers(filter.account_filter());
         let mut ledgers = self.await_read(request.deadline, read).await?;
         ledgers.retain(|description| filter.shows_ledger(description.ledger));
         Ok(Filtered(ledgers))
@@ -307,9 +301,8 @@ impl Gateway {
             return Err(AuthError::NotAllowed(request.action.name));
         }
         let is_restricted = filter.distinguishes_accounts();
-        let read = self.node.filtered_trial_balance(ledger, move |account| {
-            !is_restricted || filter.shows_account(account)
-        });
+        let include = filter.account_filter().filter(|_| is_restricted);
+        let read = self.node.filtered_trial_balance(ledger, include);
         let trial_balance = self.await_read(request.deadline, read).await?;
         Ok(Filtered(VisibleTrialBalance {
             trial_balance,
@@ -362,11 +355,15 @@ impl<T> Pager<T> {
 
     fn finish(mut self, timestamp_of: impl Fn(&T) -> TimestampNs) -> Filtered<Page<T>> {
         let next = match self.is_restricted {
-            true => (self.items.len() > self.limit)
-                .then(|| PageToken::Time(timestamp_of(&self.items[self.limit - 1]))),
+            true => {
+                let end = node::page_end(&self.items, self.limit, &timestamp_of);
+                let has_more =
+                    end < self.items.len() || self.query.after.is_some() && self.items.len() > self.limit;
+                self.items.truncate(end);
+                (self.items.last().filter(|_| has_more)).map(|last| PageToken::Time(timestamp_of(last)))
+            }
             false => self.query.after.map(PageToken::Row),
         };
-        self.items.truncate(self.limit);
         Filtered(Page {
             items: self.items,
             next,

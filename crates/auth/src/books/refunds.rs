@@ -9,8 +9,7 @@ use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
 use node::SubmitError;
-use records::{RefundRefusal, refund_of};
-use wire::derive_leg_id;
+use records::{Records, RefundRefusal, refund_of};
 
 /// The transfers that were submitted as refunds, and their results.
 #[derive(Debug)]
@@ -81,7 +80,7 @@ impl Gateway {
         let legs = self.transaction(as_lookup(request), original).await?;
         // Undo the last transfer first, because it may have spent what an earlier one brought in.
         let refunds = (0..).zip(legs.iter().rev()).map(|(index, leg)| PlannedRefund {
-            id: TransferId(derive_leg_id(id, index)),
+            id: TransferId(self.leg_id(id, index)),
             original: leg.transfer,
             amount: None,
         });
@@ -97,17 +96,20 @@ impl Gateway {
     ) -> Result<Reversal, AuthError> {
         self.require_rules(RECORDS_SINCE)?;
         let is_reversal = refunds.iter().all(|refund| refund.amount.is_none());
+        let originals: Vec<_> = refunds.iter().map(|refund| refund.original.id).collect();
+        let read_records = || self.await_read(request.deadline, self.node.refund_records(originals.clone()));
         loop {
-            let transfers = self.refund_transfers(refunds);
+            let transfers = refund_transfers(&*read_records().await?, refunds);
             let events = self.build_transaction(transfers.clone(), metadata.as_deref())?;
             let result = self.create_refunds(request, events).await;
+            let records = read_records().await.map_err(|_| AuthError::ResponseLost)?;
             // Another refund, or another attempt at this one, was booked after the remainder was read.
-            let is_outdated = is_reversal && self.refund_transfers(refunds) != transfers;
+            let is_outdated = is_reversal && refund_transfers(&records, refunds) != transfers;
             let results = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
                 result => result?,
             };
-            let outcome = self.refund_outcome(&transfers, &results);
+            let outcome = refund_outcome(&records, &transfers, &results);
             if is_outdated && matches!(outcome, TransactionOutcome::Refused { .. }) {
                 continue;
             }
@@ -118,49 +120,51 @@ impl Gateway {
             });
         }
     }
+}
 
-    /// Builds a linked chain. A repeated reversal gets the amounts of its first attempt.
-    fn refund_transfers(&self, refunds: &[PlannedRefund]) -> Vec<Transfer> {
-        let records = self.node.records();
-        let transfers = refunds.iter().enumerate().map(|(index, refund)| {
-            let PlannedRefund { id, original, amount } = *refund;
-            let own_amount = records.refund_amount(original.id, id).unwrap_or_default();
-            let remainder = Amount(original.amount.0 - records.refunded(original.id).0 + own_amount.0);
-            let mut transfer = refund_of(&original, id, amount.unwrap_or(remainder));
-            transfer
-                .flags
-                .set(TransferFlags::LINKED, index + 1 < refunds.len());
-            transfer
-        });
-        transfers.collect()
-    }
+/// Builds a linked chain. A repeated reversal gets the amounts of its first attempt.
+fn refund_transfers(records: &Records, refunds: &[PlannedRefund]) -> Vec<Transfer> {
+    let transfers = refunds.iter().enumerate().map(|(index, refund)| {
+        let PlannedRefund { id, original, amount } = *refund;
+        let own_amount = records.refund_amount(original.id, id).unwrap_or_default();
+        let remainder = Amount(original.amount.0 - records.refunded(original.id).0 + own_amount.0);
+        let mut transfer = refund_of(&original, id, amount.unwrap_or(remainder));
+        transfer
+            .flags
+            .set(TransferFlags::LINKED, index + 1 < refunds.len());
+        transfer
+    });
+    transfers.collect()
+}
 
-    /// The ledger stops a chain at its first `exists`, and does not know which transfers are refunds. A repeat
-    /// is therefore recognized by the records.
-    fn refund_outcome(&self, transfers: &[Transfer], results: &TransferResults) -> TransactionOutcome {
-        let codes: Vec<_> = results.replies.iter().map(|reply| reply.result).collect();
-        if codes[0] != CreateTransferResult::Exists {
-            let is_cause = |code: &_| {
-                ![
-                    CreateTransferResult::Created,
-                    CreateTransferResult::LinkedEventFailed,
-                ]
-                .contains(code)
-            };
-            return match codes.iter().position(is_cause).map(|index| (index, codes[index])) {
-                None => TransactionOutcome::Committed,
-                Some((index, CreateTransferResult::Exists)) => different_transfer(index),
-                Some((index, result)) => TransactionOutcome::Refused { index, result },
-            };
-        }
-        let records = self.node.records();
-        let is_recorded = |refund: &Transfer| {
-            records.refund_amount(TransferId(refund.user_data_128), refund.id) == Some(refund.amount)
+/// The ledger stops a chain at its first `exists`, and does not know which transfers are refunds. A repeat
+/// is therefore recognized by the records.
+fn refund_outcome(
+    records: &Records,
+    transfers: &[Transfer],
+    results: &TransferResults,
+) -> TransactionOutcome {
+    let codes: Vec<_> = results.replies.iter().map(|reply| reply.result).collect();
+    if codes[0] != CreateTransferResult::Exists {
+        let is_cause = |code: &_| {
+            ![
+                CreateTransferResult::Created,
+                CreateTransferResult::LinkedEventFailed,
+            ]
+            .contains(code)
         };
-        match transfers.iter().position(|refund| !is_recorded(refund)) {
-            Some(index) => different_transfer(index),
-            None => TransactionOutcome::AlreadyCommitted,
-        }
+        return match codes.iter().position(is_cause).map(|index| (index, codes[index])) {
+            None => TransactionOutcome::Committed,
+            Some((index, CreateTransferResult::Exists)) => different_transfer(index),
+            Some((index, result)) => TransactionOutcome::Refused { index, result },
+        };
+    }
+    let is_recorded = |refund: &Transfer| {
+        records.refund_amount(TransferId(refund.user_data_128), refund.id) == Some(refund.amount)
+    };
+    match transfers.iter().position(|refund| !is_recorded(refund)) {
+        Some(index) => different_transfer(index),
+        None => TransactionOutcome::AlreadyCommitted,
     }
 }
 

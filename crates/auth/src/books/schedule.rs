@@ -128,7 +128,7 @@ impl Gateway {
             .last()
             .filter(|_| has_more)
             .map(|last| (last.transfer.timestamp, last.transfer.id));
-        let accepted_times = items.iter().map(|scheduled| scheduled.accepted_at).collect();
+        let accepted_times = items.iter().map(|it| (it.transfer.id, it.accepted_at)).collect();
         let authors = self
             .await_read(deadline, self.node.schedule_authors(accepted_times))
             .await?;

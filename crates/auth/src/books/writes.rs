@@ -150,6 +150,10 @@ impl Gateway {
             _ => (write.action(), Some(request.action)),
         };
         request.note_write(&write);
+        // Calls to other shards can overtake each other, so a stream has only one in flight.
+        let ids =
+            (write.transfers().iter().map(|it| it.id.0)).chain(write.accounts().iter().map(|it| it.id.0));
+        let must_wait = earlier_requests_done.is_some() && !self.node.owns_all(ids);
         loop {
             let permissions =
                 self.authorizer
@@ -165,7 +169,7 @@ impl Gateway {
                 preconditions.unused_transfers.extend(unused);
             }
             if let Some(earlier_requests_done) =
-                earlier_requests_done.take_if(|_| preconditions.can_be_outdated())
+                earlier_requests_done.take_if(|_| must_wait || preconditions.can_be_outdated())
             {
                 let waited = tokio::time::timeout_at(deadline.into(), earlier_requests_done).await;
                 waited.map_err(|_| AuthError::DeadlineExceeded)?;
@@ -211,7 +215,10 @@ impl Gateway {
                     write.into_body(options.is_refund),
                     preconditions,
                 )?;
-                return Ok(pending_write(Progress::Queued(reply)));
+                return Ok(pending_write(match must_wait {
+                    true => Progress::Done(self.await_reply(reply, deadline).await?),
+                    false => Progress::Queued(reply),
+                }));
             }
             // The write may need to be authorized again, so no later request of the stream may be queued
             // until it completes.

@@ -5,7 +5,7 @@
 
 use super::limits::Owner;
 use super::{Caps, Compliance, Counter, Counters, Finding, LimitSubject, Target};
-use ledger::{AccountId, AccountNumber, ActorId, Candidate, Control, Guard, Stage, TimestampNs};
+use ledger::{AccountId, AccountNumber, ActorId, Candidate, Control, Guard, Stage, TimestampNs, Transfer};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The part of the compliance state that changes with every transfer.
@@ -38,8 +38,20 @@ enum AccountRule {
     Limited(u32),
 }
 
+/// The parts of a transfer whose controls a shard enforces. Without shards, that is all of them.
+#[derive(Clone, Copy, Debug)]
+pub struct Sides {
+    /// The freeze and the limits of the debit account.
+    pub debit: bool,
+    /// The freeze of the credit account.
+    pub credit: bool,
+    /// Screening, and the sender's limits.
+    pub sender: bool,
+}
+
 /// The guard of one ledger command.
 struct CommandGuard<'a> {
+    sides: Sides,
     compliance: &'a Compliance,
     usage: &'a mut Usage,
     refused: BTreeSet<u128>,
@@ -73,8 +85,67 @@ impl Usage {
             }));
     }
 
+    /// Replaces the payments that the next guard refuses.
+    pub fn set_refused(&mut self, payments: impl IntoIterator<Item = u128>) {
+        self.refused = payments.into_iter().collect();
+    }
+
     /// The guard for one command of `actor`, or `None` if no control could refuse anything.
     pub fn guard<'a>(&'a mut self, compliance: &'a Compliance, actor: ActorId) -> Option<impl Guard + 'a> {
+        let sides = Sides {
+            debit: true,
+            credit: true,
+            sender: true,
+        };
+        self.guard_for(sides, compliance, actor)
+    }
+
+    /// Admits one shard's part of a transfer. What it counts stays open until [`Usage::commit`] or
+    /// [`Usage::roll_back`].
+    ///
+    /// # Errors
+    /// The control that refuses the transfer.
+    pub fn admit(
+        &mut self,
+        compliance: &Compliance,
+        actor: ActorId,
+        candidate: Candidate<'_>,
+        sides: Sides,
+    ) -> Result<(), Control> {
+        let Some(mut guard) = self.guard_for(sides, compliance, actor) else {
+            return Ok(());
+        };
+        let result = guard.admit(candidate);
+        guard.usage.refused = guard.refused;
+        result
+    }
+
+    /// Keeps what the current chain has counted.
+    pub fn commit(&mut self) {
+        self.undo_log.clear();
+    }
+
+    /// Discards what the current chain has counted.
+    pub fn roll_back(&mut self) {
+        while let Some((owner, previous)) = self.undo_log.pop() {
+            *self.counters.get_mut(owner) = previous;
+        }
+    }
+
+    /// Gives back what a transfer counted against its debit account at `admitted_at`.
+    pub fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs) {
+        if self.counters.account(debit).daily_count > 0 {
+            let counter = self.counters.get_mut(Owner::Account(debit));
+            *counter = counter.minus(admitted_at, transfer.amount.0);
+        }
+    }
+
+    fn guard_for<'a>(
+        &'a mut self,
+        sides: Sides,
+        compliance: &'a Compliance,
+        actor: ActorId,
+    ) -> Option<CommandGuard<'a>> {
         let is_idle = self.refused.is_empty()
             && compliance.limits.is_empty()
             && compliance.freezes.is_empty()
@@ -90,6 +161,7 @@ impl Usage {
             };
         }
         Some(CommandGuard {
+            sides,
             compliance,
             refused: std::mem::take(&mut self.refused),
             usage: self,
@@ -156,9 +228,13 @@ impl<'a> CommandGuard<'a> {
         let (compliance, transfer) = (self.compliance, candidate.transfer);
         let mut rule = |number, id| self.usage.cache.rule(compliance, transfer.ledger.0, number, id);
         if !compliance.freezes.is_empty()
+            && self.sides.credit
             && rule(candidate.credit, transfer.credit_account_id) == AccountRule::Frozen
         {
             return Err(Control::Compliance);
+        }
+        if !self.sides.debit {
+            return Ok(None);
         }
         match rule(candidate.debit, transfer.debit_account_id) {
             AccountRule::Free => Ok(None),
@@ -188,12 +264,13 @@ impl Guard for CommandGuard<'_> {
             stage, transfer, now, ..
         } = candidate;
         let (ledger, amount) = (transfer.ledger.0, transfer.amount.0);
-        if self.is_hit(candidate) {
+        if self.sides.sender && self.is_hit(candidate) {
             return Err(Control::Compliance);
         }
         let account_caps = self.account_caps(candidate)?;
         let mut user_counter = None;
         if matches!(stage, Stage::Immediate | Stage::Scheduling)
+            && self.sides.sender
             && let Some(caps) = self.user_caps(ledger)
         {
             let counter = self.usage.counters.user(ledger, self.actor);
@@ -225,12 +302,10 @@ impl Guard for CommandGuard<'_> {
 
     #[inline]
     fn commit(&mut self) {
-        self.usage.undo_log.clear();
+        self.usage.commit();
     }
 
     fn roll_back(&mut self) {
-        while let Some((owner, previous)) = self.usage.undo_log.pop() {
-            *self.usage.counters.get_mut(owner) = previous;
-        }
+        self.usage.roll_back();
     }
 }

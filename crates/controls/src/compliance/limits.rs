@@ -44,7 +44,7 @@ pub struct Caps {
 #[allow(missing_docs, reason = "the names say everything")]
 pub struct Counter {
     /// In hours since the epoch.
-    hour: u32,
+    pub hour: u32,
     pub hourly_count: u32,
     pub hourly_amount: u128,
     pub daily_count: u32,
@@ -84,6 +84,25 @@ impl Counter {
                 hour,
                 ..Self::default()
             },
+        }
+    }
+
+    /// The counter without a transfer that was counted at `counted_at`, in the windows that have not ended since.
+    pub(super) fn minus(mut self, counted_at: TimestampNs, amount: u128) -> Self {
+        let hour = (counted_at.0 / HOUR_NS) as u32;
+        if hour == self.hour {
+            self.hourly_count = self.hourly_count.saturating_sub(1);
+            self.hourly_amount = self.hourly_amount.saturating_sub(amount);
+        }
+        if hour / 24 == self.hour / 24 {
+            self.daily_count = self.daily_count.saturating_sub(1);
+            self.daily_amount = self.daily_amount.saturating_sub(amount);
+        }
+        // A snapshot omits a counter without transfers, so it must hold nothing else.
+        if self.daily_count == 0 {
+            Self::default()
+        } else {
+            self
         }
     }
 

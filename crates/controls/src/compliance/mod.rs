@@ -14,7 +14,7 @@ mod settings;
 
 pub use cases::{CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
 pub use command::{ComplianceAction, ComplianceSetting};
-pub use guard::Usage;
+pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
 pub use refusal::ComplianceRefusal;
 pub(crate) use settings::freeze_item;
@@ -251,6 +251,19 @@ impl Compliance {
             }
             ComplianceAction::Reconcile { account, sequence } => {
                 self.reconciliations.insert_mut((*account, *sequence), now);
+            }
+        }
+    }
+
+    /// Begins or ends the freeze of hit holders on an added shard, for the time until shard 0 has opened their cases.
+    pub(crate) fn freeze_until_recorded(&mut self, now: u64, findings: &[Finding], is_waiting: bool) {
+        const NO_CASE_YET: u64 = 0;
+        for finding in findings {
+            if let Target::Holder(account) = finding.target {
+                self.edit_freeze(now, account, |freeze| {
+                    freeze.cases.remove(&NO_CASE_YET);
+                    freeze.cases.extend(is_waiting.then_some(NO_CASE_YET));
+                });
             }
         }
     }

@@ -70,6 +70,9 @@ pub enum DecodeErrorKind {
     /// A command of the controls is malformed or not canonical.
     #[error("a command of the controls is not in canonical form")]
     InvalidControlsCommand,
+    /// A step of the cross-shard protocol is malformed.
+    #[error("a step of the cross-shard protocol is malformed")]
+    InvalidShardCommand,
     /// This version does not support the kind of document.
     #[error("document collection {0} is not supported by this version")]
     UnknownCollection(u8),
@@ -256,6 +259,18 @@ impl Reader<'_> {
                     timestamp,
                     command: Command::Controls(command.ok_or(DecodeErrorKind::InvalidControlsCommand)?),
                     results: Results::None,
+                });
+            }
+            kind::SHARD if self.body_version > BODY_VERSION_RECORDS => {
+                let step = shards::Command::decode(self.length_prefixed()?).ok();
+                let command = step.map(Command::from).filter(|it| it.actor() == ActorId(actor));
+                let timestamps = self.varint(u16::MAX.into())? as u16;
+                self.event_count += 1;
+                self.leaves.add_group(start, EVENTS_PER_GROUP);
+                return Ok(Entry {
+                    timestamp,
+                    command: command.ok_or(DecodeErrorKind::InvalidShardCommand)?,
+                    results: Results::Shard(timestamps),
                 });
             }
             kind::REFUND if self.body_version <= BODY_VERSION_ACCESS => {

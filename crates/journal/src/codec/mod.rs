@@ -41,6 +41,7 @@ pub(crate) mod kind {
     pub(crate) const REFUND: u8 = 9;
     pub(crate) const PUT_DOCUMENTS: u8 = 10;
     pub(crate) const CONTROLS: u8 = 11;
+    pub(crate) const SHARD: u8 = 12;
     pub(crate) const HAS_ACTOR: u8 = 0x80;
 }
 

@@ -8,11 +8,7 @@ use ledger::{AccountId, TimestampNs, TransferId};
 use std::cmp::Reverse;
 
 impl Node {
-    /// The newest open holds that debit or credit an account and were created before `before`, newest first.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn open_holds(
+    pub(super) async fn local_open_holds(
         &self,
         account: AccountId,
         before: TimestampNs,
@@ -20,9 +16,13 @@ impl Node {
     ) -> Result<Vec<TransferView>, ReadError> {
         check_id_count(limit)?;
         let view = self.read_state(StateRead::Snapshot).await?;
+        let internal = self.placement().map(|it| it.internal());
         let ids = run_query(move || {
             let holds = view.snapshot.open_pendings().filter(|hold| {
-                hold.timestamp < before && [hold.debit_account_id, hold.credit_account_id].contains(&account)
+                let is_reservation = internal.is_some_and(|it| it.contains(hold.id.0));
+                !is_reservation
+                    && hold.timestamp < before
+                    && [hold.debit_account_id, hold.credit_account_id].contains(&account)
             });
             let mut holds: Vec<_> = holds.map(|hold| (Reverse(hold.timestamp), hold.id)).collect();
             if holds.len() > limit {
@@ -34,15 +34,14 @@ impl Node {
         });
         match ids.await? {
             ids if ids.is_empty() => Ok(Vec::new()),
-            ids => self.transfers(ids).await,
+            ids => self.local_transfers(ids).await,
         }
     }
 
-    /// The post, void or expiry of a hold. `None` if the hold is open, or does not exist.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn hold_resolution(&self, hold: TransferId) -> Result<Option<TransferView>, ReadError> {
+    pub(super) async fn local_hold_resolution(
+        &self,
+        hold: TransferId,
+    ) -> Result<Option<TransferView>, ReadError> {
         let row = self
             .query_history(move |reader| reader.find_resolving_row(hold))
             .await?;

@@ -39,11 +39,7 @@ struct JournalSearch {
 }
 
 impl Node {
-    /// Who scheduled the transfers that were accepted at these times. 0 is an anonymous client.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn schedule_authors(
+    pub(super) async fn local_schedule_authors(
         &self,
         acceptance_times: Vec<TimestampNs>,
     ) -> Result<Vec<ActorId>, ReadError> {
@@ -57,13 +53,7 @@ impl Node {
         .await
     }
 
-    /// Recovers the submitted fields of failed transfers. Each id comes with the `previous_timestamp` of its
-    /// [`crate::TransferRecord::Failed`]. The search is bounded, so a transfer may be missing, especially one
-    /// that was cancelled long after it was scheduled.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn failed_transfers(
+    pub(super) async fn local_failed_transfers(
         &self,
         failed: Vec<(TransferId, TimestampNs)>,
     ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
@@ -71,11 +61,10 @@ impl Node {
         run_blocking(move || search.find_failed_transfers(failed)).await
     }
 
-    /// The attachment of the document, or of the command of the controls, that was journaled at this time.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn attachment(&self, written_at: TimestampNs) -> Result<EncryptedMetadata, ReadError> {
+    pub(super) async fn local_attachment(
+        &self,
+        written_at: TimestampNs,
+    ) -> Result<EncryptedMetadata, ReadError> {
         let mut search = self.start_search();
         run_query(move || {
             let height = search.height_at(written_at)?;

@@ -9,11 +9,7 @@ use ledger::{AccountId, ActorId, Archive, Control, Events, LedgerDescription, Tr
 use state::State;
 
 impl Node {
-    /// The replies that a chain of transfers would get now; see [`State::preview`].
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn preview(
+    pub(super) async fn local_preview(
         &self,
         actor: ActorId,
         chain: Events<Transfer>,
@@ -33,12 +29,7 @@ impl Node {
             .await
     }
 
-    /// What each account or user has used of its limit in a ledger, in the current hour and day. `None` for any other
-    /// subject.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn limit_usage(
+    pub(super) async fn local_limit_usage(
         &self,
         subjects: Vec<(u32, LimitSubject)>,
     ) -> Result<Vec<Option<Counter>>, ReadError> {
@@ -58,7 +49,7 @@ impl Node {
         .await
     }
 
-    async fn inspect<T: Send + 'static>(
+    pub(super) async fn inspect<T: Send + 'static>(
         &self,
         read: impl FnOnce(&mut State, &dyn Archive) -> T + Send + 'static,
     ) -> Result<T, ReadError> {

@@ -18,21 +18,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 impl Node {
-    /// Looks up accounts in the requested order, omitting missing ones. Linearizable.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn accounts(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
+    pub(super) async fn local_accounts(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
         check_id_count(ids.len())?;
         let found = self.read_state(|sender| StateRead::Accounts(ids, sender)).await?;
         self.account_views(found).await
     }
 
-    /// Looks up transfers in the requested order, omitting missing ones.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn transfers(&self, ids: Vec<TransferId>) -> Result<Vec<TransferView>, ReadError> {
+    pub(super) async fn local_transfers(&self, ids: Vec<TransferId>) -> Result<Vec<TransferView>, ReadError> {
         check_id_count(ids.len())?;
         let rows = self
             .query_history(move |reader| reader.lookup_transfers(&ids))
@@ -43,11 +35,7 @@ impl Node {
             .collect()
     }
 
-    /// Whether any of these ids was used by a transfer, even a failed one. Only the writer can answer this.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn any_transfer_used(&self, ids: Vec<TransferId>) -> Result<bool, ReadError> {
+    pub(super) async fn local_any_transfer_used(&self, ids: Vec<TransferId>) -> Result<bool, ReadError> {
         check_id_count(ids.len())?;
         if self.inner.shared.inbox.is_follower() {
             return Err(ReadError::Unavailable);
@@ -56,12 +44,7 @@ impl Node {
         used.map_err(log_history_error)
     }
 
-    /// Finds matching transfers and expirations. `account_filter` restricts them to one account; leave
-    /// `filter.account` as `None`.
-    ///
-    /// # Errors
-    /// [`ReadError`]; [`ReadError::AccountNotFound`] if the account in `account_filter` does not exist.
-    pub async fn query_transfers(
+    pub(super) async fn local_query_transfers(
         &self,
         account_filter: Option<AccountEntryFilter>,
         mut filter: Filter,
@@ -96,11 +79,7 @@ impl Node {
         Ok(Page { items, next_cursor })
     }
 
-    /// Finds matching accounts.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn query_accounts(&self, filter: Filter) -> Result<Page<AccountView>, ReadError> {
+    pub(super) async fn local_query_accounts(&self, filter: Filter) -> Result<Page<AccountView>, ReadError> {
         filter.validate()?;
         let matches = self
             .scan_history(move |reader| reader.query_accounts(&filter))
@@ -116,11 +95,7 @@ impl Node {
         })
     }
 
-    /// An account's totals at each of the times: after all entries with a timestamp at or before it.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn balances_at(
+    pub(super) async fn local_balances_at(
         &self,
         account: AccountId,
         times: Vec<TimestampNs>,
@@ -144,33 +119,20 @@ impl Node {
         }
     }
 
-    /// Like [`Node::balances_at`], for one time.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn balance_at(&self, account: AccountId, at: TimestampNs) -> Result<BalanceAt, ReadError> {
-        Ok(self.balances_at(account, vec![at]).await?[0])
-    }
-
-    /// The totals of a ledger at one consistent height.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn trial_balance(&self, ledger: LedgerId) -> Result<TrialBalance, ReadError> {
-        self.filtered_trial_balance(ledger, |_| true).await
-    }
-
-    /// Like [`Node::trial_balance`], over the accounts that `include` selects.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn filtered_trial_balance(
+    pub(super) async fn local_filtered_trial_balance(
         &self,
         ledger: LedgerId,
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<TrialBalance, ReadError> {
         let view = self.read_state(StateRead::Snapshot).await?;
-        run_query(move || Ok(trial_balance::compute(&view, ledger, include))).await
+        run_query(move || {
+            Ok(trial_balance::compute(
+                &view,
+                ledger,
+                view.snapshot.accounts().copied().filter(include),
+            ))
+        })
+        .await
     }
 
     /// A ledger's description, if it has one.
@@ -182,11 +144,7 @@ impl Node {
         Ok(view.snapshot.description(ledger).cloned())
     }
 
-    /// Every ledger that has a description or an account that `include` selects, in ascending id order.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn list_ledgers(
+    pub(super) async fn local_list_ledgers(
         &self,
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<Vec<LedgerDescription>, ReadError> {

@@ -1,4 +1,5 @@
-//! Unfiltered reads of the whole ledger, for the node's own checks and reports.
+//! Unfiltered reads of everything that this node stores, for its own checks and reports. With shards, that is one shard's
+//! data, including its mirror accounts, copies and reservations.
 
 use super::Node;
 use crate::ReadError;

@@ -11,11 +11,10 @@ use ledger::{AccountId, RowKind, ScheduledTransfer, TimestampNs, TransferId};
 use std::collections::BTreeMap;
 
 impl Node {
-    /// The ledger's records for at most 8,190 ids, in the requested order.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn transfer_records(&self, ids: Vec<TransferId>) -> Result<Vec<TransferRecord>, ReadError> {
+    pub(super) async fn local_transfer_records(
+        &self,
+        ids: Vec<TransferId>,
+    ) -> Result<Vec<TransferRecord>, ReadError> {
         check_id_count(ids.len())?;
         let requested = ids.clone();
         // Read the schedule first: any transfer that has left it is then visible in the later history query.
@@ -37,22 +36,17 @@ impl Node {
         self.query_history(query).await
     }
 
-    /// Lists scheduled transfers, earliest due time first.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn scheduled_transfers(&self, query: ScheduledQuery) -> Result<ScheduledPage, ReadError> {
+    pub(super) async fn local_scheduled_transfers(
+        &self,
+        query: ScheduledQuery,
+    ) -> Result<ScheduledPage, ReadError> {
         check_id_count(query.limit)?;
         let view = self.read_state(StateRead::Snapshot).await?;
         let node = self.clone();
         run_query(move || node.scheduled_page(&view, &query)).await
     }
 
-    /// Looks up at most 8,190 ids and returns the transfers that are still scheduled.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn lookup_scheduled(
+    pub(super) async fn local_lookup_scheduled(
         &self,
         ids: Vec<TransferId>,
     ) -> Result<Vec<ScheduledTransferView>, ReadError> {

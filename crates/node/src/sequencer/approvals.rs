@@ -89,7 +89,11 @@ impl<A: Archive> Sequencer<A> {
             );
             pending.map(|proposal| proposal.id)
         };
-        if let (None, Some(proposer)) = (pending_id(self), preconditions.and_then(|it| it.proposer.clone())) {
+        let proposer = preconditions.and_then(|it| it.proposer.clone());
+        if let (None, Some(proposer)) = (
+            pending_id(self),
+            proposer.filter(|_| self.cross_shard.is_first_shard()),
+        ) {
             let proposal = NewProposal {
                 content,
                 hash: hash.clone(),
@@ -149,9 +153,9 @@ impl<A: Archive> Sequencer<A> {
                 return self.request_dedicated_block(now, DedicatedEntry::Notarize(command), reply);
             }
             Action::Approve { proposal, .. } => {
-                let proposal = self.state.controls().proposal(*proposal);
-                proposal
-                    .and_then(|it| it.permit(self.state.access()))
+                let controls = self.state.controls();
+                (controls.proposal(*proposal))
+                    .and_then(|it| controls.permit_for(self.state.access(), it))
                     .map(Command::from)
             }
             _ => None,
@@ -166,7 +170,9 @@ impl<A: Archive> Sequencer<A> {
                 return Ok(());
             }
         }
-        self.record_hits(now, hits)?;
+        if approved.is_some() {
+            self.record_hits(now, hits)?;
+        }
         self.apply(now, Command::Controls(command))?;
         if let Some(approved) = approved {
             self.apply(now, approved)?;

@@ -124,7 +124,8 @@ impl<A: Archive> Sequencer<A> {
 
     /// Journals hits, except those on an account that was not created after all.
     pub(super) fn record_hits(&mut self, now: TimestampNs, mut hits: Vec<Finding>) -> Result<(), NodeError> {
-        hits.retain(|it| !matches!(it.target, Target::Holder(id) if self.state.ledger().account(AccountId(id)).is_none()));
+        let is_missing = |id| self.state.owns(id) && self.state.ledger().account(AccountId(id)).is_none();
+        hits.retain(|it| !matches!(it.target, Target::Holder(id) if is_missing(id)));
         if hits.is_empty() {
             return Ok(());
         }

@@ -102,7 +102,7 @@ impl ClusterConfig {
     }
 
     /// The advertised address of the member listener.
-    fn members_address(&self) -> Option<String> {
+    pub(super) fn members_address(&self) -> Option<String> {
         let (host, _) = self.advertise.rsplit_once(':')?;
         Some(format!("{host}:{}", self.members_port?))
     }

@@ -3,9 +3,11 @@
 mod cluster;
 mod postgres;
 mod regions;
+mod shard;
 
 pub use cluster::{ClusterConfig, SentinelConfig};
 pub use postgres::{DurabilityConfig, JournalConfig, PostgresConfig, parse_host_and_port};
+pub use shard::ShardConfig;
 
 use crate::certificate_expiry::CertificateExpiry;
 use crate::component_cpu::ComponentCpu;
@@ -18,6 +20,7 @@ use backup::data_directory::absolute_path;
 use backup::settings::BackupSettings;
 use connect::Tls;
 use connect::tls::{KeyPairPaths, TlsTable};
+use journal_postgres::PostgresOptions;
 use node::NodeOptions;
 use serde::Deserialize;
 use service::log_config::LogConfig;
@@ -39,6 +42,8 @@ pub struct Config {
     pub journal: JournalConfig,
     /// Cluster membership. If unset, the node is standalone.
     pub cluster: Option<ClusterConfig>,
+    /// The shard that the node holds, if shards run in processes of their own.
+    pub shard: Option<ShardConfig>,
     /// Where the journal is archived. If unset, it is not archived.
     pub archive: Option<ArchiveConfig>,
     /// Where the account keys are kept. If unset, privacy cannot be enabled.
@@ -243,10 +248,10 @@ impl Config {
 
     /// Whether the node uses plaintext on a non-loopback address.
     pub fn is_exposed_plaintext(&self) -> bool {
-        let uses_tls = match self.cluster {
+        let uses_tls = match self.embeds_shards() {
             // A client-facing certificate does not protect traffic between nodes.
-            Some(_) => self.loaded_tls.outbound_tls().is_on(),
-            None => self.loaded_tls.serves_tls(),
+            false => self.loaded_tls.outbound_tls().is_on(),
+            true => self.loaded_tls.serves_tls(),
         };
         !self.server.listen.ip().is_loopback() && !uses_tls
     }
@@ -263,6 +268,7 @@ impl Config {
         if let Some(archive) = &self.archive {
             archive.place.check().context("archive")?;
         }
+        self.check_shard()?;
         self.key_store().context("privacy.key_store")?;
         if let Some(traces) = &self.traces {
             traces.check()?;
@@ -361,6 +367,7 @@ impl Config {
     pub fn node_options(&self) -> NodeOptions {
         let node = &self.node;
         NodeOptions {
+            shard: self.shard_number(),
             key_file: node.key_file.clone(),
             key_store: self.key_store().ok().flatten(),
             queue_requests_max: node.queue_requests_max,
@@ -375,31 +382,38 @@ impl Config {
         }
     }
 
+    /// The options of this node's journal, if it is in PostgreSQL.
+    pub fn postgres_options(&self) -> Result<Option<PostgresOptions>> {
+        let options = self.journal.postgres.as_ref().map(PostgresConfig::options);
+        let shard = journal::ShardId(self.shard_number());
+        Ok((options.transpose().context("journal.postgres")?)
+            .map(|options| PostgresOptions { shard, ..options }))
+    }
+
     /// The settings for archiving and drills, if the node has an archive.
     pub fn backup_settings(&self) -> Result<Option<BackupSettings>> {
         let Some(archive) = self.archive.clone() else {
             return Ok(None);
         };
-        let postgres = self.journal.postgres.as_ref().map(PostgresConfig::options);
         Ok(Some(BackupSettings {
             archive,
             node_options: NodeOptions {
                 key_store: None,
                 ..self.node_options()
             },
-            postgres: postgres.transpose().context("journal.postgres")?,
+            postgres: self.postgres_options()?,
             config_file: self.file.clone(),
         }))
     }
 
     /// Returns the API server's configuration.
     pub fn api_config(&self) -> api::ApiConfig {
-        let callers = match &self.cluster {
-            Some(_) => ApiCallers::ClientsAndCluster,
-            None => ApiCallers::Clients,
+        let callers = match self.embeds_shards() {
+            false => ApiCallers::ClientsAndCluster,
+            true => ApiCallers::Clients,
         };
         api::ApiConfig {
-            enables_audit: self.access.enable_audit,
+            enables_audit: self.access.enable_audit && self.shard_number() == 0,
             bounds: Arc::new(LiveBounds::new(&RequestBounds {
                 default_timeout_ms: self.server.default_timeout_ms,
                 timeout_max_ms: self.server.timeout_max_ms,

@@ -117,6 +117,7 @@ fn entry_json(entry: &journal::Entry) -> Value {
         }
         None if entry.command.audit_batch().is_some() => ("audit_records", 0),
         None if matches!(entry.command, Command::Controls(_)) => ("controls", 0),
+        None if matches!(entry.command, Command::Shard(_)) => ("shard_step", 0),
         None => ("change_access", 1),
         Some(_) if matches!(entry.command, Command::Refund(_)) => ("refund", entry.results.event_count()),
         Some(CommandBody::CreateAccounts(events)) => ("create_accounts", events.events.len()),
@@ -127,7 +128,7 @@ fn entry_json(entry: &journal::Entry) -> Value {
         Some(CommandBody::CancelScheduled(ids)) => ("cancel_scheduled", ids.len()),
     };
     let results = match &entry.results {
-        Results::None | Results::Documents(_) => json!({}),
+        Results::None | Results::Documents(_) | Results::Shard(_) => json!({}),
         Results::Accounts(results) => count_by_name(results.iter().map(|result| result.name())),
         Results::Transfers(results) => count_by_name(results.iter().map(|result| result.name())),
         Results::Expired(ids) => json!({ "expired": ids.len() }),

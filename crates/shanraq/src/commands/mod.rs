@@ -72,6 +72,7 @@ pub mod rewind;
 pub mod screening;
 pub mod serve;
 pub mod session;
+pub mod shard;
 pub mod slo;
 pub mod statement;
 pub mod transfer;

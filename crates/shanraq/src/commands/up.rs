@@ -7,7 +7,9 @@ use crate::commands::verify;
 use anyhow::{Context, Result};
 use backup::data_directory;
 use clap::Args;
+use connect::Tls;
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping, demo, open_payments_from_bytes};
+use remote::admin_client::AdminClient;
 use remote::demo::DemoBank;
 use remote::grpc::GrpcClient;
 use remote::port::GrpcPort;
@@ -35,6 +37,9 @@ pub struct UpArgs {
     listen: Option<SocketAddr>,
     #[command(flatten)]
     key_store: super::key_store::KeyStoreArgs,
+    /// Add shards until the ledger has this many. Shards can never be removed.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
+    shards: Option<u16>,
     /// Exit instead of serving. The exit code is 0 only if the ledger balances and verifies.
     #[arg(long)]
     once: bool,
@@ -122,6 +127,14 @@ pub fn run(args: &UpArgs) -> Result<bool> {
     let stopped = async move { drop(stopped.await) };
     let server_thread = std::thread::spawn(move || server.serve(listeners, stopped));
 
+    if let Some(count) = args.shards {
+        let url = address.to_string();
+        let client = || {
+            let client = AdminClient::for_address(remote::grpc::parse_address(&url)?, Tls::Off);
+            Ok(client.with_token(remote::key_file::token_for(&url, &Tls::Off)?))
+        };
+        super::shard::grow_to(client, count).context("--shards")?;
+    }
     let result = run_demo(demo, &args.dir, address)?;
     if !args.once {
         wait_for_stop(|| {

@@ -76,7 +76,7 @@ impl Controls for TestControls {
     }
 
     fn veto(
-        &self,
+        &mut self,
         ledger: &Ledger,
         archive: &dyn Archive,
         chain: &Chain,

@@ -138,6 +138,7 @@ pub fn chain(transfers: &[Transfer]) -> Chain {
         actor: ActorId(0),
         is_refund: false,
         events: events(transfers),
+        conditions: Default::default(),
     }
 }
 

@@ -492,6 +492,7 @@ impl World {
                 | Reply::Access(_)
                 | Reply::DocumentsWritten
                 | Reply::Controls(_)
+                | Reply::Shards(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

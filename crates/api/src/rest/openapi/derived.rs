@@ -49,6 +49,7 @@ pub(super) fn all() -> Map<String, Value> {
         reconciliation::ResolveBreak, periods::ClosePeriod,
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
         persons::ErasePerson, persons::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
+        crate::rest::shards::SetShardWeight,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -69,7 +70,7 @@ pub(super) fn all() -> Map<String, Value> {
         periods::PeriodList, periods::ClosedPeriod,
         privacy::PrivacyStatus, persons::PersonStatus, persons::ErasureList,
         diagnostics::LogVolume, incident_views::IncidentList, incident_views::IncidentDetails,
-        incident_views::IncidentReport, scaling_views::Autoscaling,
+        incident_views::IncidentReport, scaling_views::Autoscaling, crate::rest::shards::ShardList,
     ));
     all
 }

@@ -1,0 +1,122 @@
+//! Routes a request between shards: serves it on this node's shard, or forwards it unread to another.
+
+use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
+use crate::operations::{Operation, RequiredShard};
+use crate::service::call::RequestContext;
+use crate::service::cluster::{ForwardedTo, no_writer_error, prepare_forwarding};
+use crate::service::stages::{self, Stage};
+use crate::service::state::ApiState;
+use auth::{Caller, Identity, Permission};
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::middleware::Next;
+use axum::response::Response;
+use node::{ShardId, TransportError};
+use std::time::Instant;
+use wire::SHARD;
+
+/// Marks a request that has come from another shard. It is not passed to a third.
+const FROM_SHARD: HeaderName = HeaderName::from_static("shanraq-from-shard");
+
+impl ApiState {
+    /// Whether the caller presents a key that shard 0 may not have delivered to this shard yet.
+    pub(crate) fn defers_to_first_shard(
+        &self,
+        caller: &Caller,
+        operation: &Operation,
+        headers: &HeaderMap,
+    ) -> bool {
+        matches!(caller.identity, Identity::Unknown)
+            && self.gateway.shard() != ShardId::FIRST
+            && operation.action.permission != Permission::Nothing
+            && !headers.contains_key(FROM_SHARD)
+    }
+
+    fn requested_shard(&self, headers: &HeaderMap) -> Result<Option<ShardId>, ApiError> {
+        let Some(value) = headers.get(SHARD) else {
+            return Ok(None);
+        };
+        let count = self.gateway.placement().map_or(1, |it| it.shard_count());
+        let number = value
+            .to_str()
+            .ok()
+            .and_then(|it| it.trim().parse().ok())
+            .map(ShardId);
+        let shard = number.filter(|it| (it.0 as usize) < count || *it == self.gateway.shard());
+        shard.map(Some).ok_or_else(|| {
+            ApiError::invalid_field(
+                ErrorLocation::Header(SHARD),
+                format!("must be the number of a shard, below {count}"),
+            )
+        })
+    }
+
+    /// The shard that must serve the request, if it is not this node's.
+    fn other_shard_for(
+        &self,
+        context: &RequestContext,
+        headers: &mut HeaderMap,
+    ) -> Result<Option<ShardId>, ApiError> {
+        let (Some(operation), own) = (context.operation, self.gateway.shard()) else {
+            return Ok(None);
+        };
+        if self.defers_to_first_shard(&context.caller, operation, headers) {
+            if operation.required_shard == RequiredShard::Any && operation.is_ledger_operation() {
+                headers.remove(SHARD);
+            }
+            return Ok(Some(ShardId::FIRST));
+        }
+        let shard = match (operation.required_shard, self.requested_shard(headers)?) {
+            (RequiredShard::Any | RequiredShard::Named, Some(shard)) => shard,
+            (RequiredShard::Any, None) => own,
+            (RequiredShard::Named, None) | (RequiredShard::First, _) => ShardId::FIRST,
+        };
+        Ok(Some(shard).filter(|it| *it != own))
+    }
+
+    async fn forward_to_shard(
+        &self,
+        shard: ShardId,
+        context: &RequestContext,
+        mut request: Request,
+    ) -> Result<Response, ApiError> {
+        let headers = request.headers_mut();
+        let is_first_hop = headers
+            .insert(FROM_SHARD, HeaderValue::from(self.gateway.shard().0))
+            .is_none();
+        let network = self
+            .shards
+            .as_ref()
+            .filter(|_| is_first_hop)
+            .ok_or_else(no_writer_error)?;
+        prepare_forwarding(headers, &self.gateway, context);
+        let sent_at = Instant::now();
+        let result = network.send(shard, request).await;
+        stages::record(Stage::Forward, sent_at);
+        match result {
+            Ok((mut response, name)) => {
+                response.extensions_mut().insert(ForwardedTo(name));
+                Ok(response)
+            }
+            Err(TransportError::NotDelivered) => Err(no_writer_error()),
+            Err(TransportError::ResponseLost) => Err(ApiError::ResponseLost),
+        }
+    }
+
+    /// Runs the rest of the request on the shard that must serve it.
+    pub(crate) async fn route_to_shard(&self, mut request: Request, next: Next) -> Response {
+        if self.gateway.shard() == ShardId::FIRST && !request.headers().contains_key(SHARD) {
+            return next.run(request).await;
+        }
+        let is_grpc = is_grpc(request.headers());
+        let Some(context) = request.extensions().get::<RequestContext>().cloned() else {
+            return error_response(ApiError::Internal, is_grpc);
+        };
+        let result = match self.other_shard_for(&context, request.headers_mut()) {
+            Ok(None) => return next.run(request).await,
+            Ok(Some(shard)) => Box::pin(self.forward_to_shard(shard, &context, request)).await,
+            Err(error) => Err(error),
+        };
+        result.unwrap_or_else(|error| error_response(error, is_grpc))
+    }
+}

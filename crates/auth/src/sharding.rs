@@ -1,0 +1,119 @@
+//! The operations on the placement of shards, and the node's side of the traffic between shards.
+
+use crate::{AuthError, Caller, Gateway, Identity, Request};
+use ledger::SHARDS_SINCE;
+use node::{GrowthError, Node, Placement, ShardId, ShardStatus, ShardTransport};
+use std::convert::Infallible;
+use std::sync::Arc;
+
+/// Serves the calls of other shards, which are neither authorized nor filtered. Only a node can obtain one.
+pub struct ShardPort<'a>(&'a Node);
+
+impl ShardPort<'_> {
+    /// The response to a call, or `None` if the call is malformed.
+    pub async fn serve(&self, request: &[u8]) -> Option<Vec<u8>> {
+        self.0.serve_call(request).await.ok()
+    }
+}
+
+impl From<GrowthError> for AuthError {
+    fn from(error: GrowthError) -> Self {
+        match error {
+            GrowthError::Refused(reason) => Self::PlacementRefused(reason),
+            GrowthError::Submit(error) => error.into(),
+            GrowthError::Read(error) => error.into(),
+        }
+    }
+}
+
+impl Gateway {
+    /// The shard that this node holds.
+    #[must_use]
+    pub fn shard(&self) -> ShardId {
+        self.node.shard()
+    }
+
+    /// See [`Node::placement`]. It contains no ledger data.
+    #[must_use]
+    pub fn placement(&self) -> Option<Arc<Placement>> {
+        self.node.placement()
+    }
+
+    /// The id of a transaction's transfer, on the shard of the transaction's id.
+    #[must_use]
+    pub fn leg_id(&self, transaction: u128, index: u32) -> u128 {
+        (self.node).derive_beside(transaction, wire::derive_leg_id(transaction, index))
+    }
+
+    /// Connects the node with the other shards. The returned future does its background work for them.
+    pub fn connect_shards(
+        &self,
+        transport: Arc<dyn ShardTransport>,
+    ) -> impl Future<Output = Infallible> + use<> {
+        self.node.connect_shards(transport);
+        let node = self.node.clone();
+        async move { node.run_channels().await }
+    }
+
+    /// Admits a caller that holds the data keys, whether or not authentication is enabled.
+    ///
+    /// # Errors
+    /// `Unauthenticated`.
+    pub fn shard_port(&self, caller: &Caller) -> Result<ShardPort<'_>, AuthError> {
+        match caller.identity {
+            Identity::Member => Ok(ShardPort(&self.node)),
+            _ => Err(AuthError::Unauthenticated(
+                "only nodes with this ledger's key file may call this service",
+            )),
+        }
+    }
+
+    /// What a shard has in progress with the others, or `None` if it has no writer that answers in time.
+    pub async fn shard_status(
+        &self,
+        request: Request<'_>,
+        shard: ShardId,
+    ) -> Result<Option<ShardStatus>, AuthError> {
+        self.admit(request.caller, request.action)?;
+        Ok(self
+            .await_read(request.deadline, self.node.shard_status(shard))
+            .await
+            .ok())
+    }
+
+    /// See [`Node::add_shard`]. The work continues after the deadline.
+    pub async fn add_shard(
+        &self,
+        request: Request<'_>,
+        shard: ShardId,
+        weight: u32,
+    ) -> Result<(), AuthError> {
+        self.admit(request.caller, request.action)?;
+        self.require_rules(SHARDS_SINCE)?;
+        let node = self.node.clone();
+        finish(request, async move { node.add_shard(shard, weight).await }).await
+    }
+
+    /// Sets a shard's share of new customers.
+    pub async fn set_shard_weight(
+        &self,
+        request: Request<'_>,
+        shard: ShardId,
+        weight: u32,
+    ) -> Result<(), AuthError> {
+        self.admit(request.caller, request.action)?;
+        let node = self.node.clone();
+        finish(request, async move { node.set_shard_weight(shard, weight).await }).await
+    }
+}
+
+async fn finish(
+    request: Request<'_>,
+    change: impl Future<Output = Result<(), GrowthError>> + Send + 'static,
+) -> Result<(), AuthError> {
+    match tokio::time::timeout_at(request.deadline.into(), tokio::spawn(change)).await {
+        Ok(Ok(result)) => Ok(result?),
+        Ok(Err(_)) => Err(AuthError::ResponseLost),
+        Err(_) => Err(AuthError::OutcomeUnknown),
+    }
+}

@@ -1,0 +1,199 @@
+//! The calls that a node makes to the writer of another shard, and their dispatch on that writer.
+//!
+//! A call is its number and its arguments. Numbers must never be reused, because nodes of different versions call each
+//! other during an upgrade.
+
+use super::encoding::{Query, RemoteWrite};
+use super::own_shard::{LedgerTotals, OwnShard};
+use super::{AllShards, Node, ShardStatus};
+use crate::{
+    AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, Reply, ScheduledPage, ScheduledTransferView,
+    StepsApplied, SubmitError, TransferRecord, TransferView,
+};
+use futures::future::BoxFuture;
+use ledger::{
+    Account, AccountId, ActorId, Control, EncryptedMetadata, Events, LedgerId, TimestampNs, Transfer,
+    TransferId, TransferReply,
+};
+use shards::codec::{self, Codec};
+use shards::{DecodeError, Envelope, ShardId};
+
+/// What a call needs from the node that serves it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallKind {
+    /// The node must confirm that it is still its shard's writer.
+    Read,
+    /// The node must be its shard's writer.
+    Write,
+}
+
+/// Why a call has no response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransportError {
+    /// No writer of the shard has received the call.
+    NotDelivered,
+    /// The writer may have received it.
+    ResponseLost,
+}
+
+/// Carries calls between shards. It must authenticate both sides, because a call is trusted completely.
+pub trait ShardTransport: Send + Sync + 'static {
+    /// Passes a request to [`Node::serve_call`] on the writer of `shard`, and returns its response.
+    fn call(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        request: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Vec<u8>, TransportError>>;
+}
+
+const WRITE: u8 = 100;
+const DELIVER: u8 = 101;
+
+/// One shard, which may be this node's own.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    all: &'a AllShards,
+    shard: ShardId,
+}
+
+impl AllShards {
+    pub(super) fn on(&self, shard: ShardId) -> Target<'_> {
+        Target { all: self, shard }
+    }
+
+    pub(super) fn owner_of(&self, id: u128) -> Target<'_> {
+        self.on(self.placement.owner(id))
+    }
+}
+
+impl Node {
+    async fn call<T: Codec>(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        request: Vec<u8>,
+    ) -> Result<T, TransportError> {
+        let link = self
+            .inner
+            .sharding
+            .link
+            .get()
+            .ok_or(TransportError::NotDelivered)?;
+        let response = link.transport.call(shard, kind, request).await?;
+        codec::decode(&response).map_err(|error| {
+            tracing::error!(%error, %shard, "another shard's response is malformed");
+            TransportError::ResponseLost
+        })
+    }
+
+    /// Submits a write to the writer of another shard.
+    pub(super) async fn call_write(&self, shard: ShardId, write: RemoteWrite) -> Result<Reply, SubmitError> {
+        let request = codec::encode(&(WRITE, write));
+        self.call(shard, CallKind::Write, request).await?
+    }
+
+    /// Delivers messages to the writer of another shard.
+    pub(super) async fn call_deliver(
+        &self,
+        shard: ShardId,
+        envelopes: Vec<Envelope>,
+    ) -> Result<StepsApplied, SubmitError> {
+        let request = codec::encode(&(DELIVER, envelopes));
+        self.call(shard, CallKind::Write, request).await?
+    }
+
+    /// Serves the request of another shard's node, and returns the response.
+    ///
+    /// # Errors
+    /// [`DecodeError`] if the request is malformed. Nothing was done.
+    pub async fn serve_call(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
+        // The first byte is the format version, which decoding checks.
+        Ok(match *request.get(1).ok_or(DecodeError::Length)? {
+            WRITE => {
+                let (_, write): (u8, RemoteWrite) = codec::decode(request)?;
+                let (share, request, preconditions) = write.into_request();
+                codec::encode(&self.write_here(share, request, preconditions).await)
+            }
+            DELIVER => {
+                let (_, envelopes): (u8, Vec<Envelope>) = codec::decode(request)?;
+                let steps = envelopes.into_iter().map(shards::Command::Deliver);
+                codec::encode(&self.apply_steps(steps.collect()).await)
+            }
+            number => match self.all_shards() {
+                Some(all) => serve_read(all.own(), number, request).await?,
+                None => codec::encode(&Err::<u8, _>(ReadError::Unavailable)),
+            },
+        })
+    }
+}
+
+impl From<TransportError> for SubmitError {
+    fn from(error: TransportError) -> Self {
+        match error {
+            TransportError::NotDelivered => Self::SHARD_UNAVAILABLE,
+            TransportError::ResponseLost => Self::Unknown,
+        }
+    }
+}
+
+/// Nests its arguments into pairs, as values, patterns or types.
+macro_rules! pairs {
+    ($last:tt) => { $last };
+    ($first:tt, $($rest:tt),+) => { ($first, pairs!($($rest),+)) };
+}
+
+/// Declares reads. Each is a method of [`OwnShard`], and becomes one of [`Target`].
+macro_rules! reads {
+    ($($number:literal => $name:ident($($argument:ident: $kind:ty),*) -> $result:ty;)+) => {
+        impl Target<'_> {
+            $(pub(super) async fn $name(self, $($argument: $kind),*) -> Result<$result, ReadError> {
+                let node = &self.all.node;
+                if self.shard == node.shard() {
+                    return self.all.own().$name($($argument),*).await;
+                }
+                let number: u8 = $number;
+                let request = codec::encode(&pairs!(number $(, $argument)*));
+                let response = node.call(self.shard, CallKind::Read, request).await;
+                response.unwrap_or(Err(ReadError::Unavailable))
+            })+
+        }
+
+        async fn serve_read(own: OwnShard<'_>, number: u8, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
+            match number {
+                $($number => {
+                    let pairs!(_ $(, $argument)*): pairs!(u8 $(, $kind)*) = codec::decode(request)?;
+                    Ok(codec::encode(&Box::pin(own.$name($($argument),*)).await))
+                })+
+                _ => Err(DecodeError::Invalid("call number")),
+            }
+        }
+    };
+}
+
+reads! {
+    1 => accounts(ids: Vec<AccountId>) -> Vec<AccountView>;
+    2 => transfers(ids: Vec<TransferId>) -> Vec<TransferView>;
+    3 => any_transfer_used(ids: Vec<TransferId>) -> bool;
+    4 => transfer_records(ids: Vec<TransferId>) -> Vec<TransferRecord>;
+    5 => last_timestamp() -> TimestampNs;
+    6 => account_rows(account: AccountEntryFilter, query: Query) -> Page<TransferView>;
+    7 => transfers_until(cut: TimestampNs, query: Query) -> Page<TransferView>;
+    8 => accounts_until(cut: TimestampNs, query: Query) -> Page<AccountView>;
+    9 => balances_at(account: AccountId, times: Vec<TimestampNs>) -> Vec<BalanceAt>;
+    10 => totals_at(cut: TimestampNs, ledger: LedgerId) -> LedgerTotals;
+    11 => accounts_at(cut: TimestampNs, ledger: Option<LedgerId>) -> Vec<Account>;
+    12 => ledgers() -> Vec<LedgerId>;
+    13 => open_holds(account: AccountId, before: TimestampNs, limit: u32) -> Vec<TransferView>;
+    14 => hold_resolution(hold: TransferId) -> Option<TransferView>;
+    15 => refund_records(originals: Vec<TransferId>) -> EncryptedMetadata;
+    16 => scheduled(account: AccountId, after: Option<(TimestampNs, TransferId)>, limit: u32) -> ScheduledPage;
+    17 => lookup_scheduled(ids: Vec<TransferId>) -> Vec<ScheduledTransferView>;
+    18 => schedule_authors(accepted: Vec<(TransferId, TimestampNs)>) -> Vec<ActorId>;
+    19 => failed_transfers(failed: Vec<(TransferId, TimestampNs)>) -> Vec<Transfer>;
+    20 => attachment(written_at: TimestampNs) -> EncryptedMetadata;
+    21 => preview(actor: ActorId, chain: Events<Transfer>) -> (Vec<TransferReply>, Option<Control>);
+    22 => limit_usage(accounts: Vec<AccountId>) -> Vec<Option<super::encoding::Usage>>;
+    23 => has_prepared_leg(account: AccountId) -> bool;
+    24 => status() -> ShardStatus;
+}

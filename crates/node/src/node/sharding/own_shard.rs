@@ -1,0 +1,445 @@
+//! Reads of this node's own shard, without what it stores only for the protocol.
+//!
+//! Mirror accounts and reservations are never shown. The copy of another shard's transfer is shown only among the
+//! entries of an account.
+
+use super::encoding::{Query, Usage};
+use super::{AllShards, Node, ShardStatus};
+use crate::node::queries::run_query;
+use crate::{
+    AccountEntryFilter, AccountView, BalanceAt, Clock as _, LedgerView, NotAcrossShards, Page, ReadError,
+    ScheduledPage, ScheduledQuery, ScheduledTransferView, TransferRecord, TransferView, TrialBalanceLine,
+    trial_balance,
+};
+use controls::compliance::LimitSubject;
+use history::{Filter, Order};
+use ledger::{
+    Account, AccountId, AccountNumber, ActorId, Balances, Control, EVENTS_PER_REQUEST_MAX, EncryptedMetadata,
+    Events, LedgerId, RowKind, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
+};
+use shards::{Placement, ShardId};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// How often a lookup checks whether the other shards have booked its transfers.
+const CLAIM_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// How long a read waits for this node's clock to reach another shard's time.
+const CLOCK_WAIT_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy)]
+pub(in crate::node) struct OwnShard<'a> {
+    node: &'a Node,
+    placement: &'a Arc<Placement>,
+}
+
+/// One shard's part of a trial balance.
+pub(super) struct LedgerTotals {
+    pub lines: Vec<TrialBalanceLine>,
+    /// What the shard's mirror and transit accounts net to.
+    pub other_shards: Balances,
+}
+
+fn is_owned(placement: &Placement, shard: ShardId, id: u128) -> bool {
+    placement.owner(id) == shard && !placement.internal().contains(id)
+}
+
+impl AllShards {
+    pub(in crate::node) fn own(&self) -> OwnShard<'_> {
+        OwnShard {
+            node: &self.node,
+            placement: &self.placement,
+        }
+    }
+}
+
+impl OwnShard<'_> {
+    fn owns(self, id: u128) -> bool {
+        is_owned(self.placement, self.node.shard(), id)
+    }
+
+    fn require_account(self, account: AccountId) -> Result<(), ReadError> {
+        (self.owns(account.0).then_some(())).ok_or(ReadError::AccountNotFound(account))
+    }
+
+    /// The row as a client sees it, or `None` for a reservation or its void.
+    fn present(self, mut view: TransferView) -> Option<TransferView> {
+        let (row, internal) = (&mut view.row, self.placement.internal());
+        if internal.contains(row.transfer.id.0) {
+            if row.transfer.pending_id.0 == 0 || internal.contains(row.transfer.pending_id.0) {
+                return None;
+            }
+            // The copy of a hold is voided when the hold expires on its home shard.
+            (row.kind, row.transfer.id, row.transfer.flags) =
+                (RowKind::Expired, TransferId(0), TransferFlags::PENDING);
+        }
+        if !self.owns(row.transfer.debit_account_id.0) {
+            (row.debit, row.debit_balances) = (AccountNumber::NONE, Balances::default());
+        }
+        if !self.owns(row.transfer.credit_account_id.0) {
+            (row.credit, row.credit_balances) = (AccountNumber::NONE, Balances::default());
+        }
+        Some(view)
+    }
+
+    fn present_all(self, views: Vec<TransferView>) -> Vec<TransferView> {
+        views.into_iter().filter_map(|it| self.present(it)).collect()
+    }
+
+    fn is_home_of(self, view: &TransferView) -> bool {
+        match view.row.kind {
+            RowKind::Expired => self.owns(view.row.transfer.pending_id.0),
+            _ => self.owns(view.row.transfer.id.0),
+        }
+    }
+
+    /// Waits until every shard has booked these transfers, so that whoever sees one also sees its effects.
+    async fn wait_until_finished(self, ids: Vec<TransferId>) -> Result<(), ReadError> {
+        let ids: Arc<[TransferId]> = ids.into();
+        while !ids.is_empty() && self.node.inner.shared.open_attempts.load(Ordering::Relaxed) > 0 {
+            let ids = ids.clone();
+            let is_claimed = (self.node).inspect(move |state, _| {
+                state
+                    .shards()
+                    .is_some_and(|it| ids.iter().any(|id| it.is_claimed(*id)))
+            });
+            if !is_claimed.await? {
+                break;
+            }
+            tokio::time::sleep(CLAIM_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until every entry up to `cut` is final, and no further one can get such a timestamp.
+    async fn reach(self, cut: TimestampNs) -> Result<(), ReadError> {
+        let ahead = Duration::from_nanos((cut.0.saturating_add(1)).saturating_sub(self.node.clock().now().0));
+        if ahead > CLOCK_WAIT_MAX {
+            return Err(ReadError::Unavailable);
+        }
+        if !ahead.is_zero() {
+            tokio::time::sleep(ahead).await;
+        }
+        self.node.inspect(|_, _| ()).await
+    }
+
+    pub(super) async fn accounts(self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
+        let mut found = self.node.local_accounts(ids).await?;
+        found.retain(|it| self.owns(it.account.id.0));
+        Ok(found)
+    }
+
+    pub(super) async fn transfers(self, ids: Vec<TransferId>) -> Result<Vec<TransferView>, ReadError> {
+        let mut found = self.node.local_transfers(ids).await?;
+        found.retain(|it| self.is_home_of(it));
+        self.wait_until_finished(found.iter().map(|it| it.row.transfer.id).collect())
+            .await?;
+        Ok(self.present_all(found))
+    }
+
+    pub(super) async fn any_transfer_used(self, ids: Vec<TransferId>) -> Result<bool, ReadError> {
+        self.node.local_any_transfer_used(ids).await
+    }
+
+    pub(super) async fn transfer_records(
+        self,
+        ids: Vec<TransferId>,
+    ) -> Result<Vec<TransferRecord>, ReadError> {
+        let mut records = self.node.local_transfer_records(ids.clone()).await?;
+        for (_, record) in ids.iter().zip(&mut records).filter(|(id, _)| !self.owns(id.0)) {
+            *record = TransferRecord::Unused;
+        }
+        let stored = records.iter().filter_map(|it| Some(it.transfer()?.id));
+        self.wait_until_finished(stored.collect()).await?;
+        Ok(records)
+    }
+
+    pub(super) async fn last_timestamp(self) -> Result<TimestampNs, ReadError> {
+        self.node.inspect(|state, _| state.last_timestamp()).await
+    }
+
+    /// One full page of an account's entries, or of the transfers whose home is this shard.
+    pub(in crate::node) async fn visible_rows(
+        self,
+        account: Option<AccountEntryFilter>,
+        filter: Filter,
+    ) -> Result<Page<TransferView>, ReadError> {
+        let read = |filter| async move {
+            let mut page = self.node.local_query_transfers(account, filter).await?;
+            page.items = self.present_all(page.items);
+            page.items.retain(|it| account.is_some() || self.is_home_of(it));
+            Ok(page)
+        };
+        let mut page = fill_page(filter, read).await?;
+        if page.items.len() > filter.limit as usize {
+            page.items.truncate(filter.limit as usize);
+            page.next_cursor = page.items.last().map(|it| it.number);
+        }
+        Ok(page)
+    }
+
+    pub(super) async fn account_rows(
+        self,
+        account: AccountEntryFilter,
+        query: Query,
+    ) -> Result<Page<TransferView>, ReadError> {
+        self.require_account(account.account)?;
+        self.visible_rows(Some(account), query.0).await
+    }
+
+    pub(super) async fn transfers_until(
+        self,
+        cut: TimestampNs,
+        query: Query,
+    ) -> Result<Page<TransferView>, ReadError> {
+        self.reach(cut).await?;
+        self.visible_rows(None, query.0).await
+    }
+
+    /// The page may hold more than the limit.
+    pub(super) async fn accounts_until(
+        self,
+        cut: TimestampNs,
+        query: Query,
+    ) -> Result<Page<AccountView>, ReadError> {
+        self.reach(cut).await?;
+        let read = |filter| async move {
+            let mut page = self.node.local_query_accounts(filter).await?;
+            page.items.retain(|it| self.owns(it.account.id.0));
+            Ok(page)
+        };
+        fill_page(query.0, read).await
+    }
+
+    pub(super) async fn balances_at(
+        self,
+        account: AccountId,
+        times: Vec<TimestampNs>,
+    ) -> Result<Vec<BalanceAt>, ReadError> {
+        self.require_account(account)?;
+        self.node.local_balances_at(account, times).await
+    }
+
+    /// The current view, and the totals at `cut` of the accounts that have changed since, by account number.
+    async fn view_at(self, cut: TimestampNs) -> Result<(LedgerView, HashMap<u32, Balances>), ReadError> {
+        self.reach(cut).await?;
+        let view = self.node.ledger_view().await?;
+        let mut later_rows = Filter {
+            timestamp_min: TimestampNs(cut.0.saturating_add(1)),
+            timestamp_max: view.timestamp,
+            limit: EVENTS_PER_REQUEST_MAX as u32,
+            order: Order::OldestFirst,
+            ..Filter::default()
+        };
+        let earlier_totals = self.node.scan_history(move |reader| {
+            let (mut totals, mut has_more) = (HashMap::new(), later_rows.timestamp_max > cut);
+            while has_more {
+                let page = reader.query_transfers(&later_rows)?;
+                for number in page.items.iter().flat_map(|it| [it.row.debit, it.row.credit]) {
+                    if let std::collections::hash_map::Entry::Vacant(slot) = totals.entry(number.0) {
+                        slot.insert(reader.balance_at(number, cut)?.unwrap_or_default().2);
+                    }
+                }
+                (has_more, later_rows.after) = (page.has_more, page.items.last().map(|it| it.number));
+            }
+            Ok(totals)
+        });
+        Ok((view, earlier_totals.await?))
+    }
+
+    /// Runs `work` over every stored account as it was at `cut`, each with whether this shard owns it.
+    async fn with_accounts_at<T: Send + 'static>(
+        self,
+        cut: TimestampNs,
+        work: impl FnOnce(&LedgerView, &mut dyn Iterator<Item = (Account, bool)>) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let (view, earlier_totals) = self.view_at(cut).await?;
+        let (placement, shard) = (self.placement.clone(), self.node.shard());
+        run_query(move || {
+            let accounts = (0..).zip(view.snapshot.accounts());
+            let mut accounts = accounts
+                .filter(|(_, it)| it.timestamp <= cut)
+                .map(|(number, it)| {
+                    let balances = earlier_totals.get(&number).copied().unwrap_or(it.balances);
+                    (Account { balances, ..*it }, is_owned(&placement, shard, it.id.0))
+                });
+            Ok(work(&view, &mut accounts))
+        })
+        .await
+    }
+
+    pub(super) async fn totals_at(
+        self,
+        cut: TimestampNs,
+        ledger: LedgerId,
+    ) -> Result<LedgerTotals, ReadError> {
+        self.with_accounts_at(cut, move |view, accounts| {
+            let mut others = Vec::new();
+            let own = accounts
+                .filter(|(it, _)| it.ledger == ledger)
+                .filter_map(|(account, is_own)| {
+                    others.extend((!is_own).then_some(account.balances));
+                    is_own.then_some(account)
+                });
+            LedgerTotals {
+                lines: trial_balance::compute(view, ledger, own).by_code,
+                other_shards: trial_balance::in_transit(others.into_iter())
+                    .map(|it| it.balances)
+                    .unwrap_or_default(),
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn accounts_at(
+        self,
+        cut: TimestampNs,
+        ledger: Option<LedgerId>,
+    ) -> Result<Vec<Account>, ReadError> {
+        self.with_accounts_at(cut, move |_, accounts| {
+            let selected =
+                accounts.filter(|(it, is_own)| *is_own && ledger.is_none_or(|ledger| it.ledger == ledger));
+            selected.map(|(account, _)| account).collect()
+        })
+        .await
+    }
+
+    pub(super) async fn ledgers(self) -> Result<Vec<LedgerId>, ReadError> {
+        let (view, placement, shard) = (
+            self.node.ledger_view().await?,
+            self.placement.clone(),
+            self.node.shard(),
+        );
+        run_query(move || {
+            let own = view
+                .snapshot
+                .accounts()
+                .filter(|it| is_owned(&placement, shard, it.id.0));
+            let mut ledgers = BTreeSet::new();
+            ledgers.extend(own.map(|it| it.ledger));
+            Ok(ledgers.into_iter().collect())
+        })
+        .await
+    }
+
+    pub(super) async fn open_holds(
+        self,
+        account: AccountId,
+        before: TimestampNs,
+        limit: u32,
+    ) -> Result<Vec<TransferView>, ReadError> {
+        let holds = self.node.local_open_holds(account, before, limit as usize);
+        Ok(self.present_all(holds.await?))
+    }
+
+    pub(super) async fn hold_resolution(self, hold: TransferId) -> Result<Option<TransferView>, ReadError> {
+        let resolution = self.node.local_hold_resolution(hold).await?;
+        Ok(resolution.and_then(|it| self.present(it)))
+    }
+
+    pub(super) async fn refund_records(
+        self,
+        originals: Vec<TransferId>,
+    ) -> Result<EncryptedMetadata, ReadError> {
+        Ok(self.node.records().refunds_of(&originals).encode().into())
+    }
+
+    pub(super) async fn scheduled(
+        self,
+        account: AccountId,
+        after: Option<(TimestampNs, TransferId)>,
+        limit: u32,
+    ) -> Result<ScheduledPage, ReadError> {
+        let limit = limit as usize;
+        (self.node.local_scheduled_transfers(ScheduledQuery {
+            account,
+            after,
+            limit,
+        }))
+        .await
+    }
+
+    pub(super) async fn lookup_scheduled(
+        self,
+        ids: Vec<TransferId>,
+    ) -> Result<Vec<ScheduledTransferView>, ReadError> {
+        self.node.local_lookup_scheduled(ids).await
+    }
+
+    pub(super) async fn schedule_authors(
+        self,
+        accepted: Vec<(TransferId, TimestampNs)>,
+    ) -> Result<Vec<ActorId>, ReadError> {
+        let times = accepted.into_iter().map(|(_, at)| at);
+        self.node.local_schedule_authors(times.collect()).await
+    }
+
+    pub(super) async fn failed_transfers(
+        self,
+        failed: Vec<(TransferId, TimestampNs)>,
+    ) -> Result<Vec<Transfer>, ReadError> {
+        Ok(self
+            .node
+            .local_failed_transfers(failed)
+            .await?
+            .into_values()
+            .collect())
+    }
+
+    pub(super) async fn attachment(self, written_at: TimestampNs) -> Result<EncryptedMetadata, ReadError> {
+        self.node.local_attachment(written_at).await
+    }
+
+    pub(super) async fn preview(
+        self,
+        actor: ActorId,
+        chain: Events<Transfer>,
+    ) -> Result<(Vec<TransferReply>, Option<Control>), ReadError> {
+        let holds = chain.events.iter().map(|it| it.pending_id).filter(|id| id.0 != 0);
+        let holds: Vec<_> = holds.collect();
+        if !holds.is_empty() {
+            let holds = self.transfers(holds).await?;
+            if holds
+                .iter()
+                .any(|it| [it.row.debit, it.row.credit].contains(&AccountNumber::NONE))
+            {
+                return Err(NotAcrossShards::Preview.into());
+            }
+        }
+        self.node.local_preview(actor, chain).await
+    }
+
+    pub(super) async fn limit_usage(self, accounts: Vec<AccountId>) -> Result<Vec<Option<Usage>>, ReadError> {
+        let subjects = accounts.iter().map(|id| (0, LimitSubject::Account(id.0)));
+        let counters = self.node.local_limit_usage(subjects.collect()).await?;
+        Ok(counters.into_iter().map(|it| it.map(Usage)).collect())
+    }
+
+    pub(super) async fn has_prepared_leg(self, account: AccountId) -> Result<bool, ReadError> {
+        (self.node)
+            .inspect(move |state, _| state.shards().is_some_and(|it| it.has_prepared_leg(account)))
+            .await
+    }
+
+    pub(super) async fn status(self) -> Result<ShardStatus, ReadError> {
+        self.node.measure_shard().await
+    }
+}
+
+/// Reads pages from which items were removed, until they hold at least the limit together.
+async fn fill_page<T, F: Future<Output = Result<Page<T>, ReadError>>>(
+    mut filter: Filter,
+    read: impl Fn(Filter) -> F,
+) -> Result<Page<T>, ReadError> {
+    let limit = filter.limit as usize;
+    let mut page = read(filter).await?;
+    while page.items.len() < limit && page.next_cursor.is_some() {
+        filter.after = page.next_cursor;
+        filter.limit = (2 * filter.limit).min(EVENTS_PER_REQUEST_MAX as u32);
+        let next = read(filter).await?;
+        page.items.extend(next.items);
+        page.next_cursor = next.next_cursor;
+    }
+    Ok(page)
+}

@@ -1,0 +1,88 @@
+//! Runs the added shards of a standalone node in its own process, each with its own threads and data directory.
+
+use crate::Server;
+use crate::config::Config;
+use anyhow::{Context, Result, bail};
+use api::ShardsConfig;
+use node::Node;
+use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use std::thread::JoinHandle;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// Starts each shard as it is added. Dropping it stops them all.
+pub(crate) struct EmbeddedServers {
+    config: Config,
+    first_shard: Node,
+    shards: ShardsConfig,
+    running: Vec<(oneshot::Sender<()>, JoinHandle<Result<()>>)>,
+}
+
+impl EmbeddedServers {
+    /// Starts the shards that were added earlier.
+    pub(crate) fn start(config: &Config, first_shard: &Node, shards: ShardsConfig) -> Result<Self> {
+        let mut servers = Self {
+            config: config.clone(),
+            first_shard: first_shard.clone(),
+            shards,
+            running: Vec::new(),
+        };
+        for shard in first_shard.joined_shards()? {
+            let config = config.for_embedded_shard(u8::try_from(shard.0)?);
+            if crate::journal::is_empty(&config)? {
+                bail!(
+                    "shard {shard} belongs to this ledger, but its journal is missing (data directory {}); put it back, \
+                     restore the ledger, or add [shard] to the configuration if it runs in a process of its own",
+                    config.node.directory.display()
+                );
+            }
+        }
+        servers.start_new_shards()?;
+        Ok(servers)
+    }
+
+    fn start_new_shards(&mut self) -> Result<()> {
+        for number in self.running.len() + 1..self.first_shard.shard_count() as usize {
+            let config = self.config.for_embedded_shard(u8::try_from(number)?);
+            let server = Server::start_shard(&config, self.shards.clone(), None);
+            let server = server.with_context(|| format!("cannot start shard {number}"))?;
+            let (stop, stopped) = oneshot::channel();
+            let thread = std::thread::Builder::new().name(format!("shard-{number}"));
+            let thread = thread.spawn(move || server.serve_embedded(async { drop(stopped.await) }))?;
+            self.running.push((stop, thread));
+        }
+        Ok(())
+    }
+}
+
+impl BackgroundTask for EmbeddedServers {
+    const NAME: &'static str = "shards";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        NextRun::After(match self.start_new_shards() {
+            Ok(()) => POLL_INTERVAL,
+            Err(error) => {
+                tracing::error!(
+                    error = format!("{error:#}"),
+                    "a shard that was added cannot start; retrying"
+                );
+                RETRY_DELAY
+            }
+        })
+    }
+}
+
+impl Drop for EmbeddedServers {
+    fn drop(&mut self) {
+        // Dropping the senders stops all shards at once.
+        let threads: Vec<_> = self.running.drain(..).map(|(_, thread)| thread).collect();
+        for thread in threads {
+            if let Ok(Err(error)) = thread.join() {
+                tracing::error!(%error, "a shard has stopped with an error");
+            }
+        }
+    }
+}

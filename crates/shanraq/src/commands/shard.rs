@@ -1,0 +1,115 @@
+//! `shanraq shard`: adds shards, lists them and sets their weights.
+
+use crate::output::{self, items, print_line, text};
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use remote::admin_client::AdminClient;
+use remote::grpc::RemoteArgs;
+use serde_json::{Value, json};
+
+const PATH: &str = "/v1/shards";
+
+/// Spread writes over several shards, each with its own writer.
+#[derive(Debug, Args)]
+pub struct ShardArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Add a shard while the ledger runs. A shard can never be removed.
+    ///
+    /// A standalone node runs the shard itself. Otherwise start the shard's nodes first. Repeat the command to complete
+    /// it after an interruption.
+    Add {
+        /// The new shard's number: 1 for the first one that you add, and so on.
+        #[arg(value_parser = clap::value_parser!(u8).range(1..))]
+        shard: u8,
+        /// Its share of new customers, relative to the other shards' weights. Shard 0 starts with 1.
+        #[arg(long, default_value_t = 1)]
+        weight: u32,
+    },
+    /// List the shards and their transfers in doubt. The exit code is 1 if a shard is unavailable or a channel has
+    /// stopped.
+    List,
+    /// Set a shard's share of new customers. Existing accounts never move.
+    Weight {
+        /// The shard's number.
+        shard: u8,
+        /// Relative to the other shards' weights. With 0, the shard gets no new customers.
+        weight: u32,
+    },
+}
+
+/// Adds a shard, and returns the list of all shards.
+fn add(client: AdminClient, shard: u8, weight: u32) -> Result<Value> {
+    (client.for_long_work()).put(&format!("{PATH}/{shard}"), &json!({ "weight": weight }))
+}
+
+/// Adds shards with equal weights until the ledger has `count` of them.
+pub fn grow_to(client: impl Fn() -> Result<AdminClient>, count: u16) -> Result<()> {
+    let existing = items(&client()?.get(PATH)?["shards"]).len();
+    for shard in existing..count.into() {
+        add(client()?, u8::try_from(shard)?, 1)?;
+    }
+    Ok(())
+}
+
+/// Runs the command. Returns false if a listed shard needs attention.
+pub fn run(args: &ShardArgs) -> Result<bool> {
+    let client = AdminClient::new(&args.remote)?;
+    let list = match args.action {
+        Action::Add { shard, weight } => add(client, shard, weight)?,
+        Action::List => client.get(PATH)?,
+        Action::Weight { shard, weight } => {
+            client.put(&format!("{PATH}/{shard}/weight"), &json!({ "weight": weight }))?
+        }
+    };
+    let shards = items(&list["shards"]);
+    if args.remote.json {
+        output::print(shards, true)?;
+    } else {
+        shards.iter().for_each(|shard| print_line(&describe(shard)));
+        for shard in items(&list["waiting"]) {
+            println!("shard {shard} is running, and waits for `shanraq shard add {shard}`");
+        }
+    }
+    let is_healthy = |shard: &Value| shard["progress"]["faults"].as_array().is_some_and(Vec::is_empty);
+    Ok(!matches!(args.action, Action::List) || shards.iter().all(is_healthy))
+}
+
+fn describe(shard: &Value) -> String {
+    let ids = match shard["prefix"].as_str() {
+        Some(prefix) => format!("prefix {prefix}"),
+        None => "all other ids".to_owned(),
+    };
+    let mut parts = vec![
+        format!("shard {}", shard["shard"]),
+        format!("{ids:17}"),
+        format!("weight {}", shard["weight"]),
+    ];
+    parts.extend(shard["writer"].as_str().map(|writer| format!("writer {writer}")));
+    let progress = &shard["progress"];
+    if progress.is_null() {
+        parts.push("UNAVAILABLE: no writer answers".to_owned());
+        return parts.join("  ");
+    }
+    parts.push(format!("height {}", text(&progress["height"])));
+    parts.push(match &progress["in_doubt_since"] {
+        Value::Null => "none in doubt".to_owned(),
+        since => format!(
+            "{} in doubt since {}",
+            text(&progress["in_doubt"]),
+            output::time_text(since)
+        ),
+    });
+    parts.extend(
+        items(&progress["faults"])
+            .iter()
+            .map(|fault| format!("STOPPED: {}", text(fault))),
+    );
+    parts.join("  ")
+}

@@ -1,0 +1,194 @@
+//! Keeps the users, controls, ledger descriptions and account labels of every shard equal to those of shard 0.
+//!
+//! Shard 0 sends each change that it has applied, and the other shards apply it with shard 0's timestamp. They never
+//! make such a change themselves. What screening finds on them goes to shard 0, and comes back as a change.
+
+use crate::{Command, State};
+use access::{Access, ChangeResult};
+use controls::Controls;
+use ledger::{
+    ActorId, Archive, ArchiveFault, CommandBody, DescribeLedgerResult, EncryptedMetadata, LedgerDescription,
+    Outcome, TimestampNs,
+};
+use records::{Collection, DOCUMENTS_PER_COMMAND_MAX, PutDocument};
+use shards::codec::{self, enum_codec};
+use shards::{DecodeError, ShardId};
+
+/// The payload of a message between shards. Each state machine's part is in that machine's own encoding.
+enum Update {
+    /// Completes the start of a new shard.
+    Initial {
+        access: EncryptedMetadata,
+        controls: EncryptedMetadata,
+    },
+    Access {
+        at: TimestampNs,
+        command: EncryptedMetadata,
+    },
+    Controls {
+        at: TimestampNs,
+        command: EncryptedMetadata,
+    },
+    Ledger(LedgerDescription),
+    /// Encrypted labels, by account id.
+    Labels(Vec<(u128, EncryptedMetadata)>),
+    /// To shard 0: the command that records findings.
+    Findings(EncryptedMetadata),
+}
+enum_codec! {
+    Update {
+        1 => Initial { access, controls },
+        2 => Access { at, command },
+        3 => Controls { at, command },
+        4 => Ledger(description),
+        5 => Labels(labels),
+        6 => Findings(command),
+    }
+}
+
+fn invalid(what: &'static str) -> ArchiveFault {
+    ArchiveFault(Box::new(DecodeError::Invalid(what)))
+}
+
+fn decode_controls_command(json: &[u8]) -> Result<controls::Command, ArchiveFault> {
+    controls::Command::decode(json, &[]).ok_or_else(|| invalid("command of the controls"))
+}
+
+impl State {
+    fn send(&mut self, peers: impl IntoIterator<Item = ShardId>, update: &Update) {
+        let payload: EncryptedMetadata = codec::encode(update).into();
+        let shards = self.shards.as_mut().expect("there are peers");
+        for peer in peers {
+            shards.send_payload(&self.ledger, peer, payload.clone());
+        }
+    }
+
+    /// On shard 0, sends an update to all other shards.
+    fn replicate(&mut self, update: impl FnOnce() -> Update) {
+        if let Some(placement) = self.placement().filter(|_| !self.is_added_shard()) {
+            self.send(placement.shards().skip(1), &update());
+        }
+    }
+
+    pub(crate) fn replicate_controls(&mut self, at: TimestampNs, command: &controls::Command) {
+        if command.is_replicated() {
+            self.replicate(|| Update::Controls {
+                at,
+                command: command.encode().into(),
+            });
+        }
+    }
+
+    /// Sends what other shards must know of a command that was just applied, other than one of the controls.
+    pub(crate) fn inform_other_shards(&mut self, command: &Command, outcome: &Outcome) {
+        let Some(shards) = &mut self.shards else {
+            return;
+        };
+        shards.record_local(&self.ledger, outcome);
+        match (command, command.ledger_body()) {
+            (Command::Access(command), _) if outcome.elsewhere == Some(ChangeResult::Done.code()) => {
+                self.replicate(|| Update::Access {
+                    at: outcome.timestamp,
+                    command: command.encode().into(),
+                });
+            }
+            (Command::Documents(command), _) => {
+                let labels = command
+                    .documents
+                    .iter()
+                    .filter(|it| it.collection == Collection::AccountLabels);
+                let labels: Vec<_> = labels.map(|it| (it.key, it.value.clone())).collect();
+                if !labels.is_empty() {
+                    self.replicate(|| Update::Labels(labels));
+                }
+            }
+            (_, Some(CommandBody::DescribeLedger(description)))
+                if outcome.described == Some(DescribeLedgerResult::Described) =>
+            {
+                self.replicate(|| Update::Ledger(description.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Sends the current state to the shard that was just added.
+    pub(crate) fn initialize_newest_shard(&mut self) {
+        self.controls.enable_shards();
+        let newest = self.placement().and_then(|it| it.shards().last());
+        let mut updates: Vec<_> = self.ledger.descriptions().cloned().map(Update::Ledger).collect();
+        let labels = self
+            .records
+            .documents_after(Collection::AccountLabels, TimestampNs(0));
+        let labels: Vec<_> = labels.map(|(id, it)| (id, it.value.clone())).collect();
+        updates.extend(
+            labels
+                .chunks(DOCUMENTS_PER_COMMAND_MAX)
+                .map(|it| Update::Labels(it.to_vec())),
+        );
+        updates.push(Update::Initial {
+            access: self.access.encode().into(),
+            controls: self.controls.for_new_shard().encode().into(),
+        });
+        for update in &updates {
+            self.send(newest, update);
+        }
+    }
+
+    /// On an added shard, enforces findings at once and sends them to shard 0, which opens their cases.
+    pub(crate) fn report_findings(&mut self, now: TimestampNs, command: &controls::Command) {
+        self.usage.refuse_next(command.findings());
+        self.controls.await_cases(now, command.findings());
+        self.send([ShardId::FIRST], &Update::Findings(command.encode().into()));
+    }
+
+    pub(crate) fn apply_update<A: Archive>(
+        &mut self,
+        archive: &A,
+        payload: &[u8],
+    ) -> Result<(), ArchiveFault> {
+        let now = self.last_timestamp();
+        match codec::decode(payload).map_err(|error| ArchiveFault(Box::new(error)))? {
+            Update::Initial { access, controls } => {
+                self.access = Access::decode(&access).map_err(|_| invalid("access state"))?;
+                self.controls = Controls::decode(&controls).map_err(|_| invalid("state of the controls"))?;
+            }
+            Update::Access { at, command } => {
+                let command = access::Command::decode(&command).ok_or_else(|| invalid("access command"))?;
+                let before = self.access.clone();
+                let result = self.access.apply(at, &command);
+                self.controls.record_access(&before, at, &command, result);
+            }
+            Update::Controls { at, command } => {
+                self.controls
+                    .apply_replicated(&self.access, at, &decode_controls_command(&command)?);
+            }
+            Update::Ledger(description) => {
+                let (actor, body) = (ActorId(0), CommandBody::DescribeLedger(description));
+                self.ledger.apply(
+                    archive,
+                    now,
+                    &ledger::Command { actor, body },
+                    &mut Outcome::default(),
+                )?;
+            }
+            Update::Labels(labels) => {
+                let put = |(key, value)| PutDocument {
+                    collection: Collection::AccountLabels,
+                    key,
+                    value,
+                    attachment: EncryptedMetadata::default(),
+                };
+                let (actor, documents) = (ActorId(0), labels.into_iter().map(put).collect());
+                self.records
+                    .apply(TimestampNs(now.0 + 1), &records::Command { actor, documents });
+                self.ledger.pass(self.records.changed_at());
+            }
+            Update::Findings(command) => {
+                let command = decode_controls_command(&command)?;
+                self.controls.apply(&self.access, now, &command);
+                self.replicate_controls(now, &command);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,231 @@
+//! Runs the cross-shard protocol beside the other state machines, and connects it with their controls.
+
+use crate::{Command, State};
+use controls::compliance::{Compliance, Sides, Usage};
+use controls::{Action, GuardedCommand};
+use ledger::{
+    AccountNumber, ActorId, Archive, ArchiveFault, Candidate, CommandBody, Control, Ledger, Outcome,
+    TimestampNs, Transfer,
+};
+use records::{Records, RefundRefusal};
+use shards::{Answer, AttemptId, Chain, Fault, Host, Placement, Refusal, Scope, ShardId, Shards};
+
+/// The code of a veto because a chain's conditions no longer hold. Lower codes are refund refusals.
+const OUTDATED: u16 = 100;
+
+/// The refund refusal that [`Answer::Vetoed`] stands for, or `None` if the chain's conditions no longer held.
+#[must_use]
+pub fn vetoed_refund(code: u16) -> Option<RefundRefusal> {
+    RefundRefusal::ALL.get(usize::from(code)).copied()
+}
+
+struct ShardControls<'a> {
+    compliance: &'a Compliance,
+    usage: &'a mut Usage,
+    records: &'a mut Records,
+}
+
+impl shards::Controls for ShardControls<'_> {
+    fn closed_before(&self) -> TimestampNs {
+        TimestampNs(self.compliance.closed_before())
+    }
+
+    fn admit(&mut self, actor: ActorId, candidate: Candidate<'_>, scope: Scope) -> Result<(), Control> {
+        let Scope {
+            debit,
+            credit,
+            sender,
+        } = scope;
+        self.usage.admit(
+            self.compliance,
+            actor,
+            candidate,
+            Sides {
+                debit,
+                credit,
+                sender,
+            },
+        )
+    }
+
+    fn commit(&mut self) {
+        self.usage.commit();
+    }
+
+    fn roll_back(&mut self) {
+        self.usage.roll_back();
+    }
+
+    fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs) {
+        self.usage.release(transfer, debit, admitted_at);
+    }
+
+    fn veto(
+        &mut self,
+        ledger: &Ledger,
+        archive: &dyn Archive,
+        chain: &Chain,
+    ) -> Result<Option<u16>, ArchiveFault> {
+        let conditions = &chain.conditions;
+        self.usage.set_refused(conditions.refused.iter().map(|id| id.0));
+        if conditions.screening_revision != self.compliance.screening().revision
+            || conditions
+                .missing_accounts
+                .iter()
+                .any(|id| ledger.account(*id).is_some())
+        {
+            return Ok(Some(OUTDATED));
+        }
+        if !chain.is_refund {
+            return Ok(None);
+        }
+        let refusal = self
+            .records
+            .check_refunds(ledger, &archive, &chain.events.events)?;
+        Ok(refusal.map(|refusal| refusal as u16))
+    }
+
+    fn record(&mut self, chain: &Chain, outcome: &Outcome) {
+        if chain.is_refund {
+            self.records.record_refunds(outcome);
+        }
+    }
+}
+
+impl State {
+    /// The state of the cross-shard protocol, if this ledger has ever taken part in it.
+    #[must_use]
+    pub fn shards(&self) -> Option<&Shards> {
+        self.shards.as_ref()
+    }
+
+    /// The placement, once there are several shards and this one has the users and controls.
+    #[must_use]
+    pub fn placement(&self) -> Option<&Placement> {
+        let shards = self.shards.as_ref().filter(|_| self.controls.is_sharded())?;
+        Some(shards.placement())
+    }
+
+    /// Whether an account or transfer id belongs to this shard; see [`Shards::owns`].
+    #[must_use]
+    pub fn owns(&self, id: u128) -> bool {
+        self.shards.as_ref().is_none_or(|shards| shards.owns(id))
+    }
+
+    pub(crate) fn is_added_shard(&self) -> bool {
+        self.shards
+            .as_ref()
+            .is_some_and(|it| it.shard() != ShardId::FIRST)
+    }
+
+    /// Why this shard may not apply a command now. Such a command is never journaled.
+    ///
+    /// # Errors
+    /// [`ArchiveFault`] if a hold cannot be looked up.
+    pub fn shard_refusal<A: Archive>(
+        &self,
+        archive: &A,
+        now: TimestampNs,
+        command: &Command,
+    ) -> Result<Option<Refusal>, ArchiveFault> {
+        let Some(shards) = &self.shards else {
+            let Command::Shard(step) = command else {
+                return Ok(None);
+            };
+            return match self.first_shard_state(step) {
+                Some(shards) => shards.check(&self.ledger, archive, now, step),
+                None => Ok(Some(Refusal::WrongShard)),
+            };
+        };
+        let needs_first_shard = match command {
+            Command::Shard(step) => return shards.check(&self.ledger, archive, now, step),
+            Command::BeginEpoch => false,
+            Command::Access(_) | Command::Documents(_) => true,
+            Command::Controls(command) => {
+                command.findings().is_empty() && !matches!(command.action, Action::StartLog(_))
+            }
+            Command::Ledger(it) | Command::Refund(it) => match &it.body {
+                CommandBody::DescribeLedger(_) => true,
+                body => {
+                    let is_refund = matches!(command, Command::Refund(_));
+                    return shards.check_local(&self.ledger, archive, body, is_refund);
+                }
+            },
+        };
+        Ok((needs_first_shard && self.is_added_shard()).then_some(Refusal::WrongShard))
+    }
+
+    /// Any ledger can become shard 0, but only an empty one can become an added shard.
+    fn first_shard_state(&self, step: &shards::Command) -> Option<Shards> {
+        let is_empty = self.ledger.accounts_len() == 0 && self.ledger.rows().0 == 0;
+        match step {
+            shards::Command::Start(internal) => Shards::new(ShardId::FIRST, Placement::new(*internal)),
+            shards::Command::Deliver(envelope) if is_empty => Shards::from_first_message(envelope),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn apply_shard_command<A: Archive>(
+        &mut self,
+        archive: &A,
+        now: TimestampNs,
+        step: &shards::Command,
+        outcome: &mut Outcome,
+    ) -> Result<(), ArchiveFault> {
+        if self.shards.is_none() {
+            self.shards = self.first_shard_state(step);
+        }
+        let shards = self.shards.as_mut().expect("the command has passed the check");
+        // The findings in the previous entry are among the conditions of the chain that begins.
+        self.usage.set_refused([]);
+        let host = Host {
+            ledger: &mut self.ledger,
+            archive,
+            controls: &mut ShardControls {
+                compliance: self.controls.compliance(),
+                usage: &mut self.usage,
+                records: &mut self.records,
+            },
+        };
+        let effects = shards.apply(host, now, step).map_err(|fault| match fault {
+            Fault::Archive(fault) => fault,
+            other => ArchiveFault(Box::new(other)),
+        })?;
+        self.usage.set_refused([]);
+        (*outcome, self.decision, self.answers) = (effects.outcome, effects.decision, effects.answers);
+        if let Some(payload) = effects.payload {
+            self.apply_update(archive, &payload)?;
+        }
+        if matches!(step, shards::Command::AddShard(_)) {
+            self.initialize_newest_shard();
+        }
+        self.controls
+            .record_command(&self.access, now, GuardedCommand::Other, |_| unreachable!());
+        // The longest step books 8,190 legs, voids twice as many reservations, and creates as many mirrors.
+        let timestamps = self.last_timestamp().0 - outcome.timestamp.0 + 1;
+        outcome.elsewhere = Some(u16::try_from(timestamps).expect("a step takes fewer than 2^16 timestamps"));
+        Ok(())
+    }
+
+    /// Takes the entry that must follow a step that decided a chain. The step's own outcome holds the chain's rows.
+    pub fn take_decision(&mut self) -> Option<(Command, Outcome)> {
+        let decision = self.decision.take()?;
+        let outcome = Outcome {
+            timestamp: decision.timestamp,
+            transfers: decision.replies,
+            first_row: self.ledger.rows(),
+            first_account: AccountNumber(self.ledger.accounts_len()),
+            ..Outcome::default()
+        };
+        let chain = decision.chain;
+        Some((
+            Command::transfers(chain.actor, chain.events, chain.is_refund),
+            outcome,
+        ))
+    }
+
+    /// Takes the answers of the attempts that the last step ended.
+    pub fn take_answers(&mut self) -> Vec<(AttemptId, Answer)> {
+        std::mem::take(&mut self.answers)
+    }
+}

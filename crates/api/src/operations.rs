@@ -19,7 +19,7 @@ use Permission::{
     ReadAccess, ReadAudit, ReadBooks, ReadControls, Review, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
-use RequiredShard::{Any, Named};
+use RequiredShard::{Any, Named, OwnerOfTransfer};
 use ResponseKind::{AnyObject, File, Metrics, Page, Redirect, Schema};
 
 /// Far more than a query filter or a ledger description needs.
@@ -48,7 +48,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 162] = [
+pub(crate) static OPERATIONS: [Operation; 164] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -244,6 +244,14 @@ pub(crate) static OPERATIONS: [Operation; 162] = [
         .rest(RestBinding::new("GET", "/cluster/map", Schema("ClusterMap")).error_statuses(&[400])),
     Operation::new(AnyNode, Watch, "getRegionMap", "List the regions with their roles, the replication lag, and the failovers with their gaps.")
         .rest(RestBinding::new("GET", "/cluster/regions", Schema("RegionMap")).error_statuses(&[400])),
+    Operation::new(Reader, Nothing, "getPlacement", "Get the shards' id prefixes and weights, from which clients issue ids.")
+        .on_shard(Any)
+        .rest(RestBinding::new("GET", "/v1/placement", Schema("Placement")))
+        .grpc("Placement"),
+    Operation::new(Reader, Nothing, "issueIds", "Get random ids, spread over the shards by their weights or on the shard of another id. Nothing is stored.")
+        .on_shard(Any)
+        .rest(RestBinding::new("POST", "/v1/ids", Schema("IssuedIds"))
+            .request_body("IssueIds").max_body_bytes(SMALL_BODY_BYTES_MAX)),
     Operation::new(Writer, Watch, "listShards", "List the shards with their weights, their nodes and the transfers in doubt.")
         .rest(RestBinding::new("GET", "/v1/shards", Schema("ShardList"))),
     Operation::new(Writer, Operate, "addShard", "Add the shard with the next number. Repeating the request completes an interrupted one.")
@@ -478,6 +486,7 @@ pub(crate) static OPERATIONS: [Operation; 162] = [
         .on_shard(Named)
         .rest(RestBinding::new("GET", "/v1/audit/blocks", File).parameters(&["FirstBlock", "LastBlock"]).error_statuses(&[422])),
     Operation::new(Writer, ReadAudit, "proveTransfer", "Download the proof of a transfer. You must be allowed to read all books.")
+        .on_shard(OwnerOfTransfer)
         .rest(RestBinding::new("GET", "/v1/transfers/{id}/proof", File).parameters(&["TransferId", "ProofSize"]).error_statuses(&[404, 422])),
     Operation::new(Writer, ReadBooks, "issueStatement", "Get an account's statement with a receipt, which proves that the ledger issued it.")
         .with_targets(ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS).changes_state().long_running()

@@ -155,7 +155,7 @@ impl Archiver {
         let mut position = cached_position.map_or_else(|| self.find_position(blocks), Ok)?;
         let mut conflicting_object = None;
         while position.last_archived.height < journal_head {
-            let Some(pack) = next_pack(blocks, &position.last_archived)? else {
+            let Some(pack) = next_pack(blocks, self.store.shard(), &position.last_archived)? else {
                 break;
             };
             // A machine may have been resumed from an old snapshot, and expiry may have freed the next name
@@ -357,7 +357,11 @@ pub(crate) fn contains_block(blocks: &dyn BlockReader, block: &Head) -> Result<b
     Ok(block.height <= blocks.head() && blocks.read(block.height)?.hash == block.hash)
 }
 
-fn next_pack(blocks: &dyn BlockReader, previous: &Head) -> Result<Option<Pack>, ArchiveError> {
+fn next_pack(
+    blocks: &dyn BlockReader,
+    shard: ShardId,
+    previous: &Head,
+) -> Result<Option<Pack>, ArchiveError> {
     let pack = Pack::from_blocks(
         blocks.scan_encrypted(Height(previous.height.0 + 1)),
         Height(u64::MAX),
@@ -365,7 +369,7 @@ fn next_pack(blocks: &dyn BlockReader, previous: &Head) -> Result<Option<Pack>, 
     )?;
     if let Some(Pack { first, .. }) = &pack {
         first
-            .check_follows(ShardId(0), previous)
+            .check_follows(shard, previous)
             .map_err(|damage| ArchiveError::Damaged {
                 object: "the journal".to_owned(),
                 height: first.height,

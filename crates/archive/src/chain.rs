@@ -70,6 +70,12 @@ impl Chain {
         self.catalog.plan().iter().map(|entry| entry.bytes).sum()
     }
 
+    /// The store that the chain is read from.
+    #[must_use]
+    pub fn store(&self) -> &Arc<Store> {
+        &self.store
+    }
+
     /// The timeline in which the chain ends.
     #[must_use]
     pub fn timeline(&self) -> &Timeline {

@@ -7,11 +7,13 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::PathBuf;
 
-pub(crate) struct LocalDirectory(PathBuf);
+/// The archive's directory, and the prefix of a shard's objects in it.
+pub(crate) struct LocalDirectory(PathBuf, String);
 
 impl LocalDirectory {
-    pub(crate) fn from_url(url: &str) -> Option<Self> {
-        url.strip_prefix("file://").map(|path| Self(path.into()))
+    pub(crate) fn from_url(url: &str, prefix: &str) -> Option<Self> {
+        url.strip_prefix("file://")
+            .map(|path| Self(path.into(), prefix.to_owned()))
     }
 
     /// Fails if the directory has disappeared. It is never created, because its disk may be unmounted.
@@ -27,7 +29,7 @@ impl LocalDirectory {
 
     /// The entries of a folder whose names are valid UTF-8, ordered by name. A missing folder is empty.
     fn entries(&self, folder: &str) -> io::Result<Vec<(String, DirEntry)>> {
-        let entries = match fs::read_dir(self.0.join(folder)) {
+        let entries = match fs::read_dir(self.0.join(&self.1).join(folder)) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
                 return self.require_exists().map(|()| Vec::new());
             }
@@ -76,7 +78,8 @@ impl LocalDirectory {
     /// Otherwise a node that runs as a service user could not continue a timeline that root started with
     /// `restore`.
     pub(crate) fn inherit_owner(&self, name: &str) -> io::Result<()> {
-        if fs::symlink_metadata(self.0.join(name))?.uid() != 0 {
+        let name = format!("{}{name}", self.1);
+        if fs::symlink_metadata(self.0.join(&name))?.uid() != 0 {
             return Ok(());
         }
         let root_metadata = fs::metadata(&self.0)?;

@@ -5,7 +5,7 @@ use crate::pack::ObjectBlocks;
 use crate::store::Prefetched;
 use crate::{ArchiveError, Store};
 use bytes::Bytes;
-use journal::{Damage, Head, Header, ShardId};
+use journal::{Damage, Head, Header};
 use ledger::Height;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -169,7 +169,7 @@ impl<'a> Scan<'a> {
             return Err(Damage::HashMismatch);
         }
         self.previous_head.as_ref().map_or(Ok(()), |previous_head| {
-            header.check_follows(ShardId(0), previous_head)
+            header.check_follows(self.store.shard(), previous_head)
         })
     }
 

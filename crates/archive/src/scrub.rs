@@ -7,7 +7,7 @@ use crate::archiver::contains_block;
 use crate::catalog::CatalogEntry;
 use crate::pack::{OBJECT_TARGET_BYTES, Pack};
 use crate::{ArchiveError, Store, Timeline};
-use journal::{BlockDecryptor, BlockReader, Damage, ShardId};
+use journal::{BlockDecryptor, BlockReader, Damage};
 use ledger::Height;
 use std::ops::ControlFlow;
 use storage::KeyRing;
@@ -140,7 +140,7 @@ impl Scrubber<'_> {
             .take_while(|(header, _)| header.height <= head)
         {
             let link_check = previous_head.map_or(Ok(()), |previous_head| {
-                header.check_follows(ShardId(0), &previous_head)
+                header.check_follows(self.store.shard(), &previous_head)
             });
             let result = link_check.and_then(|()| decryptor.authenticate(header, ciphertext));
             result.map_err(|damage| self.store.damage_error(entry, header.height, damage))?;

@@ -7,6 +7,7 @@ use crate::{ArchiveError, ArchiveLocation};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use jiff::{SignedDuration, Timestamp};
+use journal::ShardId;
 use ledger::Height;
 use object_store::path::Path;
 use object_store::{
@@ -35,6 +36,8 @@ const PART_CONCURRENCY: usize = 2;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// An empty object at the archive's root that is used to test conditional writes.
 const PROBE_OBJECT: &str = "conditional-write-probe";
+/// Holds one archive for each added shard.
+const SHARDS_FOLDER: &str = "shards";
 
 /// Whether an object was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +82,8 @@ pub struct Usage {
 
 /// The object store of an archive. Its methods block, so they must not be called on an async worker thread.
 pub struct Store {
+    location: ArchiveLocation,
+    shard: ShardId,
     base_url: String,
     objects: Arc<dyn ObjectStore>,
     /// The prefix of every object name.
@@ -97,7 +102,24 @@ impl Store {
     /// # Errors
     /// [`ArchiveError::Config`].
     pub fn open(location: &ArchiveLocation) -> Result<Self, ArchiveError> {
+        Self::open_shard(location, 0)
+    }
+
+    /// Like [`Store::open`], for the part of the archive that belongs to one shard. Shard 0 is at its root.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Config`].
+    pub fn open_shard(location: &ArchiveLocation, shard: u32) -> Result<Self, ArchiveError> {
         let (objects, root) = location.open()?;
+        let (prefix, base_url) = match shard {
+            0 => (String::new(), location.url.clone()),
+            _ => {
+                let prefix = format!("{SHARDS_FOLDER}/{shard}/");
+                let url = format!("{}/{prefix}", location.url.trim_end_matches('/'));
+                (prefix, url)
+            }
+        };
+        let root = format!("{root}/{prefix}");
         let config_error = |reason: String| ArchiveError::Config {
             url: location.url.clone(),
             reason,
@@ -108,14 +130,41 @@ impl Store {
             .enable_all()
             .build();
         Ok(Self {
-            base_url: location.url.clone(),
+            location: location.clone(),
+            shard: ShardId(shard),
+            base_url,
             objects,
-            directory: LocalDirectory::from_url(&location.url),
+            directory: LocalDirectory::from_url(&location.url, &prefix),
             conditional_writes_verified: AtomicBool::new(false),
             root: Path::parse(&root).map_err(|error| config_error(error.to_string()))?,
             runtime: runtime.map_err(|error| config_error(error.to_string()))?,
             rate_limiter: RateLimiter::new(location.bytes_per_second),
         })
+    }
+
+    /// Opens another shard's part of the same archive.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Config`].
+    pub fn for_shard(&self, shard: u32) -> Result<Self, ArchiveError> {
+        Self::open_shard(&self.location, shard)
+    }
+
+    /// The shard whose blocks this part of the archive holds.
+    #[must_use]
+    pub fn shard(&self) -> ShardId {
+        self.shard
+    }
+
+    /// The numbers of the added shards that have a folder, in ascending order.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn added_shards(&self) -> Result<Vec<u32>, ArchiveError> {
+        let folders = self.list_folders(SHARDS_FOLDER)?;
+        let mut numbers: Vec<u32> = folders.iter().filter_map(|name| name.parse().ok()).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
     }
 
     /// The archive's URL, as configured.

@@ -105,7 +105,9 @@ impl Trail {
     pub fn maintain(&self) {
         let is_writer = self.node.status().writable;
         if self.is_enabled() && self.extend_log().is_ok() && is_writer {
-            self.detect_intrusions();
+            if self.node.is_first_writer() {
+                self.detect_intrusions();
+            }
             self.publish_if_due();
         }
         if !is_writer {
@@ -115,7 +117,7 @@ impl Trail {
         let last_logged = self.last_logged_case.load(Ordering::Relaxed);
         for case in controls.cases().filter(|case| case.id > last_logged) {
             self.last_logged_case.store(case.id, Ordering::Relaxed);
-            if is_writer {
+            if self.node.is_first_writer() {
                 let (id, kind) = (case.id, case.kind.name());
                 tracing::warn!(
                     code = "AUD-0023",

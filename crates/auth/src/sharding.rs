@@ -39,6 +39,24 @@ impl Gateway {
         self.node.placement()
     }
 
+    /// The placement as clients get it.
+    #[must_use]
+    pub fn published_placement(&self) -> wire::v1::PlacementReply {
+        let (height, placement) = (self.node.status().height.0, self.placement());
+        let weights = placement.as_ref().map_or(&[1][..], |it| it.weights());
+        let shards = (0..)
+            .zip(weights)
+            .map(|(shard, weight)| wire::v1::ShardPlacement {
+                prefix: (placement.as_ref().and_then(|it| it.prefix(ShardId(shard))))
+                    .map_or(0, |it| it.bits()),
+                weight: *weight,
+            });
+        wire::v1::PlacementReply {
+            shards: shards.collect(),
+            height,
+        }
+    }
+
     /// The id of a transaction's transfer, on the shard of the transaction's id.
     #[must_use]
     pub fn leg_id(&self, transaction: u128, index: u32) -> u128 {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use archive::Chain;
 use indicatif::{ProgressBar, ProgressStyle};
 use journal::{Block, BlockReader as _, Draft, Entry, Head, Import};
-use ledger::Height;
+use ledger::{Height, TimestampNs};
 
 /// The restore point: the last block to restore, and how many of its entries are included.
 #[derive(Clone, Copy, Debug)]
@@ -21,10 +21,18 @@ impl Cut {
         Self::within_block(block, block.entries.len())
     }
 
-    /// Cuts after `entry_count` entries. The marker entries that record a request as done stay with that request.
+    /// Cuts after `entry_count` entries. The marker entries that record a request as done stay with that request, and a
+    /// chain stays with the cross-shard step that decided it.
     pub fn within_block(block: &Block, mut entry_count: usize) -> Self {
-        let is_marker = |entry: &Entry| node::is_marker_command(&entry.command);
-        while entry_count > 0 && block.entries.get(entry_count).is_some_and(is_marker) {
+        let are_inseparable = |pair: &[Entry]| {
+            node::is_marker_command(&pair[1].command) || pair[1].timestamp <= pair[0].last_event_timestamp()
+        };
+        while entry_count > 0
+            && block
+                .entries
+                .get(entry_count - 1..=entry_count)
+                .is_some_and(are_inseparable)
+        {
             entry_count += 1;
         }
         Self {
@@ -32,6 +40,15 @@ impl Cut {
             entry_count,
             is_whole_block: entry_count == block.entries.len(),
         }
+    }
+
+    /// Cuts after the entries that began at or before `time`. The cuts of all shards at one time hold no effect without
+    /// its cause. Returns `None` if the chain began later.
+    pub fn begun_by(chain: &Chain, time: TimestampNs) -> Result<Option<Self>> {
+        let cut = |block: Block| {
+            Self::within_block(&block, block.entries.partition_point(|it| it.timestamp <= time))
+        };
+        Ok(chain.block_at(time)?.block.map(cut))
     }
 
     /// Returns the block's entries before the cut.

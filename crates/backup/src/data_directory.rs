@@ -47,3 +47,16 @@ pub fn require_ledger(directory: &Path) -> Result<()> {
         false => bail!("there is no ledger in {path}: that directory does not exist"),
     }
 }
+
+/// The number of the shard whose journal a data directory holds. It is 0 if that cannot be read.
+pub fn shard_of(directory: &Path) -> u32 {
+    let journal = DataLayout::new(&NodeOptions::new(directory)).journal;
+    journal::shard_of(&storage::FileSystem, &journal).map_or(0, |shard| shard.0)
+}
+
+/// The numbers and data directories of the added shards that run in the process of this directory's node.
+pub fn embedded_shards(directory: &Path) -> Vec<(u32, PathBuf)> {
+    let all =
+        (1..shards::SHARDS_MAX as u32).map(|shard| (shard, DataLayout::shard_directory(directory, shard)));
+    all.filter(|(_, path)| path.exists()).collect()
+}

@@ -18,5 +18,6 @@ pub mod restore_target;
 pub mod restored_access;
 mod restored_privacy;
 pub mod settings;
+pub mod shard_set;
 pub mod timestamp;
 pub mod verification;

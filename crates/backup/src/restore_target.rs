@@ -4,7 +4,7 @@
 //! No node accepts the target before [`RestoreTarget::finish`]. A directory is filled in place, so it may be a mount
 //! point, a symbolic link, or the only location that its owner can write to.
 
-use crate::data_directory::list_entries;
+use crate::data_directory::{list_entries, shard_of};
 use anyhow::{Context, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
@@ -49,9 +49,28 @@ enum DurabilityChoice {
 }
 
 /// The location of a journal.
+#[derive(Clone)]
 pub enum JournalLocation {
     Directory(PathBuf),
     Postgres(Box<PostgresOptions>),
+}
+
+impl JournalLocation {
+    /// Where an added shard's journal is, if it runs in the process of the node at this location.
+    pub fn of_embedded_shard(&self, shard: u32) -> Self {
+        match self {
+            Self::Directory(directory) => Self::Directory(DataLayout::shard_directory(directory, shard)),
+            Self::Postgres(_) => self.clone(),
+        }
+    }
+}
+
+/// Selects a shard's journal in a database.
+pub fn for_shard(options: &PostgresOptions, shard: u32) -> PostgresOptions {
+    PostgresOptions {
+        shard: ShardId(shard),
+        ..options.clone()
+    }
 }
 
 /// A batch is flushed when it reaches either limit.
@@ -107,9 +126,9 @@ pub struct RestoreTarget {
 
 impl RestoreTarget {
     /// Opens an empty journal, or one that an interrupted command left, and copies the keys. The caller
-    /// checks that existing blocks belong to its source.
+    /// checks that existing blocks belong to its source. An added shard's directory gets no keys of its own.
     pub fn open(
-        location: &JournalLocation,
+        (location, shard): (&JournalLocation, u32),
         key_file: &Path,
         keys: &KeyRing,
         target_key_file: Option<&Path>,
@@ -121,12 +140,19 @@ impl RestoreTarget {
         }
         let (journal, directory): (Box<dyn Import>, _) = match location {
             JournalLocation::Directory(path) => {
-                let directory = TargetDirectory::open(path, target_key_file.is_none().then_some(key_file))?;
+                let directory = TargetDirectory::open(
+                    path,
+                    shard,
+                    (shard == 0 && target_key_file.is_none()).then_some(key_file),
+                )?;
                 (Box::new(directory.open_unfinished(keys)?), Some(directory))
             }
             JournalLocation::Postgres(options) => {
-                let journal =
-                    PostgresJournal::begin_import((**options).clone(), keys.clone(), random_writer_id()?);
+                let journal = PostgresJournal::begin_import(
+                    for_shard(options, shard),
+                    keys.clone(),
+                    random_writer_id()?,
+                );
                 let journal = journal.map_err(|error| match error {
                     PostgresError::Superseded(_) => anyhow::Error::from(error).context(
                         "the target journal is not empty; to delete its ledger, run `drop schema shanraq cascade` \
@@ -162,7 +188,7 @@ impl RestoreTarget {
         renamed
             .and_then(|()| FileSystem.sync_directory(&directory.path))
             .with_context(|| format!("cannot rename {}", layout.unfinished_journal.display()))?;
-        let blocks = open_journal(&layout.journal, keys)?.reader();
+        let blocks = open_journal(&layout.journal, directory.shard, keys)?.reader();
         directory.chown_all_to_owner(&layout.journal)?;
         Ok((blocks, Some(directory.lock)))
     }
@@ -171,13 +197,14 @@ impl RestoreTarget {
 /// A locked data directory whose journal is filled under the name [`DataLayout::unfinished`].
 struct TargetDirectory {
     path: PathBuf,
+    shard: u32,
     layout: DataLayout,
     lock: DirectoryLock,
 }
 
 impl TargetDirectory {
     /// Creates or locks the directory, marks it as unfinished, and copies `key_file` into it.
-    fn open(path: &Path, key_file: Option<&Path>) -> Result<Self> {
+    fn open(path: &Path, shard: u32, key_file: Option<&Path>) -> Result<Self> {
         let layout = DataLayout::new(&NodeOptions::new(path));
         // The first check avoids creating a lock file in an unrelated directory. The second catches a node
         // that started in between.
@@ -189,19 +216,34 @@ impl TargetDirectory {
         if let Some(key_file) = key_file {
             copy_keys(key_file, &layout.key_file)?;
         }
+        if let Some(first_shard) = path
+            .ancestors()
+            .nth(2)
+            .filter(|it| DataLayout::shard_directory(it, shard) == path)
+        {
+            path.ancestors()
+                .take(2)
+                .try_for_each(|it| chown_like(first_shard, it))?;
+        }
         let path = path.to_owned();
-        Ok(Self { path, layout, lock })
+        Ok(Self {
+            path,
+            shard,
+            layout,
+            lock,
+        })
     }
 
     fn open_unfinished(&self, keys: &KeyRing) -> Result<LocalJournal> {
         let unfinished = &self.layout.unfinished_journal;
-        let journal = open_journal(unfinished, keys).map_err(|error| match error.downcast_ref() {
-            Some(JournalError::Damaged { .. }) => error.context(format!(
-                "the data left by an interrupted command is damaged; remove {}, then try again",
-                unfinished.display()
-            )),
-            _ => error,
-        })?;
+        let journal =
+            open_journal(unfinished, self.shard, keys).map_err(|error| match error.downcast_ref() {
+                Some(JournalError::Damaged { .. }) => error.context(format!(
+                    "the data left by an interrupted command is damaged; remove {}, then try again",
+                    unfinished.display()
+                )),
+                _ => error,
+            })?;
         self.chown_all_to_owner(unfinished)?;
         Ok(journal)
     }
@@ -216,31 +258,43 @@ impl TargetDirectory {
 
     /// Gives a file that root created to the directory's owner, who will run the node.
     fn chown_to_owner(&self, file: &Path) -> Result<()> {
-        if !topology::host::is_root() {
-            return Ok(());
-        }
-        let owner = std::fs::metadata(&self.path)?;
-        let result = lchown(file, Some(owner.uid()), Some(owner.gid()));
-        result.with_context(|| {
-            format!(
-                "cannot change the owner of {} to user {}",
-                file.display(),
-                owner.uid()
-            )
-        })
+        chown_like(&self.path, file)
     }
+}
+
+fn chown_like(model: &Path, file: &Path) -> Result<()> {
+    if !topology::host::is_root() {
+        return Ok(());
+    }
+    let owner = std::fs::metadata(model)?;
+    let result = lchown(file, Some(owner.uid()), Some(owner.gid()));
+    result.with_context(|| {
+        format!(
+            "cannot change the owner of {} to user {}",
+            file.display(),
+            owner.uid()
+        )
+    })
 }
 
 /// Rejects a directory that contains anything except what an interrupted command may have left.
 fn require_empty(directory: &Path, layout: &DataLayout) -> Result<()> {
     let (lock_file, partial_keys) = (directory.join("lock"), layout.key_file.with_extension("tmp"));
     let marker = directory.join(crate::archiving::TEST_RESTORE_MARKER);
+    let shards = match layout.unfinished_journal.exists() {
+        true => DataLayout::shard_directory(directory, 0)
+            .parent()
+            .map(Path::to_owned)
+            .unwrap_or_default(),
+        false => PathBuf::new(),
+    };
     let expected_paths = [
         &layout.unfinished_journal,
         &layout.key_file,
         &partial_keys,
         &lock_file,
         &marker,
+        &shards,
     ];
     if let Some(unexpected) = list_entries(directory)?
         .iter()
@@ -264,12 +318,15 @@ pub fn unfinished_journal_path(directory: &Path) -> PathBuf {
 pub fn open_local(directory: &Path, keys: &KeyRing) -> Result<LocalJournal> {
     let layout = DataLayout::new(&NodeOptions::new(directory));
     layout.require_complete()?;
-    open_journal(&layout.journal, keys)
+    open_journal(&layout.journal, shard_of(directory), keys)
 }
 
-fn open_journal(path: &Path, keys: &KeyRing) -> Result<LocalJournal> {
-    let (journal, recovery) =
-        LocalJournal::open(Arc::new(FileSystem), path, keys.clone(), LocalOptions::default())?;
+fn open_journal(path: &Path, shard: u32, keys: &KeyRing) -> Result<LocalJournal> {
+    let options = LocalOptions {
+        shard: ShardId(shard),
+        ..LocalOptions::default()
+    };
+    let (journal, recovery) = LocalJournal::open(Arc::new(FileSystem), path, keys.clone(), options)?;
     if let Some(torn_tail) = recovery.torn_tail {
         let (file, bytes) = (torn_tail.file.display(), torn_tail.bytes);
         eprintln!("shanraq: truncated a torn tail of {bytes} bytes from {file}; it was never acknowledged");

@@ -20,6 +20,7 @@ pub struct AccessHistory {
     /// Whether approval, the audit trail or a compliance control was ever set.
     uses_controls: bool,
     privacy: PrivacyHistory,
+    pub added_shards: usize,
 }
 
 impl AccessHistory {
@@ -28,6 +29,7 @@ impl AccessHistory {
         self.uses_controls |= sets_controls(entry);
         replay_access_entry(&mut self.access, entry);
         self.privacy.add(entry);
+        self.added_shards += usize::from(crate::shard_set::added_prefix(entry).is_some());
     }
 }
 

@@ -1,6 +1,7 @@
 //! The part of a node's configuration that archiving and recovery drills need.
 
 use crate::archiving::ArchiveConfig;
+use archive::{ArchiveError, Store};
 use journal_postgres::PostgresOptions;
 use node::NodeOptions;
 use std::path::PathBuf;
@@ -14,4 +15,13 @@ pub struct BackupSettings {
     pub postgres: Option<PostgresOptions>,
     /// The configuration file, which a scheduled drill passes to its child process.
     pub config_file: Option<PathBuf>,
+    /// The data directory of shard 0, if this is an added shard in its process.
+    pub embedded_in: Option<PathBuf>,
+}
+
+impl BackupSettings {
+    /// Opens the part of the archive that belongs to the node's shard.
+    pub(crate) fn open_store(&self) -> Result<Store, ArchiveError> {
+        Store::open_shard(&self.archive.place, self.node_options.shard)
+    }
 }

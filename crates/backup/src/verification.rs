@@ -1,8 +1,9 @@
 //! Verifies a data directory and shows the progress.
 
-use anyhow::Result;
+use crate::data_directory::{embedded_shards, shard_of};
+use anyhow::{Context, Result};
 use indicatif::{ProgressBar, ProgressStyle};
-use node::{NodeOptions, VerifyReport, VerifyStage};
+use node::{DataLayout, NodeOptions, VerifyReport, VerifyStage};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::Storage;
@@ -17,6 +18,7 @@ pub fn verify(
     let bar = ProgressBar::new(0).with_style(style);
     let options = NodeOptions {
         key_file,
+        shard: shard_of(directory),
         ..NodeOptions::new(directory)
     };
     let report = node::verify_with_storage(storage, &options, |stage, done, total| {
@@ -29,4 +31,56 @@ pub fn verify(
     });
     bar.finish_and_clear();
     Ok(report?)
+}
+
+/// Like [`verify`], together with the added shards in the directory, whose reports follow the first. The first also
+/// lists their problems, and any messages on which two shards disagree.
+pub fn verify_with_shards(
+    storage: &Arc<dyn Storage>,
+    directory: &Path,
+    key_file: Option<PathBuf>,
+) -> Result<Vec<VerifyReport>> {
+    let key_file = key_file.unwrap_or_else(|| DataLayout::new(&NodeOptions::new(directory)).key_file);
+    let mut reports = vec![verify(storage, directory, Some(key_file.clone()))?];
+    let (embedded, mut problems) = (embedded_shards(directory), Vec::new());
+    for (shard, path) in &embedded {
+        let report =
+            verify(storage, path, Some(key_file.clone())).with_context(|| format!("shard {shard}"))?;
+        problems.extend(
+            report
+                .problems
+                .iter()
+                .map(|problem| format!("shard {shard}: {problem}")),
+        );
+        reports.push(report);
+    }
+    let states: Vec<_> = reports
+        .iter()
+        .filter_map(|report| report.shards.as_ref())
+        .collect();
+    for (one, other) in states
+        .iter()
+        .flat_map(|one| states.iter().map(move |other| (one, other)))
+    {
+        if !one.agrees_with(other) {
+            let (from, to) = (one.shard(), other.shard());
+            problems.push(format!(
+                "shard {to} has other messages than shard {from} has sent it; restore all shards to one time"
+            ));
+        }
+    }
+    if let Some(first) = reports[0]
+        .shards
+        .as_ref()
+        .filter(|_| problems.is_empty() && !embedded.is_empty())
+    {
+        let has_journaled = |shard: &shards::ShardId| states.iter().any(|state| state.shard() == *shard);
+        let is_lost = |shard: &shards::ShardId| !has_journaled(shard) && first.has_heard_from(*shard);
+        let lost = first.placement().shards().filter(is_lost);
+        problems.extend(lost.map(|shard| format!("the journal of shard {shard} is missing")));
+    }
+    problems
+        .into_iter()
+        .for_each(|problem| reports[0].add_problem(problem));
+    Ok(reports)
 }

@@ -197,7 +197,7 @@ impl Service {
     ) -> Result<(), ComplianceError> {
         let (controls, now) = (self.node.controls(), SystemClock::wall_clock_now().0);
         let version = BreaksVersion::new(controls.compliance(), now);
-        if Some(version) == *measured {
+        if Some(version) == *measured || self.node.shard() != node::ShardId::FIRST {
             return Ok(());
         }
         let mut breaks = Breaks {

@@ -8,8 +8,8 @@ use aml::{Alert, Backtest, Monitor, Payment, Report, Rules};
 use controls::Refusal;
 use controls::compliance::{ComplianceAction, ComplianceRefusal, Finding, Observation, Target};
 use history::{Filter, Order};
-use ledger::{LedgerId, TimestampNs};
-use node::{SubmitError, SystemClock};
+use ledger::TimestampNs;
+use node::{ShardId, SubmitError, SystemClock};
 use std::sync::atomic::Ordering;
 
 const ALERTS_PER_COMMAND: usize = 256;
@@ -65,18 +65,16 @@ impl Service {
 
     /// Reads the next page of history and advances the filter. Returns `None` at the end.
     async fn next_payments(&self, filter: &mut Filter) -> Result<Option<Vec<Payment>>, ComplianceError> {
-        let rows = self.node.rows(*filter).await?;
-        let Some((last, _)) = rows.last() else {
+        let page = self.node.all_rows(*filter).await?;
+        if page.items.is_empty() {
             return Ok(None);
-        };
-        filter.after = Some(*last);
-        let (records, probe_ledger): (_, LedgerId) = (self.node.records(), self.probe_ledger);
-        let transfers = rows
-            .iter()
-            .filter(|(_, row)| posts_money(row))
-            .map(|(_, row)| &row.transfer);
-        let payments = transfers
-            .filter(|it| it.ledger != probe_ledger && records.original_of(it).is_none())
+        }
+        filter.after = page.next_cursor;
+        let payments = (page.items.iter())
+            .filter(|(row, is_refund)| {
+                posts_money(row) && !is_refund && row.transfer.ledger != self.probe_ledger
+            })
+            .map(|(row, _)| &row.transfer)
             .map(|it| Payment {
                 id: it.id.0,
                 payer: it.debit_account_id.0,
@@ -98,7 +96,7 @@ impl Service {
             let Some(rules_json) = controls
                 .compliance()
                 .monitoring()
-                .filter(|_| !self.node.status().is_follower)
+                .filter(|_| !self.node.status().is_follower && self.node.shard() == ShardId::FIRST)
             else {
                 self.metrics.monitored_until_ns.store(0, Ordering::Relaxed);
                 return Ok(());
@@ -146,8 +144,8 @@ impl Service {
             order: Order::NewestFirst,
             ..Filter::default()
         };
-        let newest = self.node.rows(newest).await?;
-        let newest = newest.first().map_or(0, |(_, row)| row.transfer.timestamp.0);
+        let newest = self.node.all_rows(newest).await?.items;
+        let newest = newest.first().map_or(0, |(row, _)| row.transfer.timestamp.0);
         Ok(LiveMonitor {
             rules_json: rules_json.to_owned(),
             monitor: Box::new(Monitor::new(&rules)),

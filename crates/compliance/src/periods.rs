@@ -6,9 +6,9 @@
 use crate::{ComplianceError, Service};
 use aws_lc_rs::digest::{Context, SHA256};
 use controls::compliance::ComplianceAction;
-use ledger::{Account, Balances, TimestampNs};
+use ledger::{Account, Balances, LedgerId, TimestampNs};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const ACCOUNTS_PER_READ: usize = 4_096;
 
@@ -24,7 +24,7 @@ pub struct ClosedLedger {
 /// The sums of the accounts that have one code.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct ClosedLine {
-    /// The account code.
+    /// The account code, or 0 for money in transit between shards.
     pub code: u16,
     /// The number of accounts that existed before the cut-off.
     pub accounts: u32,
@@ -60,7 +60,7 @@ impl Service {
             .rev()
             .take_while(|(_, it)| it.trial_balance.is_none());
         let cutoffs: Vec<u64> = incomplete.map(|(cutoff, _)| *cutoff).collect();
-        for cutoff in cutoffs.into_iter().rev().filter(|_| self.node.status().writable) {
+        for cutoff in cutoffs.into_iter().rev().filter(|_| self.node.is_first_writer()) {
             let (ledgers, sha256) = self.trial_balance_before(cutoff).await?;
             let json = serde_json::to_vec(&ledgers).expect("numbers serialize to JSON");
             self.submit(ComplianceAction::RecordTrialBalance { cutoff, sha256 }, json)
@@ -69,33 +69,51 @@ impl Service {
         Ok(())
     }
 
+    /// The accounts with their totals at a time, in order of creation.
+    async fn accounts_at(&self, at: TimestampNs) -> Result<Vec<Account>, ComplianceError> {
+        // Until a shard knows the cut-off, it may still book before it.
+        self.node.wait_for_other_shards().await;
+        if let Some(accounts) = self.node.accounts_of_all_shards(Some(at)).await? {
+            return Ok(accounts);
+        }
+        let view = self.node.ledger_view().await?;
+        let existing = view
+            .snapshot
+            .accounts()
+            .take_while(|account| account.timestamp <= at);
+        let mut accounts: Vec<Account> = existing.copied().collect();
+        for (first, chunk) in (0..)
+            .step_by(ACCOUNTS_PER_READ)
+            .zip(accounts.chunks_mut(ACCOUNTS_PER_READ))
+        {
+            let totals = self.node.totals_at(first..first + chunk.len() as u32, at).await?;
+            chunk
+                .iter_mut()
+                .zip(totals)
+                .for_each(|(account, totals)| account.balances = totals);
+        }
+        Ok(accounts)
+    }
+
     /// Also returns the hash of each account's id and four totals, as 16 big-endian bytes each, in order of creation.
     async fn trial_balance_before(
         &self,
         cutoff: u64,
     ) -> Result<(Vec<ClosedLedger>, String), ComplianceError> {
-        let view = self.node.ledger_view().await?;
-        let existing = view
-            .snapshot
-            .accounts()
-            .take_while(|account| account.timestamp.0 < cutoff);
-        let accounts: Vec<&Account> = existing.collect();
+        let at = TimestampNs(cutoff - 1);
         let (mut hash, mut lines) = (Context::new(&SHA256), BTreeMap::<(u32, u16), ClosedLine>::new());
-        for (first, chunk) in (0..)
-            .step_by(ACCOUNTS_PER_READ)
-            .zip(accounts.chunks(ACCOUNTS_PER_READ))
-        {
-            let totals = self
-                .node
-                .totals_at(first..first + chunk.len() as u32, TimestampNs(cutoff - 1));
-            for (account, totals) in chunk.iter().zip(totals.await?) {
-                let line = lines.entry((account.ledger.0, account.code.0)).or_default();
-                (line.code, line.accounts) = (account.code.0, line.accounts + 1);
-                hash.update(&account.id.0.to_be_bytes());
-                for (sum, amount) in line.sums.iter_mut().zip(amounts(totals)) {
-                    *sum = sum.saturating_add(amount);
-                    hash.update(&amount.to_be_bytes());
-                }
+        for account in self.accounts_at(at).await? {
+            let line = lines.entry((account.ledger.0, account.code.0)).or_default();
+            (line.code, line.accounts) = (account.code.0, line.accounts + 1);
+            hash.update(&account.id.0.to_be_bytes());
+            for (sum, amount) in line.sums.iter_mut().zip(amounts(account.balances)) {
+                *sum = sum.saturating_add(amount);
+                hash.update(&amount.to_be_bytes());
+            }
+        }
+        for ledger in lines.keys().map(|(ledger, _)| *ledger).collect::<BTreeSet<_>>() {
+            if let Some(in_transit) = self.node.in_transit_at(LedgerId(ledger), at).await? {
+                lines.entry((ledger, 0)).or_default().sums = amounts(in_transit);
             }
         }
         let lines: Vec<_> = lines.into_iter().collect();

@@ -5,7 +5,8 @@
 
 use crate::{ComplianceError, Screener, Service, compute, oldest_first};
 use controls::compliance::{ComplianceAction, Target};
-use ledger::{EVENTS_PER_REQUEST_MAX, EncryptedMetadata, TimestampNs, Transfer, TransferId};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, TimestampNs, Transfer, TransferId};
+use node::ScheduledQuery;
 use records::Collection;
 use std::sync::Arc;
 
@@ -22,44 +23,63 @@ impl Service {
         };
         let revision = screener.revision();
         if self.node.controls().compliance().screening().rescreened >= revision
-            || !self.node.status().writable
+            || !self.node.is_first_writer()
         {
             return Ok(());
         }
         // Without the account keys, the names would merely be missing.
         self.node.key_set()?;
-        let view = self.node.ledger_view().await?;
-        let holds: Vec<TransferId> = view.snapshot.open_pendings().map(|hold| hold.id).collect();
+        self.node.wait_for_other_shards().await;
+        // A scheduled hold that becomes due in between is then among the holds.
+        self.rescreen_schedule(&screener).await?;
+        let holds = self.node.all_open_holds().await?;
+        let holds: Vec<TransferId> = holds.iter().map(|hold| hold.id).collect();
         for ids in holds.chunks(EVENTS_PER_REQUEST_MAX) {
             let holds = self.node.transfers(ids.to_vec()).await?.into_iter();
             let items = holds.filter_map(|it| Some(waiting(it.row.transfer, it.metadata?)));
             self.rescreen(&screener, items.collect()).await?;
         }
-        let scheduled = view.snapshot.scheduled();
-        let scheduled =
-            scheduled.filter_map(|it| Some((Some(it.transfer), it.transfer.id.0, it.metadata.clone()?)));
         let records = self.node.records();
         let labels = records.documents_after(Collection::AccountLabels, TimestampNs(0));
-        let labels = labels.map(|(account, label)| (None, account, label.value.clone()));
-        let encrypted: Vec<(Option<Transfer>, u128, EncryptedMetadata)> = scheduled.chain(labels).collect();
+        let encrypted: Vec<(u128, EncryptedMetadata)> =
+            labels.map(|(id, label)| (id, label.value.clone())).collect();
         for chunk in encrypted.chunks(EVENTS_PER_REQUEST_MAX) {
             let (chunk, node) = (chunk.to_vec(), self.node.clone());
             let items = node::run_query(move || {
-                let decrypt = |(transfer, id, metadata)| {
+                let decrypt = |(id, metadata)| {
                     let json = node.decrypt_metadata(Some(metadata))?.unwrap_or_default();
-                    Ok(match transfer {
-                        Some(transfer) => waiting(transfer, json),
-                        None => (Target::Holder(id), None, json),
-                    })
+                    Ok((Target::Holder(id), None, json))
                 };
                 chunk.into_iter().map(decrypt).collect()
             });
             self.rescreen(&screener, items.await?).await?;
         }
         self.rescreen_account_metadata(&screener).await?;
+        self.node.wait_for_other_shards().await;
         Ok(self
             .submit(ComplianceAction::FinishRescreen { revision }, Vec::new())
             .await?)
+    }
+
+    async fn rescreen_schedule(&self, screener: &Arc<Screener>) -> Result<(), ComplianceError> {
+        let mut after = None;
+        loop {
+            let query = ScheduledQuery {
+                account: AccountId(0),
+                after,
+                limit: EVENTS_PER_REQUEST_MAX,
+            };
+            let page = self.node.scheduled_transfers(query).await?;
+            let items = page
+                .items
+                .into_iter()
+                .filter_map(|it| Some(waiting(it.transfer, it.metadata?)));
+            self.rescreen(screener, items.collect()).await?;
+            after = page.next_cursor;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     async fn rescreen_account_metadata(&self, screener: &Arc<Screener>) -> Result<(), ComplianceError> {

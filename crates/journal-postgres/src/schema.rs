@@ -182,6 +182,17 @@ impl Maintainer {
         })
     }
 
+    /// Of the shards in this database, the one with the highest block. They share the partitions.
+    ///
+    /// # Errors
+    /// [`PostgresError`]; open a new maintainer afterwards.
+    pub fn longest_shard(&mut self) -> Result<ShardId, PostgresError> {
+        let sql = "select coalesce((select claim.shard from shanraq.term_claim as claim order by \
+                   (select max(height) from shanraq.journal where shard = claim.shard) desc nulls last limit 1), 0)";
+        let shard: i32 = self.connection.query_scalar("list the shards", sql)?;
+        Ok(ShardId(shard as u32))
+    }
+
     /// Runs [`Maintainer::maintain_up_to`] up to the highest visible block. Returns `None` on a standby, which needs no
     /// maintenance.
     ///

@@ -112,8 +112,7 @@ impl Draft {
             Command::Documents(command) => return self.put_documents(start, command),
             Command::Controls(command) => return self.put_controls_command(start, command),
             Command::Shard(step) => {
-                let timestamps = outcome.elsewhere.expect("a step takes timestamps");
-                return self.put_shard_command(start, step, timestamps);
+                return self.put_shard_command(start, step, &shards::StepRecord::new(step, outcome));
             }
             Command::Ledger(command) | Command::Refund(command) => command,
         };
@@ -151,9 +150,7 @@ impl Draft {
                 }
                 (Command::Documents(command), Results::Documents(_)) => self.put_documents(start, command),
                 (Command::Controls(command), Results::None) => self.put_controls_command(start, command),
-                (Command::Shard(step), Results::Shard(timestamps)) => {
-                    self.put_shard_command(start, step, *timestamps)
-                }
+                (Command::Shard(step), Results::Shard(record)) => self.put_shard_command(start, step, record),
                 _ => panic!("the results do not belong to the entry's command"),
             },
             (Some(CommandBody::CreateAccounts(events)), Results::Accounts(results)) => {
@@ -392,9 +389,9 @@ impl Draft {
     }
 
     /// Like a command of the controls, the entry fills a leaf.
-    fn put_shard_command(&mut self, start: usize, step: &shards::Command, timestamps: u16) {
+    fn put_shard_command(&mut self, start: usize, step: &shards::Command, record: &shards::StepRecord) {
         self.body.put_bytes(&step.encode());
-        self.body.put_varint(timestamps.into());
+        self.body.put_bytes(&shards::codec::encode(record));
         self.event_count += 1;
         self.leaves.add_group(start, EVENTS_PER_GROUP);
     }

@@ -34,6 +34,7 @@ pub use local::{
     LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentPreparer, TornTail, has_segments,
 };
 pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
-pub use read_only::ReadOnlyJournal;
+pub use read_only::{ReadOnlyJournal, shard_of};
+pub use shards::StepRecord;
 pub use state::{Command, Results};
 pub use walk::{BlockReport, WalkSummary, walk};

@@ -82,6 +82,20 @@ impl ReadOnlyJournal {
     }
 }
 
+/// The shard whose journal a directory holds, or `None` if its first header cannot be read.
+#[must_use]
+pub fn shard_of(storage: &dyn Storage, directory: &Path) -> Option<ShardId> {
+    let (first_height, path) = list_segments(storage, directory).ok()?.into_iter().next()?;
+    match Segment::open(storage, &path, PAGE_BYTES)
+        .ok()?
+        .page_at(0, first_height)
+        .ok()?
+    {
+        PageContent::Block(header) => Some(header.shard),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,6 +17,7 @@ mod regions;
 mod relay;
 mod runtime_api;
 mod schema;
+mod shards;
 mod status;
 mod supervised;
 mod supervisor;
@@ -29,13 +30,15 @@ pub use control::{ControlAction, ControlRequest, Target, send};
 pub use etcd_leader::move_etcd_leader;
 pub use impair::{ImpairedLink, Impairment, impair};
 pub use links::{Partition, heal, namespace, partition};
-pub use local::{HostMode, LocalCluster, prepare, prepare_regions};
+pub use local::{HostMode, LocalCluster, prepare, prepare_regions, prepare_shards};
 pub use process_table::ProcessState;
 pub use regions::{EDGES_MAX, RegionLayout};
 pub use relay::relay;
 pub use runtime_api::drain;
+pub use shards::SHARDS_MAX;
 pub use status::{
-    EtcdStatus, HostStatus, NodeStatus, PostgresStatus, ProcessStatus, ProjectionStatus, Status, observe,
+    EtcdStatus, HostStatus, NodeStatus, PostgresStatus, ProcessStatus, ProjectionStatus, ShardSummary,
+    Status, observe,
 };
 pub use supervised::SupervisedHosts;
 pub use supervisor::Supervisor;

@@ -149,9 +149,12 @@ pub(crate) fn attach(
     Ok(true)
 }
 
-/// Creates the bridges, namespaces and links that do not exist yet. Each site has its own bridge.
+/// Creates the bridges, namespaces and links that do not exist yet. Each region has its own bridge.
 pub fn extend(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
-    let sites = topology.sites();
+    let sites = match topology.has_regions() {
+        true => topology.sites(),
+        false => vec![topology.clone()],
+    };
     for (index, host) in topology.hosts.iter().enumerate() {
         let site_index = sites
             .iter()

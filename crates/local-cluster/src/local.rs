@@ -129,15 +129,45 @@ pub fn prepare_regions(
     }
     if regions::extend(&mut topology, &directory, layout)? {
         regions::slow_down_tls_checks(&mut topology);
-        topology.check()?;
-        if let Some(supervisor) = ProcessTable::read(&directory)?.supervisor {
-            while supervisor.signal(Signal::KILL) {
-                std::thread::sleep(Duration::from_millis(10));
-            }
-        }
-        write_topology(&file, &topology)?;
+        replace_topology(&directory, &topology)?;
     }
     prepare(&directory, Some(HostMode::Netns), program)
+}
+
+/// Like [`prepare_regions`], but adds the hosts of shards until there are `count` shards.
+///
+/// # Errors
+/// As [`prepare`].
+pub fn prepare_shards(
+    directory: &Path,
+    mode: Option<HostMode>,
+    count: u8,
+    program: &Path,
+) -> Result<LocalCluster, ClusterError> {
+    if !directory.join("cluster.toml").exists() {
+        prepare(directory, mode, program)?;
+    }
+    require_root("changes file owners and creates networks")?;
+    let LocalCluster {
+        directory,
+        mut topology,
+        ..
+    } = LocalCluster::open(directory)?;
+    if crate::shards::extend(&mut topology, &directory, count) {
+        replace_topology(&directory, &topology)?;
+    }
+    prepare(&directory, mode, program)
+}
+
+/// Ends the supervisor, which would not know the new hosts. All other processes keep running.
+fn replace_topology(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
+    topology.check()?;
+    if let Some(supervisor) = ProcessTable::read(directory)?.supervisor {
+        while supervisor.signal(Signal::KILL) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+    write_topology(&directory.join("cluster.toml"), topology)
 }
 
 /// Hosts of a local cluster are distinguished by IP address, and their namespaces use IPv4.
@@ -229,6 +259,15 @@ impl LocalCluster {
         Ok(self)
     }
 
+    /// Each shard, as if it were the whole cluster.
+    pub fn shards(&self) -> Vec<Self> {
+        let view = |topology| Self {
+            topology,
+            ..self.clone()
+        };
+        self.topology.shards().into_iter().map(view).collect()
+    }
+
     /// The cluster's canonical directory.
     pub fn directory(&self) -> &Path {
         &self.directory
@@ -309,12 +348,17 @@ impl LocalCluster {
     pub fn add_new_hosts(&self) -> Result<bool, ClusterError> {
         let hosts = self.topology.hosts.iter();
         let new_hosts: Vec<&Host> = hosts.filter(|host| !host.directories.config.exists()).collect();
-        if self.topology.has_regions() {
-            self.write_files_for(|host| new_hosts.contains(&host))?;
+        if self.topology.sites().len() == 1 {
+            return Ok(false);
+        }
+        self.write_files_for(|host| new_hosts.contains(&host))?;
+        if self.mode() == HostMode::Netns {
             links::extend(&self.directory, &self.topology)?;
+        }
+        if self.topology.has_regions() {
             wan::create(self)?;
         }
-        Ok(self.topology.has_regions() && !new_hosts.is_empty())
+        Ok(!new_hosts.is_empty())
     }
 
     pub(crate) fn create_directories(&self, host: &Host) -> Result<(), ClusterError> {
@@ -382,7 +426,7 @@ impl LocalCluster {
         } = process_spec(&self.topology, host, kind, ServiceManager::Supervisor)?;
         let mut command = self.command_as(host, (user, groups), &program, &arguments);
         command.envs(environment);
-        if self.topology.has_regions() {
+        if self.topology.sites().len() > 1 {
             // Dozens of Go programs share the machine, and their idle threads would spin on all its cores.
             command.env("GOMAXPROCS", "1");
         }
@@ -534,6 +578,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
             interface: "eth0".to_owned(),
             region: None,
             zone: None,
+            shard: 0,
             roles,
             memory_mb: Some((machine.memory_bytes >> 20).div_euclid(6).clamp(512, 4096)),
             disk_gb: Some(

@@ -9,8 +9,8 @@ use topology::{DurabilityMode, HostName, ProcessKind, Role};
 /// A few seconds of blocks. A node that lags further would have to catch up before it could write.
 const LAG_BLOCKS_MAX: u64 = 2_000;
 
-/// The cluster's problems, in the order in which an operator would investigate them.
-pub(crate) fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<String> {
+/// The problems of the supervisor, the secrets and the network, which all shards share.
+pub(crate) fn machine_problems(cluster: &LocalCluster, status: &Status) -> Vec<String> {
     let mut problems = Vec::new();
     if !status.supervised {
         problems.push("no supervisor is running".to_owned());
@@ -36,6 +36,12 @@ pub(crate) fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<S
         };
         problems.push(format!("the link from {} to {}: {state}", link.from, link.to));
     }
+    problems
+}
+
+/// The problems of one shard's services, in the order in which an operator would investigate them.
+pub(crate) fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<String> {
+    let mut problems = Vec::new();
     let is_standby = |name| {
         cluster
             .topology()

@@ -55,6 +55,7 @@ pub fn servers_up(socket: &Path, pool: &str) -> Result<Vec<HostName>, ClusterErr
 /// The host is unknown, or a balancer does not respond. Balancers before that one have already been updated.
 pub fn drain(topology: &Topology, name: &HostName, drained: bool) -> Result<(), ClusterError> {
     let target = topology.host(name)?;
+    let topology = &topology.shard(target.shard)?;
     let state = if drained { "state drain" } else { "state ready" };
     let mut changes = Vec::new();
     if target.has(Role::Postgres) {

@@ -22,6 +22,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
 pub struct SetupTask {
     kind: SetupKind,
     state: TaskState,
+    /// The shard whose database is being set up. The earlier ones are done.
+    shard: usize,
     /// Why the task is not complete.
     problem: String,
 }
@@ -51,7 +53,12 @@ impl SetupTask {
             false => TaskState::Ready,
         };
         let problem = "PostgreSQL has no primary yet".to_owned();
-        Self { kind, state, problem }
+        Self {
+            kind,
+            state,
+            shard: 0,
+            problem,
+        }
     }
 
     /// Starts the command if an attempt is due, or checks whether the running command has finished. Returns
@@ -60,14 +67,20 @@ impl SetupTask {
         match &mut self.state {
             TaskState::Ready => {}
             TaskState::Waiting(until) if now < *until => {}
-            TaskState::Waiting(_) => match spawn_command(cluster, self.kind) {
+            TaskState::Waiting(_) => match spawn_command(&cluster.shards()[self.shard], self.kind) {
                 Ok(Some(child)) => self.state = TaskState::Running(child),
                 Ok(None) => self.state = TaskState::Waiting(now + RETRY_DELAY),
                 Err(error) => self.fail(now, error.to_string()),
             },
             TaskState::Running(child) => match child.try_wait() {
                 Ok(None) => {}
-                Ok(Some(status)) if status.success() => self.state = TaskState::Ready,
+                Ok(Some(status)) if status.success() => {
+                    self.shard += 1;
+                    self.state = match self.shard < cluster.topology().shard_count() {
+                        true => TaskState::Waiting(now),
+                        false => TaskState::Ready,
+                    };
+                }
                 Ok(Some(status)) => {
                     let output = fs::read_to_string(log_path(cluster, self.kind)).unwrap_or_default();
                     self.fail(now, format!("{} ({status})", output.trim()));

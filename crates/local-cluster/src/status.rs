@@ -57,7 +57,18 @@ pub struct Status {
     pub cuts: Vec<Partition>,
     /// The links with injected packet loss or delay.
     pub bad_lines: Vec<ImpairedLink>,
+    /// The added shards. The fields above describe shard 0, except for the problems.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub added_shards: Vec<ShardSummary>,
     pub hosts: Vec<HostStatus>,
+}
+
+/// The leaders of an added shard.
+#[derive(Clone, Debug, Serialize)]
+pub struct ShardSummary {
+    pub shard: u8,
+    pub writer: Option<HostName>,
+    pub primary: Option<HostName>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -176,6 +187,31 @@ pub struct ProjectionStatus {
 /// # Errors
 /// The process table or the list of partitions is corrupt, or a disk cannot be measured.
 pub fn observe(cluster: &LocalCluster) -> Result<Status, ClusterError> {
+    let shards = cluster.shards();
+    let mut status = observe_shard(&shards[0])?;
+    for view in &shards[1..] {
+        let (added, shard) = (observe_shard(view)?, view.topology().own_shard());
+        status.problems.extend(
+            added
+                .problems
+                .iter()
+                .map(|problem| format!("shard {shard}: {problem}")),
+        );
+        status.added_shards.push(ShardSummary {
+            shard,
+            writer: added.writer,
+            primary: added.primary,
+        });
+        status.hosts.extend(added.hosts);
+    }
+    status
+        .problems
+        .splice(..0, crate::problems::machine_problems(cluster, &status));
+    status.healthy = status.problems.is_empty();
+    Ok(status)
+}
+
+fn observe_shard(cluster: &LocalCluster) -> Result<Status, ClusterError> {
     let topology = cluster.topology();
     let table = ProcessTable::read(cluster.directory())?;
     let hosts: Result<Vec<HostStatus>, ClusterError> = thread::scope(|scope| {
@@ -226,10 +262,10 @@ pub fn observe(cluster: &LocalCluster) -> Result<Status, ClusterError> {
         cuts: read_partitions(cluster.directory())?,
         bad_lines: impaired_links(cluster.directory())?,
         home_region: home_region.clone(),
+        added_shards: Vec::new(),
         hosts,
     };
     status.problems = crate::problems::cluster_problems(cluster, &status);
-    status.healthy = status.problems.is_empty();
     Ok(status)
 }
 

@@ -26,7 +26,13 @@ pub fn preallocate_wal(
     primary: &HostName,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Option<PreallocatedWal>, ClusterError> {
-    let marker = cluster.directory().join("run").join("primed");
+    let marker = cluster
+        .directory()
+        .join("run")
+        .join(match cluster.topology().own_shard() {
+            0 => "primed".to_owned(),
+            shard => format!("primed-{shard}"),
+        });
     // With regions, every empty segment would cross the link.
     if marker.exists() || cluster.topology().has_regions() {
         return Ok(None);

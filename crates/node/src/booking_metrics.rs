@@ -25,11 +25,15 @@ struct LedgerCounters {
 }
 
 impl BookingMetrics {
-    pub fn record_outcomes(&self, outcomes: &[Outcome]) {
+    pub fn record_outcomes(&self, outcomes: &[Outcome], is_counted: impl Fn(&Row) -> bool) {
         let mut ledgers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Most rows belong to the same ledger as the previous row.
         let mut ledger_index = 0;
-        for row in outcomes.iter().flat_map(|outcome| &outcome.rows) {
+        for row in outcomes
+            .iter()
+            .flat_map(|outcome| &outcome.rows)
+            .filter(|row| is_counted(row))
+        {
             let Some(kind) = kind_index(row) else { continue };
             let ledger = row.transfer.ledger;
             if ledgers
@@ -138,13 +142,16 @@ mod tests {
     #[test]
     fn transfers_are_counted_by_ledger_and_further_ledgers_together() {
         let metrics = BookingMetrics::default();
-        metrics.record_outcomes(&[
-            booked_outcome(978, 5, TransferFlags::empty()),
-            booked_outcome(978, 7, TransferFlags::empty()),
-            booked_outcome(978, 9, TransferFlags::PENDING),
-        ]);
+        metrics.record_outcomes(
+            &[
+                booked_outcome(978, 5, TransferFlags::empty()),
+                booked_outcome(978, 7, TransferFlags::empty()),
+                booked_outcome(978, 9, TransferFlags::PENDING),
+            ],
+            |_| true,
+        );
         for ledger in 1..=200 {
-            metrics.record_outcomes(&[booked_outcome(ledger, 1, TransferFlags::empty())]);
+            metrics.record_outcomes(&[booked_outcome(ledger, 1, TransferFlags::empty())], |_| true);
         }
         let mut text = Exposition::default();
         metrics.write_metrics(&mut text);

@@ -190,6 +190,10 @@ pub fn publish_durable_block(
         .written_head
         .lock()
         .expect("the head mutex is not poisoned") = Some(head);
+    // Whoever sees the height must also see its placement.
+    if let Some(placement) = batch.placement.take() {
+        shared.placement.store(Some(Arc::new(placement)));
+    }
     shared.durable_height.send_replace(head.height);
     if let Some(records) = batch.records.take() {
         shared.records.store(Arc::new(records));
@@ -199,9 +203,6 @@ pub fn publish_durable_block(
     if let Some(access) = batch.access.take() {
         shared.access.store(Arc::new(access));
     }
-    if let Some(placement) = batch.placement.take() {
-        shared.placement.store(Some(Arc::new(placement)));
-    }
     if !batch.outgoing.is_empty() {
         shared.outbox.add(std::mem::take(&mut batch.outgoing));
     }
@@ -209,7 +210,13 @@ pub fn publish_durable_block(
         shared.metrics.count_reply(reply);
     }
     batch.send_replies();
-    shared.metrics.bookings.record_outcomes(&batch.outcomes);
+    let placement = shared.placement.load();
+    let is_own = |row: &ledger::Row| {
+        placement
+            .as_ref()
+            .is_none_or(|it| it.is_home_of(shared.shard, row))
+    };
+    shared.metrics.bookings.record_outcomes(&batch.outcomes, is_own);
     let durable_block = DurableBlock::new(&head, batch.outcomes, batch.next_row, batch.snapshot);
     send_to_indexer(durable_block, indexer, shared);
     // This comes last, so that the next block cannot reply or reach the index before this one, on either

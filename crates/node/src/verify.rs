@@ -43,6 +43,8 @@ pub struct VerifyReport {
     pub problems: Vec<String>,
     /// The total number of problems.
     pub problem_count: u64,
+    /// The state of the cross-shard protocol after the replay, if the ledger has shards.
+    pub shards: Option<shards::Shards>,
 }
 
 impl VerifyReport {
@@ -52,7 +54,8 @@ impl VerifyReport {
         self.problem_count == 0
     }
 
-    fn add_problem(&mut self, problem: String) {
+    /// Counts a problem, and lists it if there is room.
+    pub fn add_problem(&mut self, problem: String) {
         self.problem_count += 1;
         if self.problems.len() < LISTED_PROBLEMS_MAX {
             self.problems.push(problem);
@@ -178,6 +181,7 @@ impl Verification {
         self.report.accounts = u64::from(self.state.ledger().accounts_len());
         self.report.rows = self.state.ledger().rows().0;
         if self.report.is_ok() {
+            self.report.shards = self.state.shards().cloned();
             self.check_totals();
             self.check_index(storage, layout, keys, progress)?;
         }

@@ -91,7 +91,7 @@ impl Service {
         let Some(keys) = controls.privacy().keys() else {
             return Ok(());
         };
-        let may_write = self.node.status().writable && !keys.is_inherited;
+        let may_write = self.node.is_first_writer() && !keys.is_inherited;
         let state = (keys.id, controls.privacy().destruction_revision(), may_write);
         if !progress.probed.is_current(&(), PROBE_INTERVAL) {
             progress.probed = LastRun(Some(((), Instant::now())));
@@ -130,7 +130,7 @@ impl Service {
         let controls = self.node.controls();
         let (privacy, now) = (controls.privacy(), now_ns().max(self.node.ledger_time().0));
         if privacy.keys().is_none_or(|keys| keys.is_inherited)
-            || !self.node.status().writable
+            || !self.node.is_first_writer()
             || progress.checked.is_current(&privacy.revision(), CHECK_INTERVAL)
         {
             return Ok(());

@@ -8,7 +8,7 @@ use node::ReadError;
 
 impl Review {
     /// The closed accounts that have passed their retention period and are not erased yet.
-    fn expired_accounts(&self) -> Vec<Account> {
+    fn expired_accounts<'a>(&self, accounts: impl Iterator<Item = &'a Account>) -> Vec<Account> {
         let (privacy, now) = (self.controls.privacy(), now_ns());
         let Some(days) = privacy.retention().customer_text_days else {
             return Vec::new();
@@ -18,12 +18,7 @@ impl Review {
                 .is_some_and(|at| days_after(at, days) <= now)
                 && privacy.erasure(account.id.0).is_none()
         };
-        self.view
-            .snapshot
-            .accounts()
-            .filter(has_expired)
-            .copied()
-            .collect()
+        accounts.filter(has_expired).copied().collect()
     }
 }
 
@@ -39,12 +34,24 @@ impl Service {
             || privacy
                 .last_expiry()
                 .is_some_and(|(at, _)| now_ns() < days_after(at, 1))
-            || !self.node.status().writable
+            || !self.node.is_first_writer()
         {
             return Ok(());
         }
+        // The holds are read last, so that they include the one that closed an account.
+        let (view, of_all_shards) = (
+            self.node.ledger_view().await?,
+            self.node.accounts_of_all_shards(None).await?,
+        );
         let review = self.review().await?;
-        let (expired, review) = node::run_query(move || Ok((review.expired_accounts(), review))).await?;
+        let find_expired = move || {
+            let expired = match of_all_shards {
+                Some(accounts) => review.expired_accounts(accounts.iter()),
+                None => review.expired_accounts(view.snapshot.accounts()),
+            };
+            Ok((expired, review))
+        };
+        let (expired, review) = node::run_query(find_expired).await?;
         let (mut accounts, mut kept) = (Vec::new(), 0);
         for account in expired {
             // The bank must still know to whom it owes a balance.

@@ -4,8 +4,8 @@ use crate::{PrivacyError, Service, now_ns};
 use controls::Controls;
 use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, Erasure, ErasureStage, days_after};
 use history::{Filter, Order};
-use ledger::{Account, AccountFlags, AccountId, EVENTS_PER_REQUEST_MAX, TransferFlags};
-use node::{LedgerView, ReadError, TextCensus};
+use ledger::{Account, AccountFlags, AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferFlags};
+use node::{ReadError, TextCensus};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 
@@ -83,7 +83,6 @@ impl fmt::Display for Obstacle {
 /// The facts that decide whether accounts may be erased, as of one time.
 pub(crate) struct Review {
     pub controls: std::sync::Arc<Controls>,
-    pub view: LedgerView,
     /// When a transfer closed each account, or `None` if that transfer expires.
     closings: HashMap<AccountId, Option<u64>>,
     open_cases: BTreeMap<u128, u64>,
@@ -92,9 +91,9 @@ pub(crate) struct Review {
 }
 
 impl Review {
-    fn new(controls: std::sync::Arc<Controls>, view: LedgerView) -> Self {
+    fn new(controls: std::sync::Arc<Controls>, holds: Vec<Transfer>) -> Self {
         let mut closings = HashMap::new();
-        for hold in view.snapshot.open_pendings() {
+        for hold in holds {
             let sides = [
                 (TransferFlags::CLOSING_DEBIT, hold.debit_account_id),
                 (TransferFlags::CLOSING_CREDIT, hold.credit_account_id),
@@ -112,7 +111,6 @@ impl Review {
         Self {
             open_cases: controls.compliance().open_cases_by_account(),
             controls,
-            view,
             closings,
             cases_closed_at,
         }
@@ -157,8 +155,8 @@ impl Review {
 
 impl Service {
     pub(crate) async fn review(&self) -> Result<Review, ReadError> {
-        let (controls, view) = (self.node.controls(), self.node.ledger_view().await?);
-        node::run_query(move || Ok(Review::new(controls, view))).await
+        let (controls, holds) = (self.node.controls(), self.node.all_open_holds().await?);
+        node::run_query(move || Ok(Review::new(controls, holds))).await
     }
 
     pub(crate) async fn accounts(

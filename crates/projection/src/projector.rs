@@ -244,7 +244,7 @@ fn apply_block(
         Height(0) => (position.height, position.hash),
         height => (height, changes.hash),
     };
-    if block.shard != position.shard
+    if position.height > Height(0) && block.shard != position.shard
         || block.height.0 != previous_height.0 + 1
         || block.previous_hash != previous_hash
     {

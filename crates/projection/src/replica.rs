@@ -7,13 +7,12 @@
 
 use crate::ProjectionError;
 use crate::error::unexpected_archive_fault;
-use journal::{Block, Entry, Results};
+use journal::{Block, Entry, Results, StepRecord};
 use ledger::{
-    Account, AccountNumber, Command, CommandBody, CreateAccountResult, CreateTransferResult,
+    Account, AccountNumber, ActorId, Command, CommandBody, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, Events, Height, Ledger, LedgerDescription, NoArchive, Outcome, TimestampNs,
-    Transfer,
+    Transfer, TransferFlags,
 };
-use std::ops::Range;
 
 /// The ledger state as stored in the tables.
 #[derive(Debug, Default)]
@@ -110,6 +109,9 @@ impl Replica {
         self.ledger.follow_rules(block.rules_version);
         for (index, entry) in block.entries.iter().enumerate() {
             let location = (block.height, index);
+            if let Results::Shard(record) = &entry.results {
+                self.apply_step(location, entry, record, &mut on_outcome)?;
+            }
             let Some(command) = entry.command.ledger_command() else {
                 continue;
             };
@@ -174,6 +176,47 @@ impl Replica {
         Ok(())
     }
 
+    /// Repeats what a step of the cross-shard protocol wrote: each account and each chain at its recorded time.
+    fn apply_step(
+        &mut self,
+        location: (Height, usize),
+        entry: &Entry,
+        record: &StepRecord,
+        on_outcome: &mut impl FnMut(&Outcome),
+    ) -> Result<(), ProjectionError> {
+        let (actor, timestamp) = (ActorId(0), TimestampNs(0));
+        let accounts = record.accounts.iter().map(|it| {
+            let events = without_metadata(vec![Account { timestamp, ..*it }]);
+            (it.timestamp, 1, CommandBody::CreateAccounts(events))
+        });
+        let chains = record
+            .transfers
+            .split_inclusive(|it| !it.flags.contains(TransferFlags::LINKED));
+        let chains = chains.map(|chain| {
+            let events = without_metadata(chain.iter().map(|it| Transfer { timestamp, ..*it }).collect());
+            (
+                chain[0].timestamp,
+                chain.len(),
+                CommandBody::CreateTransfers(events),
+            )
+        });
+        let mut commands: Vec<_> = accounts.chain(chains).collect();
+        commands.sort_by_key(|(timestamp, ..)| *timestamp);
+        for (timestamp, event_count, body) in commands {
+            self.apply_created(location, timestamp, &Command { actor, body }, event_count)?;
+            on_outcome(&self.outcome);
+        }
+        if let Some(body) = entry
+            .command
+            .replicated_description()
+            .map(CommandBody::DescribeLedger)
+        {
+            self.apply_command(location, entry.timestamp, &Command { actor, body })?;
+            on_outcome(&self.outcome);
+        }
+        Ok(())
+    }
+
     /// Applies the created events of a request: the whole command if all were created, otherwise each run of
     /// consecutive created events. A linked chain is created atomically, so it always lies within one run.
     fn apply_created_runs<E: Copy>(
@@ -204,7 +247,7 @@ impl Replica {
             } else if run_start < index {
                 let run_command = Command {
                     actor: entry.command.actor(),
-                    body: make_body(slice_events(events, run_start..index)),
+                    body: make_body(without_metadata(events.events[run_start..index].to_vec())),
                 };
                 let first_timestamp = TimestampNs(entry.timestamp.0 + run_start as u64);
                 self.apply_created(location, first_timestamp, &run_command, index - run_start)?;
@@ -269,9 +312,9 @@ impl Replica {
     }
 }
 
-fn slice_events<E: Copy>(events: &Events<E>, range: Range<usize>) -> Events<E> {
+fn without_metadata<E>(events: Vec<E>) -> Events<E> {
     Events {
-        events: events.events[range].to_vec(),
+        events,
         metadata: Vec::new(),
     }
 }

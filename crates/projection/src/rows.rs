@@ -14,6 +14,7 @@ use std::collections::{BTreeSet, HashMap};
 pub(crate) struct TableChanges {
     /// The height of the last included block; 0 if there is none.
     pub(crate) height: Height,
+    pub(crate) shard: journal::ShardId,
     pub(crate) hash: BlockHash,
     pub(crate) timestamp: TimestampNs,
     pub(crate) transfers: CopyBuffer,
@@ -85,6 +86,7 @@ impl TableChanges {
     /// Records this block as the step's last.
     pub(crate) fn block(&mut self, block: &Block) {
         self.height = block.height;
+        self.shard = block.shard;
         self.hash = block.hash;
         self.timestamp = block.last_event_timestamp();
     }

@@ -162,7 +162,7 @@ impl TableWriter {
         throttle: &mut BatchThrottle<'_>,
     ) -> Result<Position, ProjectionError> {
         let to = Position {
-            shard: from.shard,
+            shard: changes.shard,
             height: changes.height,
             hash: changes.hash,
             timestamp: changes.timestamp,
@@ -295,7 +295,7 @@ impl Statements {
             advance_position: client
                 .prepare(
                     "update ledger.position set height = $1, hash = $2, timestamp_ns = $3, transfers = $4, \
-                     accounts = $5, projected_at = now() where height = $6 and hash = $7 and shard = $8",
+                     accounts = $5, shard = $8, projected_at = now() where height = $6 and hash = $7",
                 )
                 .await?,
             ensure_partition: client.prepare("select ledger.ensure_partition($1)").await?,
@@ -329,7 +329,7 @@ impl Statements {
     async fn advance_position(&self, client: &Client, from: &Position, to: &Position) -> Result<u64, Error> {
         let (height, hash, timestamp) = (to.height.0 as i64, &to.hash.0[..], to.timestamp.0 as i64);
         let (transfers, accounts) = (to.transfers as i64, to.accounts as i64);
-        let (from_height, from_hash, shard) = (from.height.0 as i64, &from.hash.0[..], from.shard.0 as i32);
+        let (from_height, from_hash, shard) = (from.height.0 as i64, &from.hash.0[..], to.shard.0 as i32);
         let parameters: [&(dyn ToSql + Sync); 8] = [
             &height,
             &hash,

@@ -28,6 +28,7 @@ const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 pub struct AdminClient {
     address: Address,
     options: Options,
+    shard: Option<u8>,
 }
 
 impl AdminClient {
@@ -51,7 +52,11 @@ impl AdminClient {
             answer_bytes_max: RESPONSE_BYTES_MAX,
             ..Options::new(TIMEOUT)
         };
-        Self { address, options }
+        Self {
+            address,
+            options,
+            shard: None,
+        }
     }
 
     /// Returns a client for the same node that authenticates with `token`.
@@ -61,6 +66,21 @@ impl AdminClient {
             ..self.options
         };
         Self { options, ..self }
+    }
+
+    /// Returns a client whose requests are about one shard, instead of shard 0.
+    #[must_use]
+    pub fn on_shard(self, shard: Option<u8>) -> Self {
+        Self { shard, ..self }
+    }
+
+    fn send_once(&self, path: &str, request: HttpRequest<'_>) -> Result<HttpResponse, HttpError> {
+        match self.shard.map(|shard| shard.to_string()) {
+            Some(shard) => {
+                http::send_with_header(&self.address, path, request, (wire::SHARD, &shard), &self.options)
+            }
+            None => http::send(&self.address, path, request, &self.options),
+        }
     }
 
     /// The node's address and the request options.
@@ -142,9 +162,7 @@ impl AdminClient {
     }
 
     fn exchange(&self, path: &str, request: HttpRequest<'_>, is_change: bool) -> Result<Value> {
-        self.exchange_with(is_change, || {
-            http::send(&self.address, path, request, &self.options)
-        })
+        self.exchange_with(is_change, || self.send_once(path, request))
     }
 
     fn exchange_with(
@@ -165,9 +183,7 @@ impl AdminClient {
 
     /// Gets a response that is not JSON.
     pub fn download(&self, path: &str) -> Result<Vec<u8>> {
-        self.exchange_bytes(false, || {
-            http::send(&self.address, path, HttpRequest::Get, &self.options)
-        })
+        self.exchange_bytes(false, || self.send_once(path, HttpRequest::Get))
     }
 
     fn exchange_bytes(

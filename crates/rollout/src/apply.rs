@@ -257,9 +257,17 @@ impl Rollout<'_> {
         {
             return Ok(());
         }
-        for host in self.topology.hosts_with(Role::Postgres) {
-            if self.host_manager.set_passwords(self.topology, host)? {
-                progress("the PostgreSQL role passwords now match the secrets");
+        self.topology
+            .shards()
+            .iter()
+            .try_for_each(|shard| self.set_passwords_in(shard))?;
+        progress("the PostgreSQL role passwords now match the secrets");
+        Ok(())
+    }
+
+    fn set_passwords_in(&self, shard: &Topology) -> Result<(), ClusterError> {
+        for host in shard.hosts_with(Role::Postgres) {
+            if self.host_manager.set_passwords(shard, host)? {
                 return Ok(());
             }
         }
@@ -295,7 +303,9 @@ impl Rollout<'_> {
             .collect();
         if action == ReloadAction::Restart {
             for (other, _) in self.hosts_in_order(kind).into_iter().filter(|(it, _)| {
-                it.name != host.name && (it.region == host.region || kind == ProcessKind::GlobalEtcd)
+                it.name != host.name
+                    && ((&it.region, it.shard) == (&host.region, host.shard)
+                        || kind == ProcessKind::GlobalEtcd)
             }) {
                 self.wait_until_healthy(other, kind, &self.tls_before)?;
             }

@@ -27,7 +27,7 @@ pub struct RemoteStatus {
     pub problems: Vec<String>,
     /// Checks that could not run. These do not make the cluster unhealthy.
     pub warnings: Vec<String>,
-    /// The host of the writer node; `None` unless there is exactly one.
+    /// The host of the writer node of shard 0; `None` unless there is exactly one.
     pub writer: Option<HostName>,
     /// The host of the PostgreSQL primary; `None` unless there is exactly one.
     pub primary: Option<HostName>,
@@ -62,6 +62,26 @@ pub struct RemoteProcessStatus {
 /// # Errors
 /// The certificates in the secrets directory cannot be used.
 pub fn observe_remote(topology: &Topology, secrets_dir: &Path) -> Result<RemoteStatus, ClusterError> {
+    let shards = topology.shards();
+    let mut status = observe_shard(&shards[0], secrets_dir)?;
+    for shard in &shards[1..] {
+        let (added, number) = (observe_shard(shard, secrets_dir)?, shard.own_shard());
+        status.problems.extend(
+            added
+                .problems
+                .iter()
+                .map(|problem| format!("shard {number}: {problem}")),
+        );
+        status.hosts.extend(added.hosts);
+        status.healthy &= added.healthy;
+    }
+    status
+        .hosts
+        .sort_by_key(|it| topology.hosts.iter().position(|host| host.name == it.name));
+    Ok(status)
+}
+
+fn observe_shard(topology: &Topology, secrets_dir: &Path) -> Result<RemoteStatus, ClusterError> {
     let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
     let hosts: Vec<RemoteHostStatus> = thread::scope(|scope| {
         let checks = topology

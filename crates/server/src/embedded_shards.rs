@@ -52,6 +52,9 @@ impl EmbeddedServers {
             let (stop, stopped) = oneshot::channel();
             let thread = std::thread::Builder::new().name(format!("shard-{number}"));
             let thread = thread.spawn(move || server.serve_embedded(async { drop(stopped.await) }))?;
+            while !self.shards.serves(number as u32) && !thread.is_finished() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
             self.running.push((stop, thread));
         }
         Ok(())

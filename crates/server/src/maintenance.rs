@@ -1,14 +1,11 @@
 //! The service that periodically maintains the journal's PostgreSQL database.
 
 use anyhow::Result;
-use journal::ShardId;
 use journal_postgres::{ConnectOptions, Maintainer, MaintenanceReport};
 use service::log_config::{LogConfig, LogFormat};
 use std::convert::Infallible;
 use std::time::Duration;
 
-/// The ledger currently has a single shard.
-pub const SHARD: ShardId = ShardId(0);
 /// The maximum delay before retrying after a failure.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 
@@ -35,10 +32,11 @@ fn maintain_forever(connect: &ConnectOptions, interval: Duration, preallocate_wa
     let mut last_error = String::new();
     loop {
         let run_once = |mut maintainer: Maintainer| {
+            let shard = maintainer.longest_shard()?;
             if preallocate_wal {
-                maintainer.preallocate_wal(SHARD)?;
+                maintainer.preallocate_wal(shard)?;
             }
-            maintainer.maintain(SHARD)
+            maintainer.maintain(shard)
         };
         match Maintainer::open(connect).and_then(run_once) {
             Ok(report) => {

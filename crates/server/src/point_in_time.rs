@@ -4,8 +4,8 @@
 use crate::journal::with_progress;
 use crate::{bind_for_setting, build_runtime};
 use anyhow::{Context, Result, bail};
-use api::ApiConfig;
-use archive::{BackupChecker, Chain, Overlay, Store};
+use api::{ApiConfig, ShardsConfig};
+use archive::{BackupChecker, Chain, Overlay};
 use backup::copying::Cut;
 use backup::timestamp::format_timestamp;
 use journal::{Block, BlockReader, BlockScan, JournalError};
@@ -55,15 +55,10 @@ impl BlockReader for TruncatedChain {
 
 /// Returns the node's storage, overlaid with the newest base backup before the restore target, if any, so
 /// that only later blocks are replayed.
-fn starting_storage(
-    store: &Arc<Store>,
-    chain: &Chain,
-    cut: &Cut,
-    directory: &Path,
-) -> Result<Arc<dyn Storage>> {
+fn starting_storage(chain: &Chain, cut: &Cut, directory: &Path) -> Result<Arc<dyn Storage>> {
     // A truncated block no longer matches a base backup taken at its height.
     let last_whole_height = Height(cut.height.0 - u64::from(!cut.is_whole_block));
-    let ledger = &chain.timeline().ledger;
+    let (store, ledger) = (chain.store(), &chain.timeline().ledger);
     let mut checker = BackupChecker::new(store, ledger)?;
     for base_backup in store
         .base_backups(ledger)?
@@ -94,11 +89,29 @@ fn starting_storage(
     Ok(Arc::new(FileSystem))
 }
 
-/// Serves queries until a stop signal arrives.
+/// Replays one shard up to its cut, with its index in `options.directory`.
+fn follow(chain: Chain, cut: &Cut, keys: &KeyRing, options: &NodeOptions) -> Result<Node> {
+    let storage = starting_storage(&chain, cut, &options.directory)?;
+    let mut last_block = chain.read(cut.height)?;
+    last_block.entries.truncate(cut.entry_count);
+    let source = RecoverySource::from_reader(Arc::new(TruncatedChain { chain, last_block }), keys.clone())?;
+    let node = with_progress(|progress| {
+        Ok(Node::follow_with_storage(
+            storage,
+            options,
+            &source,
+            Arc::new(|| ()),
+            progress,
+        )?)
+    })?;
+    crate::data_keys::load_account_keys(&node);
+    node.stop_waiting_for_chains();
+    Ok(node)
+}
+
+/// Serves queries until a stop signal arrives. `parts` has the chain and the cut of each shard.
 pub fn serve(
-    store: Arc<Store>,
-    chain: Chain,
-    cut: &Cut,
+    parts: Vec<(Chain, Cut)>,
     (keys, key_store): (KeyRing, Option<Arc<dyn account_keys::KeyStore>>),
     listen: SocketAddr,
     announce: impl FnOnce(SocketAddr, &Node) -> Result<()>,
@@ -107,38 +120,48 @@ pub fn serve(
         bail!("--listen: {listen} is not a loopback address");
     }
     let scratch = tempfile::tempdir().context("cannot create a directory for the index")?;
-    let storage = starting_storage(&store, &chain, cut, scratch.path())?;
-    let mut last_block = chain.read(cut.height)?;
-    last_block.entries.truncate(cut.entry_count);
-    let (height, last_event_time) = (
-        last_block.height,
-        format_timestamp(last_block.last_event_timestamp()),
-    );
-    let source = RecoverySource::from_reader(Arc::new(TruncatedChain { chain, last_block }), keys)?;
-    let options = NodeOptions {
-        key_store,
-        ..NodeOptions::new(scratch.path())
-    };
     let startup_cleanup = remove_on_stop_signal(scratch.path())?;
-    let node = with_progress(|progress| {
-        let follower = Node::follow_with_storage(storage, &options, &source, Arc::new(|| ()), progress);
-        Ok(follower?)
-    })?;
-    crate::data_keys::load_account_keys(&node);
-    let api = ApiConfig {
+    let (first_chain, first_cut) = &parts[0];
+    let (height, last_block) = (first_cut.height, first_chain.read(first_cut.height)?);
+    let last_entry = first_cut.entries_before(&last_block).last();
+    let time =
+        format_timestamp(last_entry.map_or(last_block.timestamp, journal::Entry::last_event_timestamp));
+    let mut nodes = Vec::new();
+    for (shard, (chain, cut)) in (0..).zip(parts) {
+        let directory = scratch.path().join(format!("shard-{shard}"));
+        std::fs::create_dir(&directory).context("cannot create a directory for the index")?;
+        let options = NodeOptions {
+            shard,
+            key_store: key_store.clone(),
+            ..NodeOptions::new(directory)
+        };
+        nodes.push(follow(chain, &cut, &keys, &options)?);
+    }
+    let (first, shards) = (&nodes[0], ShardsConfig::Embedded(Arc::default()));
+    if first.shard_count() as usize > nodes.len() {
+        bail!("--from: the archive has no blocks of shard {}", nodes.len());
+    }
+    let api = || ApiConfig {
         is_read_only: true,
         console: Some(web_console::router()),
+        shards: Some(shards.clone()),
         ..ApiConfig::default()
     };
     build_runtime()?.block_on(async {
+        for node in &nodes[1..] {
+            let task = tokio::spawn(api::serve_embedded(node.clone(), api(), std::future::pending()));
+            while !shards.serves(node.shard().0) && !task.is_finished() {
+                tokio::task::yield_now().await;
+            }
+        }
         let listener = bind_for_setting("--listen", listen).await?;
-        eprintln!("shanraq: the ledger as of {last_event_time}, block {height}: read only");
+        eprintln!("shanraq: the ledger as of {time}, block {height}: read only");
         let stop = stop_signal()?;
         startup_cleanup.shutdown_background();
-        announce(listener.local_addr()?, &node)?;
-        api::serve(node.clone(), listener, api, stop).await?;
+        announce(listener.local_addr()?, first)?;
+        api::serve(first.clone(), listener, api(), stop).await?;
         anyhow::Ok(())
     })?;
-    node.stop();
+    nodes.iter().for_each(Node::stop);
     Ok(())
 }

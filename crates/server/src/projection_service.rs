@@ -64,7 +64,7 @@ pub struct ProjectionConfig {
     loaded_keys: OnceLock<KeyRing>,
 }
 
-/// The location of the journal. Exactly one field must be set.
+/// The location of the journal. Either `directory` or `postgres` must be set.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JournalSource {
@@ -72,6 +72,9 @@ pub struct JournalSource {
     directory: Option<PathBuf>,
     /// A PostgreSQL journal, configured as for a node but with a read-only user.
     pub postgres: Option<PostgresConfig>,
+    /// With `postgres`: the shard whose journal is read. Each shard needs a target database of its own. Default: 0.
+    #[serde(default)]
+    shard: u8,
 }
 
 /// The database that holds the tables.
@@ -185,7 +188,10 @@ impl ProjectionConfig {
 
     pub fn postgres_options_and_keys(&self) -> Result<(PostgresOptions, KeyRing)> {
         let postgres = self.journal.postgres.as_ref().context("is missing")?;
-        let options = postgres.options()?;
+        let options = PostgresOptions {
+            shard: journal::ShardId(self.journal.shard.into()),
+            ..postgres.options()?
+        };
         Ok((options, self.keys()?))
     }
 

@@ -116,7 +116,7 @@ impl AppliedFeed {
 
 impl Client {
     /// Streams final blocks starting at height `from` (the first block is 1), then new blocks as they become
-    /// final.
+    /// final. With shards, these are the blocks of shard 0; see [`Client::merged_feed`].
     ///
     /// # Errors
     /// [`Error::NotDone`] if the server is unreachable, [`Error::Invalid`] if it rejects the API key.
@@ -143,7 +143,22 @@ impl Client {
         Ok(AppliedFeed { stream })
     }
 
-    async fn open_feed_stream(&self, request: v1::FeedRequest) -> Result<Streaming<v1::FeedBlock>, Error> {
+    /// The feed of one shard. It has a block at least every second or so, even if the caller may read nothing in it.
+    pub(crate) async fn shard_feed(&self, shard: usize, from: Height) -> Result<Feed, Error> {
+        let mut request = tonic::Request::new(v1::FeedRequest {
+            from_height: from.0,
+            ..v1::FeedRequest::default()
+        });
+        request.metadata_mut().insert(wire::SHARD, shard.into());
+        Ok(Feed {
+            stream: self.open_feed_stream(request).await?,
+        })
+    }
+
+    async fn open_feed_stream(
+        &self,
+        request: impl tonic::IntoRequest<v1::FeedRequest>,
+    ) -> Result<Streaming<v1::FeedBlock>, Error> {
         match self.grpc.clone().feed(request).await {
             Ok(response) => Ok(response.into_inner()),
             Err(status) if is_auth_error(&status) => Err(Error::Invalid(status.message().to_owned())),

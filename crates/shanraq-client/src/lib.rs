@@ -1,8 +1,8 @@
 //! The Rust client for a Shanraq node.
 //!
 //! The client batches concurrent calls, retries safely until a deadline, and reports an *unknown* outcome
-//! when it cannot tell whether a request was applied. It never guesses an outcome and never generates ids:
-//! the caller's ids are what makes retries safe.
+//! when it cannot tell whether a request was applied. It never guesses an outcome, and never chooses an id
+//! for a request: the caller's ids are what makes retries safe. With shards, issue them from [`Client::placement`].
 //!
 //! A background task maintains one Submit stream and retries requests that a broken connection left in doubt.
 //! Retrying an event that was already applied returns `exists`, which means success, whether this call or an
@@ -34,6 +34,7 @@ mod freshness;
 mod reads;
 mod replay;
 mod schedule;
+mod shards;
 mod trace;
 mod work;
 
@@ -43,7 +44,9 @@ pub use freshness::Freshness;
 pub use ledger;
 pub use reads::{AccountRecord, Page, Query, Sides, TransferRecord, TrialBalance, TrialBalanceLine};
 pub use schedule::{ScheduledRecord, TransferState};
+pub use shards::{FeedPosition, MergedFeed, ShardEntry};
 pub use trace::Trace;
+pub use wire::Placement;
 
 pub use connect::{Secret, SecretError, Tls, tls};
 
@@ -55,8 +58,8 @@ use ledger::{
 };
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
+use wire::RESPONSE_BYTES_MAX;
 use wire::v1::ledger_client::LedgerClient;
-use wire::{RESPONSE_BYTES_MAX, derive_leg_id};
 use work::{QueuedCall, RequestBody, Waiters};
 
 /// Client configuration.
@@ -105,6 +108,7 @@ pub struct Client {
     timeout: Duration,
     freshness: Freshness,
     trace: Option<Trace>,
+    placement: shards::PlacementCache,
 }
 
 impl Client {
@@ -149,6 +153,7 @@ impl Client {
             timeout: options.timeout,
             freshness: Freshness::default(),
             trace: None,
+            placement: shards::PlacementCache::default(),
         })
     }
 
@@ -293,7 +298,11 @@ impl Client {
         postings: &[Posting],
         metadata: Option<String>,
     ) -> Result<TransactionOutcome, Error> {
-        let transfers = ledger::split(head, postings, derive_leg_id)
+        let placement = match Placement::may_have_prefix(head.id) {
+            true => self.placement().await?,
+            false => Placement::default(),
+        };
+        let transfers = ledger::split(head, postings, |id, index| placement.leg_id(id, index))
             .map_err(|error| Error::Invalid(error.to_string()))?;
         let metadata: Vec<(usize, String)> = metadata.map(|json| (0, json)).into_iter().collect();
         let deadline = self.deadline();

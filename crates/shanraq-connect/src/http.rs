@@ -146,7 +146,27 @@ pub fn send_through(
     request: HttpRequest<'_>,
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
-    exchange(proxy, address, path, Payload::Json(request), options)
+    exchange(proxy, address, path, (Payload::Json(request), None), options)
+}
+
+/// Like [`send`], with one more header, given as its name and value.
+///
+/// # Errors
+/// [`HttpError`].
+pub fn send_with_header(
+    address: &Address,
+    path: &str,
+    request: HttpRequest<'_>,
+    header: (&str, &str),
+    options: &Options,
+) -> Result<HttpResponse, HttpError> {
+    exchange(
+        None,
+        address,
+        path,
+        (Payload::Json(request), Some(header)),
+        options,
+    )
 }
 
 /// Like [`send`], for a POST request whose body is a file of type `application/octet-stream`.
@@ -159,8 +179,10 @@ pub fn post_file(
     file: &[u8],
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
-    exchange(None, address, path, Payload::File(file), options)
+    exchange(None, address, path, (Payload::File(file), None), options)
 }
+
+type Header<'a> = Option<(&'a str, &'a str)>;
 
 #[derive(Clone, Copy)]
 enum Payload<'a> {
@@ -172,7 +194,7 @@ fn exchange(
     proxy: Option<&Proxy>,
     address: &Address,
     path: &str,
-    request: Payload<'_>,
+    request: (Payload<'_>, Header<'_>),
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
     let Tls::On(credentials) = &options.tls else {
@@ -223,8 +245,9 @@ fn agent_config(options: &Options, proxy: Option<ureq::Proxy>) -> Config {
         .build()
 }
 
-fn with_headers<B>(request: RequestBuilder<B>, token: &Token) -> RequestBuilder<B> {
-    let request = request.header("connection", "close");
+fn with_headers<B>(request: RequestBuilder<B>, token: &Token, header: Header<'_>) -> RequestBuilder<B> {
+    let headers = [("connection", "close")].into_iter().chain(header);
+    let request = headers.fold(request, |request, (name, value)| request.header(name, value));
     match token.header() {
         Some((name, value)) => request.header(name, value),
         None => request,
@@ -234,18 +257,18 @@ fn with_headers<B>(request: RequestBuilder<B>, token: &Token) -> RequestBuilder<
 fn send_with_agent(
     agent: &Agent,
     url: &str,
-    request: Payload<'_>,
+    (request, header): (Payload<'_>, Header<'_>),
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
     let response = match request {
-        Payload::Json(HttpRequest::Get) => with_headers(agent.get(url), &options.token).call(),
-        Payload::Json(HttpRequest::Post(json)) => with_headers(agent.post(url), &options.token)
+        Payload::Json(HttpRequest::Get) => with_headers(agent.get(url), &options.token, header).call(),
+        Payload::Json(HttpRequest::Post(json)) => with_headers(agent.post(url), &options.token, header)
             .content_type("application/json")
             .send(json),
-        Payload::File(bytes) => with_headers(agent.post(url), &options.token)
+        Payload::File(bytes) => with_headers(agent.post(url), &options.token, header)
             .content_type("application/octet-stream")
             .send(bytes),
-        Payload::Json(HttpRequest::Put(json)) => with_headers(agent.put(url), &options.token)
+        Payload::Json(HttpRequest::Put(json)) => with_headers(agent.put(url), &options.token, header)
             .content_type("application/json")
             .send(json),
     };

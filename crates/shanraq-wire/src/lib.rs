@@ -12,9 +12,11 @@ pub mod flags;
 mod ids;
 pub mod keys;
 pub mod metadata;
+mod placement;
 
 pub use currencies::minor_units;
 pub use ids::{KEY_BYTES_MAX, derive_id, derive_leg_id, uuid};
+pub use placement::Placement;
 
 /// The default maximum request size that a node accepts, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 8 << 20;

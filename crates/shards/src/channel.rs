@@ -208,6 +208,10 @@ impl Channel {
         verdict
     }
 
+    pub(crate) fn has_sent(&self, receipt: &Receipt) -> bool {
+        receipt.position == self.acknowledged || self.check_receipt(receipt).is_ok()
+    }
+
     pub(crate) fn acknowledge(&mut self, position: Position) {
         while self
             .outbox

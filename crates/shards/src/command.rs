@@ -1,10 +1,11 @@
 //! The commands that a shard journals for the protocol, and what comes of them.
 
 use crate::codec::{self, DecodeError, enum_codec, struct_codec};
+use crate::message::Message;
 use crate::{ChannelFault, Envelope, PlacementError, Prefix, Receipt};
 use ledger::{
-    AccountId, ActorId, ArchiveFault, Control, CreateTransferResult, EncryptedMetadata, Events, Outcome,
-    TimestampNs, Transfer, TransferId, TransferReply,
+    Account, AccountId, ActorId, ArchiveFault, Control, CreateTransferResult, EncryptedMetadata, Events,
+    Outcome, RowKind, TimestampNs, Transfer, TransferId, TransferReply,
 };
 
 /// One transfer or one linked chain, as a client sent it.
@@ -79,12 +80,56 @@ impl Command {
         codec::encode(self)
     }
 
+    /// What a peer has sent with [`crate::Shards::send_payload`], if this command delivers that.
+    #[must_use]
+    pub fn payload(&self) -> Option<&[u8]> {
+        match self {
+            Self::Deliver(Envelope {
+                message: Message::Payload(bytes),
+                ..
+            }) => Some(bytes),
+            _ => None,
+        }
+    }
+
     /// Parses the output of [`Command::encode`].
     ///
     /// # Errors
     /// [`DecodeError`] if the bytes are not a command.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
+    }
+}
+
+/// What a step wrote to the ledger. The journal stores it, so that the SQL projection need not run the protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StepRecord {
+    /// How many timestamps the step took.
+    pub timestamps: u16,
+    /// The mirror accounts and internal accounts that it created.
+    pub accounts: Vec<Account>,
+    /// The reservations, voids and copies that it booked. A decided chain has an entry of its own.
+    pub transfers: Vec<Transfer>,
+}
+struct_codec! { StepRecord { timestamps, accounts, transfers } }
+
+impl StepRecord {
+    /// The record of a step, whose outcome has the number of its timestamps in [`Outcome::elsewhere`].
+    #[must_use]
+    pub fn new(step: &Command, outcome: &Outcome) -> Self {
+        let may_decide = match step {
+            Command::Deliver(envelope) => matches!(envelope.message, Message::Vote { .. }),
+            other => matches!(other, Command::Begin(_)),
+        };
+        let booked = outcome
+            .rows
+            .iter()
+            .filter(|row| !may_decide && row.kind == RowKind::Applied);
+        Self {
+            timestamps: outcome.elsewhere.unwrap_or(0),
+            accounts: outcome.new_accounts.clone(),
+            transfers: booked.map(|row| row.transfer).collect(),
+        }
     }
 }
 

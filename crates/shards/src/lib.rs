@@ -31,7 +31,9 @@ mod snapshot;
 
 pub use channel::{ChannelFault, Envelope, Position, Receipt};
 pub use codec::DecodeError;
-pub use command::{Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Refusal};
+pub use command::{
+    Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Refusal, StepRecord,
+};
 pub use controls::{Controls, NoControls, Scope};
 pub use machine::{Host, InDoubt, Shards};
 pub use placement::{Placement, PlacementError, Prefix, ShardId};

@@ -178,6 +178,18 @@ impl Shards {
         self.channel(peer).receipt(self.shard, peer)
     }
 
+    /// Whether `peer` is known to have journaled anything.
+    #[must_use]
+    pub fn has_heard_from(&self, peer: ShardId) -> bool {
+        self.sent(peer).number > self.channel(peer).backlog() as u64 || self.receipt(peer).position.number > 0
+    }
+
+    /// Whether `peer` has journaled only messages that this shard has sent, and all those that it acknowledged.
+    #[must_use]
+    pub fn agrees_with(&self, peer: &Self) -> bool {
+        self.channel(peer.shard).has_sent(&peer.receipt(self.shard))
+    }
+
     /// The shard's clearing account in each ledger: the sum of its mirror accounts. At a consistent cut, the posted
     /// totals of all shards net to the legs in flight. Takes time linear in the number of accounts.
     #[must_use]

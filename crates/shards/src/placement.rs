@@ -1,4 +1,4 @@
-//! Which shard owns an id, and how new ids are spread over the shards.
+//! Which shard owns an id, and the weights by which clients spread new ids over the shards.
 //!
 //! Each added shard owns the ids with one 40-bit prefix, permanently. One more prefix is set aside for the
 //! protocol's own accounts and transfers. Every other id belongs to shard 0.
@@ -192,44 +192,21 @@ impl Placement {
         index.map_or(ShardId::FIRST, |index| ShardId(index as u32 + 1))
     }
 
+    /// Whether a row of a shard's history belongs to a transfer of that shard, and not to a copy or a reservation.
+    #[must_use]
+    pub fn is_home_of(&self, shard: ShardId, row: &ledger::Row) -> bool {
+        let id = match row.kind {
+            ledger::RowKind::Expired => row.transfer.pending_id.0,
+            _ => row.transfer.id.0,
+        };
+        self.owner(id) == shard && !self.internal.contains(id)
+    }
+
     /// Moves an id that was derived from `origin`, such as that of a transaction's leg, to the shard of `origin`.
     #[must_use]
     pub fn derive_beside(&self, origin: u128, derived: u128) -> u128 {
         self.prefix(self.owner(origin))
             .map_or(derived, |prefix| prefix.id(derived))
-    }
-
-    /// Issues the id of a new customer's first account, on a shard chosen by the weights. The low 88 bits of `unique`
-    /// must never repeat. They may be random or a counter.
-    #[must_use]
-    pub fn issue(&self, unique: u128) -> u128 {
-        let total: u64 = self.weights.iter().copied().map(u64::from).sum();
-        let point = mix(unique) % total;
-        let mut end = 0;
-        let index = self.weights.iter().position(|weight| {
-            end += u64::from(*weight);
-            point < end
-        });
-        self.issue_on(ShardId(index.unwrap_or(0) as u32), unique)
-    }
-
-    /// Issues an id on the shard of `sibling`, whatever the weights are. The sibling of an account is another account
-    /// of the customer. That of a transfer is the first debit account of its chain, and that of a post, void or
-    /// refund is the transfer that it refers to.
-    #[must_use]
-    pub fn issue_beside(&self, sibling: u128, unique: u128) -> u128 {
-        self.issue_on(self.owner(sibling), unique)
-    }
-
-    fn issue_on(&self, shard: ShardId, unique: u128) -> u128 {
-        match self.prefix(shard) {
-            Some(prefix) => prefix.id(unique),
-            // With the first bit clear, the id also avoids the prefixes of future shards.
-            None => match unique & (u128::MAX >> 1) {
-                0 => 1 << SUFFIX_BITS,
-                id => id,
-            },
-        }
     }
 
     /// Serializes the placement for publication.
@@ -266,14 +243,4 @@ impl Codec for Placement {
             .validate()
             .map_err(|_| DecodeError::Invalid("placement"))
     }
-}
-
-/// Spreads counters evenly, with the finalizer of SplitMix64.
-fn mix(value: u128) -> u64 {
-    let finalize = |mut z: u64| {
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    };
-    finalize(value as u64 ^ finalize((value >> 64) as u64))
 }

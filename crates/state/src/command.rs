@@ -184,8 +184,8 @@ pub enum Results {
     Access(ChangeResult),
     /// The number of documents that were written.
     Documents(usize),
-    /// The number of timestamps that a step of the cross-shard protocol took.
-    Shard(u16),
+    /// What a step of the cross-shard protocol wrote to the ledger.
+    Shard(Box<shards::StepRecord>),
 }
 
 impl Results {
@@ -200,7 +200,7 @@ impl Results {
             Self::Described(_) | Self::Access(_) => 1,
             Self::Cancelled(results) => results.len(),
             Self::Documents(count) => *count,
-            Self::Shard(timestamps) => (*timestamps).into(),
+            Self::Shard(record) => record.timestamps.into(),
         }
     }
 
@@ -221,7 +221,9 @@ impl Results {
             Self::Cancelled(recorded) => *recorded == outcome.cancelled,
             Self::Access(recorded) => outcome.elsewhere == Some(recorded.code()),
             Self::Documents(_) => matches!(command, Command::Documents(_)),
-            Self::Shard(timestamps) => outcome.elsewhere == Some(*timestamps),
+            Self::Shard(record) => {
+                matches!(command, Command::Shard(step) if **record == shards::StepRecord::new(step, outcome))
+            }
         }
     }
 }

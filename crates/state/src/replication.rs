@@ -54,6 +54,18 @@ fn decode_controls_command(json: &[u8]) -> Result<controls::Command, ArchiveFaul
     controls::Command::decode(json, &[]).ok_or_else(|| invalid("command of the controls"))
 }
 
+impl Command {
+    /// The ledger description that this command delivers from shard 0.
+    #[must_use]
+    pub fn replicated_description(&self) -> Option<LedgerDescription> {
+        let Self::Shard(step) = self else { return None };
+        match codec::decode(step.payload()?).ok()? {
+            Update::Ledger(description) => Some(description),
+            _ => None,
+        }
+    }
+}
+
 impl State {
     fn send(&mut self, peers: impl IntoIterator<Item = ShardId>, update: &Update) {
         let payload: EncryptedMetadata = codec::encode(update).into();

@@ -36,6 +36,7 @@ mod reload;
 mod render;
 mod scram;
 mod secrets;
+mod shards;
 mod sizing;
 pub mod tools;
 mod topology;

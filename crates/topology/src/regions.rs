@@ -68,6 +68,8 @@ pub enum View {
     Whole,
     /// One region of this topology.
     Site(Arc<Topology>, Region),
+    /// One shard of this topology.
+    Shard(Arc<Topology>, u8),
     /// The global etcd of this topology, presented as if it were a cluster's only etcd.
     GlobalEtcd(Arc<Topology>),
 }
@@ -96,11 +98,11 @@ impl RegionKind {
 }
 
 impl Topology {
-    /// The topology with the hosts of all regions.
+    /// The topology with the hosts of all regions and shards.
     pub fn whole(&self) -> &Self {
         match &self.view {
             View::Whole => self,
-            View::Site(whole, _) | View::GlobalEtcd(whole) => whole,
+            View::Site(whole, _) | View::Shard(whole, _) | View::GlobalEtcd(whole) => whole,
         }
     }
 
@@ -113,7 +115,7 @@ impl Topology {
     pub fn own_region(&self) -> Option<&Region> {
         match &self.view {
             View::Site(_, region) => Some(region),
-            View::Whole | View::GlobalEtcd(_) => None,
+            View::Whole | View::Shard(..) | View::GlobalEtcd(_) => None,
         }
     }
 
@@ -172,11 +174,11 @@ impl Topology {
         site
     }
 
-    /// Each region as a cluster of its own. A cluster without regions is one site.
+    /// Each region or shard as a cluster of its own. A cluster without either is one site.
     pub fn sites(&self) -> Vec<Self> {
         match self.has_regions() && self.view == View::Whole {
             true => self.regions.iter().map(|region| self.site(region)).collect(),
-            false => vec![self.clone()],
+            false => self.shards(),
         }
     }
 
@@ -188,6 +190,11 @@ impl Topology {
             .find(|it| Some(&it.name) == host.region.as_ref());
         match region {
             Some(region) if self.own_region() != Some(region) => Cow::Owned(self.site(region)),
+            None if self.shard_count() > 1
+                && !matches!(self.view, View::Shard(_, own) if own == host.shard) =>
+            {
+                Cow::Owned(self.shard_view(host.shard))
+            }
             _ => Cow::Borrowed(self),
         }
     }

@@ -117,6 +117,11 @@ pub struct Topology {
     pub view: View,
 }
 
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires a reference")]
+fn is_first_shard(shard: &u8) -> bool {
+    *shard == 0
+}
+
 fn yes() -> bool {
     true
 }
@@ -259,6 +264,9 @@ pub struct Host {
     /// The hosts of a region that can fail together share a zone. Default: the host fails alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The shard that the host belongs to. Default: 0.
+    #[serde(default, skip_serializing_if = "is_first_shard")]
+    pub shard: u8,
     /// The host's roles.
     pub roles: Vec<Role>,
     /// Memory in MiB. Default: that of the machine that renders the files.
@@ -611,7 +619,7 @@ impl Topology {
         let generation = self.generation.map(|number| format!("-{number}"));
         let suffix = match self.view {
             View::GlobalEtcd(_) => "-global",
-            View::Whole | View::Site(..) => "",
+            View::Whole | View::Site(..) | View::Shard(..) => "",
         };
         format!("{}{}{suffix}", self.name, generation.unwrap_or_default())
     }

@@ -296,11 +296,18 @@ impl Ledger for Service {
         .await
     }
 
+    async fn placement(&self, request: Request<v1::PlacementRequest>) -> GrpcResult<v1::PlacementReply> {
+        self.handle(request, |_, _| async {
+            Ok(self.state.gateway.published_placement())
+        })
+        .await
+    }
+
     type FeedStream = feed::BlockStream;
 
     async fn feed(&self, request: Request<v1::FeedRequest>) -> GrpcResult<Self::FeedStream> {
         self.handle(request, |call, request| async move {
-            Ok(feed::start(&self.state, &call, request.get_ref()))
+            Ok(feed::start(&self.state, &call, &request))
         })
         .await
     }

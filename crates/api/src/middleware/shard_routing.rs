@@ -51,15 +51,23 @@ impl ApiState {
         })
     }
 
+    fn owner_in_path(&self, request: &Request) -> Option<ShardId> {
+        let id = crate::rest::params::path_id(request.uri().path().split('/').nth(3)?).ok()?;
+        Some(self.gateway.placement()?.owner(id))
+    }
+
     /// The shard that must serve the request, if it is not this node's.
     fn other_shard_for(
         &self,
         context: &RequestContext,
-        headers: &mut HeaderMap,
+        request: &mut Request,
     ) -> Result<Option<ShardId>, ApiError> {
         let (Some(operation), own) = (context.operation, self.gateway.shard()) else {
             return Ok(None);
         };
+        let owner =
+            (operation.required_shard == RequiredShard::OwnerOfTransfer).then(|| self.owner_in_path(request));
+        let headers = request.headers_mut();
         if self.defers_to_first_shard(&context.caller, operation, headers) {
             if operation.required_shard == RequiredShard::Any && operation.is_ledger_operation() {
                 headers.remove(SHARD);
@@ -69,6 +77,7 @@ impl ApiState {
         let shard = match (operation.required_shard, self.requested_shard(headers)?) {
             (RequiredShard::Any | RequiredShard::Named, Some(shard)) => shard,
             (RequiredShard::Any, None) => own,
+            (RequiredShard::OwnerOfTransfer, _) => owner.flatten().unwrap_or(own),
             (RequiredShard::Named, None) | (RequiredShard::First, _) => ShardId::FIRST,
         };
         Ok(Some(shard).filter(|it| *it != own))
@@ -105,14 +114,17 @@ impl ApiState {
 
     /// Runs the rest of the request on the shard that must serve it.
     pub(crate) async fn route_to_shard(&self, mut request: Request, next: Next) -> Response {
-        if self.gateway.shard() == ShardId::FIRST && !request.headers().contains_key(SHARD) {
+        if self.gateway.shard() == ShardId::FIRST
+            && !request.headers().contains_key(SHARD)
+            && self.gateway.placement().is_none()
+        {
             return next.run(request).await;
         }
         let is_grpc = is_grpc(request.headers());
         let Some(context) = request.extensions().get::<RequestContext>().cloned() else {
             return error_response(ApiError::Internal, is_grpc);
         };
-        let result = match self.other_shard_for(&context, request.headers_mut()) {
+        let result = match self.other_shard_for(&context, &mut request) {
             Ok(None) => return next.run(request).await,
             Ok(Some(shard)) => Box::pin(self.forward_to_shard(shard, &context, request)).await,
             Err(error) => Err(error),

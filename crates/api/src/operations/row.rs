@@ -22,6 +22,8 @@ pub(crate) enum RequiredShard {
     Any,
     /// The shard that the request names, or else shard 0. Each shard gives a different answer.
     Named,
+    /// The shard that owns the id in the path `/v1/transfers/{id}/…`.
+    OwnerOfTransfer,
 }
 
 /// The kind of response that an operation returns over REST.

@@ -16,7 +16,7 @@ mod incidents;
 pub(crate) mod login;
 mod monitoring;
 pub(crate) mod openapi;
-mod params;
+pub(crate) mod params;
 mod payment_files;
 mod privacy;
 mod regions;

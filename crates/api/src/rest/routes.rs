@@ -63,6 +63,8 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "reports" => on(method, handlers::list_reports),
         "latestReport" => on(method, handlers::latest_report),
         "getActivity" => on(method, monitoring::activity),
+        "getPlacement" => on(method, super::shards::placement),
+        "issueIds" => on(method, super::shards::issue_ids),
         "listShards" => on(method, super::shards::list),
         "addShard" => on(method, super::shards::add),
         "setShardWeight" => on(method, super::shards::set_weight),

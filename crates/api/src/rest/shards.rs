@@ -1,8 +1,10 @@
-//! Handlers that list, add and weight shards.
+//! Handlers that list, add and weight shards, and issue ids on them.
 
 use super::deserializer::from_body;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
+use super::values::Id;
+use super::views::Decimal;
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::number::Uint64;
@@ -16,6 +18,44 @@ use std::time::{Duration, Instant};
 
 /// How long the list waits for a shard's writer.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+const IDS_MAX: u32 = 1_000;
+
+/// The ids to issue.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct IssueIds {
+    /// How many. Default: 1.
+    #[schemars(range(min = 1, max = 1_000))]
+    count: Option<u32>,
+    /// Issues them on the shard of this id: another account of the customer, the debit account of a transfer, or the
+    /// transfer that a post, void or refund refers to. Without it, each id goes to a shard chosen by the weights.
+    beside: Option<Id>,
+}
+
+/// New ids for accounts, transfers or transactions.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct IssuedIds {
+    /// They are random, and not reserved.
+    ids: Vec<Decimal>,
+}
+
+/// Which shard owns which ids.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Placement {
+    /// Ordered by number. A ledger without added shards has shard 0.
+    shards: Vec<ShardPlacement>,
+}
+
+/// One shard's ids.
+#[derive(Serialize, JsonSchema)]
+struct ShardPlacement {
+    /// The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefix: Option<String>,
+    /// Its share of new customers, relative to the other shards' weights.
+    weight: u32,
+}
 
 /// A shard's share of new customers.
 #[derive(Deserialize, JsonSchema)]
@@ -85,14 +125,58 @@ impl From<ShardStatus> for ShardProgress {
     }
 }
 
+fn placements(state: &ApiState) -> Vec<ShardPlacement> {
+    let to_view = |it: wire::v1::ShardPlacement| ShardPlacement {
+        prefix: (it.prefix != 0).then(|| format!("{:010x}", it.prefix)),
+        weight: it.weight,
+    };
+    state
+        .gateway
+        .published_placement()
+        .shards
+        .into_iter()
+        .map(to_view)
+        .collect()
+}
+
+pub(super) async fn placement(State(state): State<ApiState>, RawQuery(query): RawQuery) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    json_response(&Placement {
+        shards: placements(&state),
+    })
+}
+
+pub(super) async fn issue_ids(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
+    let input = BufferedRequest::read(&state, &call, request).await?;
+    let IssueIds { count, beside } = from_body(&input.body)?;
+    let count = count.unwrap_or(1);
+    if !(1..=IDS_MAX).contains(&count) {
+        return Err(super::compliance::invalid_field(
+            "count",
+            format!("must be from 1 to {IDS_MAX}"),
+        ));
+    }
+    let placement = wire::Placement::from(state.gateway.published_placement());
+    let issue = |_| {
+        Decimal(
+            beside
+                .as_ref()
+                .map_or_else(|| placement.new_id(), |it| placement.new_id_beside(it.0)),
+        )
+    };
+    json_response(&IssuedIds {
+        ids: (0..count).map(issue).collect(),
+    })
+}
+
 async fn shard_list(state: &ApiState, call: &Call) -> RestResult {
-    let placement = state.gateway.placement();
-    let weights = placement.as_ref().map_or(&[1][..], |it| it.weights());
+    let placements = placements(state);
+    let count = placements.len();
     let request = auth::Request {
         deadline: Instant::now() + STATUS_TIMEOUT,
         ..call.auth_request()
     };
-    let statuses = (0..weights.len() as u32).map(|shard| state.gateway.shard_status(request, ShardId(shard)));
+    let statuses = (0..count as u32).map(|shard| state.gateway.shard_status(request, ShardId(shard)));
     let statuses = try_join_all(statuses).await?;
     let mut nodes = state
         .shards
@@ -100,22 +184,24 @@ async fn shard_list(state: &ApiState, call: &Call) -> RestResult {
         .and_then(|it| it.running_nodes())
         .unwrap_or_default();
     nodes.sort_by(|a, b| (a.shard, &a.name).cmp(&(b.shard, &b.name)));
-    let shards = (0..).zip(weights).zip(statuses).map(|((shard, weight), status)| {
-        let nodes = nodes.iter().filter(|it| it.shard == shard);
-        let prefix = placement.as_ref().and_then(|it| it.prefix(ShardId(shard)));
-        Shard {
-            shard,
-            prefix: prefix.map(|it| format!("{:010x}", it.bits())),
-            weight: *weight,
-            writer: (nodes.clone().find(|it| it.is_writer && status.is_some())).map(|it| it.name.clone()),
-            nodes: nodes.map(|it| it.name.clone()).collect(),
-            progress: status.map(ShardProgress::from),
-        }
-    });
+    let shards = (0..)
+        .zip(placements)
+        .zip(statuses)
+        .map(|((shard, placement), status)| {
+            let nodes = nodes.iter().filter(|it| it.shard == shard);
+            Shard {
+                shard,
+                prefix: placement.prefix,
+                weight: placement.weight,
+                writer: (nodes.clone().find(|it| it.is_writer && status.is_some())).map(|it| it.name.clone()),
+                nodes: nodes.map(|it| it.name.clone()).collect(),
+                progress: status.map(ShardProgress::from),
+            }
+        });
     let mut waiting: Vec<_> = nodes
         .iter()
         .map(|it| it.shard)
-        .filter(|it| *it as usize >= weights.len())
+        .filter(|it| *it as usize >= count)
         .collect();
     waiting.dedup();
     json_response(&ShardList {

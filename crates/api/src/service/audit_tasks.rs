@@ -99,6 +99,10 @@ impl ApiState {
     }
 
     fn observe_values_in_use(&self, trail: &Trail) {
+        // Shards load a new key at different moments, and would report the old one in turn.
+        if self.gateway.shard() != node::ShardId::FIRST {
+            return;
+        }
         let applied = self.config.settings.approval().applied.clone();
         if let Some(applied) = applied {
             trail.observe_first(ExternalSubject::LiveSettings, &applied);

@@ -78,6 +78,14 @@ pub enum ShardsConfig {
 #[derive(Debug, Default)]
 pub struct EmbeddedShards(pub(crate) RwLock<BTreeMap<ShardId, axum::Router>>);
 
+impl ShardsConfig {
+    /// Whether this shard runs in this process and answers the others.
+    #[must_use]
+    pub fn serves(&self, shard: u32) -> bool {
+        matches!(self, Self::Embedded(shards) if shards.0.read().is_ok_and(|it| it.contains_key(&ShardId(shard))))
+    }
+}
+
 /// A node's TLS configuration.
 #[derive(Clone, Debug, Default)]
 pub struct ServerTls {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL_NS: u64 = 1_000_000_000;
 /// A feed has no deadline, but each lookup for it needs one.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
@@ -30,6 +31,8 @@ pub struct FeedOptions {
     /// The stored form of each transfer that was applied.
     pub include_applied: bool,
     pub include_metadata: bool,
+    /// A block for every second of ledger time, even if none has a readable entry. A merge of several feeds needs it.
+    pub include_progress: bool,
 }
 
 /// An open feed.
@@ -39,6 +42,8 @@ pub struct Feed {
     action: &'static Action,
     options: FeedOptions,
     blocks: node::ChangeFeed,
+    /// The timestamp of the last block that was returned.
+    returned_until: TimestampNs,
 }
 
 /// The header of a block, and its readable entries.
@@ -95,6 +100,7 @@ impl Gateway {
             action: request.action,
             options,
             blocks: self.node.published_feed(from_height),
+            returned_until: TimestampNs(0),
         }
     }
 }
@@ -119,9 +125,12 @@ impl Feed {
                 .await?
                 .readable_entries(&block)
                 .await?;
-            if entries.is_empty() && !filter.shows_all_records() {
+            let shows_progress = self.options.include_progress
+                && block.timestamp.0 >= self.returned_until.0 + PROGRESS_INTERVAL_NS;
+            if entries.is_empty() && !filter.shows_all_records() && !shows_progress {
                 continue;
             }
+            self.returned_until = block.timestamp;
             return Ok(Filtered(FeedBlock {
                 shard: block.shard,
                 height: block.height,

@@ -120,12 +120,12 @@ impl BaseBackupTask {
     }
 
     fn run_maintenance(&mut self) -> Result<()> {
-        let store = self
-            .store
-            .take()
-            .map_or_else(|| Store::open(&self.shared.config.place), Ok)?;
+        let store = self.store.take().map_or_else(|| self.shared.open_store(), Ok)?;
         let ledger = ledger_name(&*self.shared.node.journal_reader())?;
-        self.check_bundle(&store, &ledger)?;
+        // One bundle serves all shards.
+        if store.shard().0 == 0 {
+            self.check_bundle(&store, &ledger)?;
+        }
         if self.next_backup_check_at <= Instant::now() {
             self.next_backup_check_at = Instant::now() + CHECK_INTERVAL;
             self.back_up_if_due(&store, &ledger)?;

@@ -63,8 +63,12 @@ impl ArchivingState {
         if let Some(store) = self.store.get() {
             return Ok(store.clone());
         }
-        let store = Arc::new(Store::open(&self.config.place)?);
+        let store = Arc::new(self.open_store()?);
         Ok(self.store.get_or_init(|| store).clone())
+    }
+
+    fn open_store(&self) -> Result<Store, ArchiveError> {
+        Store::open_shard(&self.config.place, self.node.shard().0)
     }
 
     fn is_writing(&self) -> bool {

@@ -34,7 +34,7 @@ impl LiveChain {
         Ok(Self::Directory(ReadOnlyJournal::new(
             Arc::new(FileSystem),
             &directory,
-            ShardId(0),
+            ShardId(settings.node_options.shard),
         )))
     }
 

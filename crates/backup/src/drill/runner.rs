@@ -8,7 +8,7 @@ use crate::copying::{Cut, copy_blocks, required_bytes};
 use crate::settings::BackupSettings;
 use crate::verification::verify;
 use anyhow::{Context, Error, Result, bail};
-use archive::{ArchiveError, Chain, Store};
+use archive::{ArchiveError, Chain};
 use jiff::Timestamp;
 use journal::{BlockReader as _, Head, LocalJournal, LocalOptions};
 use ledger::{Height, TimestampNs};
@@ -83,9 +83,13 @@ impl Drop for ScratchDirectory {
 fn scratch_path(settings: &BackupSettings) -> PathBuf {
     let plan = settings.archive.drill.as_ref();
     let parent = plan.and_then(|plan| plan.directory.as_ref());
-    parent
+    let path = parent
         .unwrap_or(&settings.node_options.directory)
-        .join(SCRATCH_DIRECTORY_NAME)
+        .join(SCRATCH_DIRECTORY_NAME);
+    match settings.node_options.shard {
+        0 => path,
+        shard => path.with_added_extension(shard.to_string()),
+    }
 }
 
 /// Whether a drill is running.
@@ -142,7 +146,7 @@ fn restore_and_verify(
     let live_chain = LiveChain::open(settings, &keys).context("the live ledger")?;
     // Read this before the archive, so that blocks written in between do not count as missing.
     let live_height = live_chain.height().context("the live ledger")?;
-    let store = Arc::new(Store::open(&settings.archive.place)?);
+    let store = Arc::new(settings.open_store()?);
     let timeline = live_chain.timeline(&store)?;
     let chain = Chain::open(store, keys.clone(), &timeline)?;
     let last_block = chain.block(chain.head())?;
@@ -153,8 +157,15 @@ fn restore_and_verify(
     let journal_directory = DataLayout::new(&NodeOptions::new(scratch.ledger_directory())).journal;
     let storage: Arc<dyn Storage> = Arc::new(UnsyncedStorage);
     storage.create_directory(&journal_directory)?;
-    let (mut journal, _) =
-        LocalJournal::open(storage.clone(), &journal_directory, keys, LocalOptions::default())?;
+    let (mut journal, _) = LocalJournal::open(
+        storage.clone(),
+        &journal_directory,
+        keys,
+        LocalOptions {
+            shard: last_block.shard,
+            ..LocalOptions::default()
+        },
+    )?;
     copy_blocks(&chain, &Cut::after_block(&last_block), &mut journal, |_| ())?;
     drop(journal);
 

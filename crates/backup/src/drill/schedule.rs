@@ -229,7 +229,11 @@ fn spawn_drill(settings: &BackupSettings) -> Result<Child> {
         .arg0("shanraq")
         .args(["drill", "run", "--json", "--config"])
         .arg(file);
-    command.arg("--dir").arg(&settings.node_options.directory);
+    let options = &settings.node_options;
+    command
+        .arg("--dir")
+        .arg(settings.embedded_in.as_ref().unwrap_or(&options.directory));
+    command.args(["--shard", &options.shard.to_string()]);
     let command_with_streams = command
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -71,7 +71,12 @@ pub(crate) fn table(v: &Visitor, label: &str, trial: &Value) -> Markup {
         th.number { (t!(v, "trial-held-credits")) }
     };
     let rows = html! {
-        @for line in trial.list("by_code") { tr { td { (line["code"]) } (cells(line.number("accounts"), line)) } }
+        @for line in trial.list("by_code") {
+            tr {
+                td { @if line["code"] == 0 { (t!(v, "trial-in-transit")) } @else { (line["code"]) } }
+                (cells(line.number("accounts"), line))
+            }
+        }
         tr.total { td { (t!(v, "trial-total")) } (cells(trial.number("accounts"), &trial["totals"])) }
     };
     ui::table(label, head, rows)

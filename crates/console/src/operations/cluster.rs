@@ -18,13 +18,15 @@ const REPORTS_MAX: usize = 20;
 
 pub(super) async fn show(v: Visitor) -> PageResult {
     v.require("getClusterMap")?;
-    let (regions, map, reports) = tokio::join!(
+    let (shards, regions, map, reports) = tokio::join!(
+        read_promptly(&v, "/v1/shards"),
         read_promptly(&v, "/cluster/regions"),
         read_promptly(&v, "/cluster/map"),
         read_promptly(&v, "/cluster/reports")
     );
     let is_standalone = map.as_ref().is_ok_and(|map| map["standalone"] == true);
     let content = html! {
+        @if let Ok(shards) = &shards { (super::shards::card(&v, shards)) }
         @if let Ok(regions) = &regions { (super::regions::card(&v, regions)) }
         div id="hosts" data-poll { (ui::card(&t!(v, "ops-hosts"), hosts(&v, map.as_ref()))) }
         @if is_standalone {

@@ -264,13 +264,13 @@ impl Reader<'_> {
             kind::SHARD if self.body_version > BODY_VERSION_RECORDS => {
                 let step = shards::Command::decode(self.length_prefixed()?).ok();
                 let command = step.map(Command::from).filter(|it| it.actor() == ActorId(actor));
-                let timestamps = self.varint(u16::MAX.into())? as u16;
+                let record = shards::codec::decode(self.length_prefixed()?).map(Box::new);
                 self.event_count += 1;
                 self.leaves.add_group(start, EVENTS_PER_GROUP);
                 return Ok(Entry {
                     timestamp,
                     command: command.ok_or(DecodeErrorKind::InvalidShardCommand)?,
-                    results: Results::Shard(timestamps),
+                    results: Results::Shard(record.or(Err(DecodeErrorKind::InvalidShardCommand))?),
                 });
             }
             kind::REFUND if self.body_version <= BODY_VERSION_ACCESS => {

@@ -166,14 +166,18 @@ impl Node {
         })
     }
 
-    /// Reads the whole history of these accounts, without decrypting it.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn text_census(&self, accounts: &BTreeSet<AccountId>) -> Result<TextCensus, ReadError> {
+    /// This shard's part of [`Node::text_census`]. A transfer counts on its home shard, which has its whole chain.
+    pub(super) async fn local_text_census(
+        &self,
+        accounts: &BTreeSet<AccountId>,
+    ) -> Result<TextCensus, ReadError> {
         let (mut census, mut counted, records) = (TextCensus::default(), BTreeSet::new(), self.records());
         for id in accounts {
-            let account = self.find_account(*id).await?.number;
+            let is_own = self.owns_all([id.0].into_iter());
+            let account = match self.find_account(*id).await {
+                Err(ReadError::AccountNotFound(_)) if !is_own => continue,
+                found => found?.number,
+            };
             let metadata = self
                 .query_history(move |reader| reader.account_metadata(account))
                 .await?;
@@ -182,7 +186,7 @@ impl Node {
                 .map(|it| &it.value);
             census.indestructible += metadata
                 .iter()
-                .chain(label)
+                .chain(label.filter(|_| is_own))
                 .map(|it| is_indestructible(it))
                 .sum::<u64>();
             let mut filter = Filter {
@@ -217,7 +221,10 @@ impl Node {
                         Some(header) => header.accounts().map(AccountId).collect(),
                         None => vec![transfer.debit_account_id, transfer.credit_account_id],
                     };
-                    if owners.contains(id) && counted.insert(stored.number) {
+                    if owners.contains(id)
+                        && self.owns_all([transfer.id.0].into_iter())
+                        && counted.insert(stored.number)
+                    {
                         let others: Vec<AccountId> =
                             owners.into_iter().filter(|it| !accounts.contains(it)).collect();
                         census.transfers += 1;

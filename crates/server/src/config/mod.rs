@@ -392,9 +392,11 @@ impl Config {
 
     /// The settings for archiving and drills, if the node has an archive.
     pub fn backup_settings(&self) -> Result<Option<BackupSettings>> {
-        let Some(archive) = self.archive.clone() else {
+        let Some(mut archive) = self.archive.clone() else {
             return Ok(None);
         };
+        // After a restore to a time before a shard was added, its number can be used again.
+        archive.allow_other_ledgers |= self.shard_number() > 0;
         Ok(Some(BackupSettings {
             archive,
             node_options: NodeOptions {
@@ -403,6 +405,7 @@ impl Config {
             },
             postgres: self.postgres_options()?,
             config_file: self.file.clone(),
+            embedded_in: self.shard.as_ref().and_then(|it| it.embedded_in.clone()),
         }))
     }
 

@@ -17,6 +17,9 @@ pub struct ShardConfig {
     pub first: Vec<String>,
     /// For a standalone node: `host:port` at which the other shards reach it. Default: `server.listen`.
     pub advertise: Option<String>,
+    /// The data directory of shard 0, if this shard runs in its process.
+    #[serde(skip)]
+    pub(super) embedded_in: Option<std::path::PathBuf>,
 }
 
 impl Config {
@@ -26,7 +29,7 @@ impl Config {
     }
 
     /// Whether this node runs the added shards in its own process.
-    pub(crate) fn embeds_shards(&self) -> bool {
+    pub fn embeds_shards(&self) -> bool {
         self.shard.is_none() && self.cluster.is_none()
     }
 
@@ -37,6 +40,7 @@ impl Config {
         config.node.directory = DataLayout::shard_directory(&self.node.directory, number.into());
         config.shard = Some(ShardConfig {
             number,
+            embedded_in: Some(self.node.directory.clone()),
             ..ShardConfig::default()
         });
         config

@@ -19,6 +19,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub struct AuditArgs {
     #[command(flatten)]
     remote: RemoteArgs,
+    /// Each shard has its own log. This selects one for `status`, `key`, `checkpoint` and `export`. Default: 0.
+    #[arg(long, global = true)]
+    shard: Option<u8>,
     #[command(subcommand)]
     action: Action,
 }
@@ -153,7 +156,10 @@ pub fn run(args: &AuditArgs) -> Result<bool> {
 }
 
 fn run_against_node(args: &AuditArgs) -> Result<()> {
-    let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
+    let (client, json) = (
+        AdminClient::new(&args.remote)?.on_shard(args.shard),
+        args.remote.json,
+    );
     let change = |body: Value| output::print(&[client.put("/v1/audit", &body)?], json);
     match &args.action {
         Action::Status => output::print(&[client.get("/v1/audit")?], json),
@@ -176,7 +182,16 @@ fn run_against_node(args: &AuditArgs) -> Result<()> {
         }
         Action::Checkpoint => Ok(write!(std::io::stdout(), "{}", audit::checkpoint(&client)?)?),
         Action::Search(search_args) => search(&client, search_args, json),
-        Action::Export { to } => export(&client, to, json),
+        Action::Export { to } => {
+            let count = client
+                .get("/v1/placement")
+                .map_or(1, |it| output::items(&it["shards"]).len());
+            ensure!(
+                count == 1 || args.shard.is_some(),
+                "--shard: is required, because each of the ledger's {count} shards is exported separately"
+            );
+            export(&client, to, json)
+        }
         Action::Prove { id, checkpoint, out } => {
             let proof = audit::prove(&client, *id, checkpoint.as_deref())?;
             match out {

@@ -9,16 +9,16 @@ use archive::{ArchiveError, Archiver, Chain, ScrubEvent, Scrubber, Store, Upload
 use backup::archive_store::StoreArgs;
 use backup::archive_timeline::{TimelineArgs, non_empty_timelines};
 use backup::archiving::{base_backups, require_no_test_restore};
-use backup::data_directory::require_ledger;
+use backup::data_directory::{embedded_shards, require_ledger, shard_of};
 use backup::restore_target::{lock_directory, open_local, read_keys};
 use backup::timestamp::format_timestamp;
 use clap::{Args, Subcommand};
 use journal::{BlockReader, Journal};
 use ledger::Height;
 use node::{DataLayout, NodeOptions, SystemClock};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::KeyRing;
 use storage::hex;
@@ -84,7 +84,19 @@ enum Action {
 pub fn run(args: &BackupArgs) -> Result<bool> {
     match &args.action {
         Action::Create { dir, key_file, to } => {
-            create(args, dir.clone(), key_file.clone(), to).map(|()| true)
+            let key_file = key_file
+                .clone()
+                .unwrap_or_else(|| DataLayout::new(&NodeOptions::new(dir)).key_file);
+            // The lock of shard 0 keeps the node from starting until every shard is archived.
+            require_ledger(dir)?;
+            let _lock = lock_directory(dir)?;
+            let mut summaries = vec![create(args, dir, &key_file, to)?];
+            for (shard, directory) in embedded_shards(dir) {
+                let summary =
+                    create(args, &directory, &key_file, to).with_context(|| format!("shard {shard}"))?;
+                summaries.push(with_shard(summary, shard));
+            }
+            output::print(&summaries, args.json).map(|()| true)
         }
         Action::Bundle(bundle_args) => {
             backup_bundle::create(bundle_args, &args.store, args.json).map(|()| true)
@@ -101,14 +113,20 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
     }
 }
 
-fn create(args: &BackupArgs, directory: PathBuf, key_file: Option<PathBuf>, archive_url: &str) -> Result<()> {
-    require_ledger(&directory)?;
-    require_no_test_restore(&directory).context("--dir")?;
-    let _lock = lock_directory(&directory)?;
-    let key_path = key_file.unwrap_or_else(|| DataLayout::new(&NodeOptions::new(&directory)).key_file);
-    let keys = read_keys(&key_path)?;
-    let blocks = open_local(&directory, &keys)?.reader();
+/// Names an added shard in a line of output.
+pub(super) fn with_shard(mut line: Value, shard: u32) -> Value {
+    if shard > 0 {
+        line["shard"] = shard.into();
+    }
+    line
+}
+
+fn create(args: &BackupArgs, directory: &Path, key_file: &Path, archive_url: &str) -> Result<Value> {
+    require_no_test_restore(directory).context("--dir")?;
+    let keys = read_keys(key_file)?;
+    let blocks = open_local(directory, &keys)?.reader();
     let store = args.store.open(archive_url).context("--to")?;
+    let store = Arc::new(store.for_shard(shard_of(directory))?);
     if let Err(ArchiveError::OtherLedger { ledgers: found, .. }) =
         store.require_no_other_ledger(Some(&ledger_name(&*blocks)?))
     {
@@ -122,15 +140,14 @@ fn create(args: &BackupArgs, directory: PathBuf, key_file: Option<PathBuf>, arch
     // The lock proves that no node has written since the last block.
     archiver.record_completeness(SystemClock::wall_clock_now())?;
     let base_backup =
-        base_backups::store_base_backup(&store, &*blocks, &NodeOptions::new(&directory), &keys, |_| true)?;
-    let summary = json!({
+        base_backups::store_base_backup(&store, &*blocks, &NodeOptions::new(directory), &keys, |_| true)?;
+    Ok(json!({
         "height": uploaded.height.0.to_string(),
         "objects": uploaded.objects,
         "bytes": uploaded.bytes,
         "repaired_blocks": repaired_blocks,
         "point": base_backup.map(|backup| backup.height.0.to_string()),
-    });
-    output::print(&[summary], args.json)
+    }))
 }
 
 /// Reads the archive back and uploads missing or damaged blocks again. Returns the number repaired.
@@ -175,9 +192,24 @@ fn fill_gaps(
 
 fn list(args: &BackupArgs, archive_url: &str) -> Result<()> {
     let store = args.store.open(archive_url)?;
+    let mut rows = timeline_rows(&store)?;
+    if rows.is_empty() {
+        bail!("no ledger found in {archive_url}");
+    }
+    for shard in store.added_shards()? {
+        rows.extend(
+            timeline_rows(&store.for_shard(shard)?)?
+                .into_iter()
+                .map(|row| with_shard(row, shard)),
+        );
+    }
+    output::print(&rows, args.json)
+}
+
+fn timeline_rows(store: &Store) -> Result<Vec<Value>> {
     let mut rows = Vec::new();
     for ledger in store.ledgers()? {
-        for (timeline, extent) in non_empty_timelines(&store, &ledger)? {
+        for (timeline, extent) in non_empty_timelines(store, &ledger)? {
             let height = extent.last_readable.map_or(Height(0), |end| end.height);
             if height < extent.height {
                 eprintln!(
@@ -196,8 +228,5 @@ fn list(args: &BackupArgs, archive_url: &str) -> Result<()> {
             }));
         }
     }
-    if rows.is_empty() {
-        bail!("no ledger found in {archive_url}");
-    }
-    output::print(&rows, args.json)
+    Ok(rows)
 }

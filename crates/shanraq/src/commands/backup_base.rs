@@ -49,6 +49,9 @@ pub struct ArchivedLedgerArgs {
     /// The ledger to use, if the archive holds several.
     #[arg(long)]
     ledger: Option<String>,
+    /// The shard whose base backups are meant.
+    #[arg(long, default_value_t = 0)]
+    shard: u8,
 }
 
 #[derive(Debug, Args)]
@@ -90,7 +93,7 @@ fn parse_name(text: &str) -> Result<String, String> {
 /// Runs the command.
 pub fn run(action: &BaseBackupAction, store_args: &StoreArgs, json: bool) -> Result<()> {
     let open_ledger = |source: &ArchivedLedgerArgs| -> Result<_> {
-        let store = store_args.open(&source.from)?;
+        let store = store_args.open(&source.from)?.for_shard(source.shard.into())?;
         let ledger = store.select_ledger(source.ledger.as_deref())?;
         Ok((store, ledger))
     };

@@ -5,10 +5,11 @@ use anyhow::Result;
 use archive::{ArchiveError, BackupChecker, BaseBackup, Chain, Store, Timeline};
 use backup::archive_timeline::non_empty_timelines;
 use backup::copying::progress_bar;
+use backup::shard_set::ShardHistory;
 use backup::timestamp::format_timestamp;
 use journal::{BlockReader as _, Damage};
 use ledger::{Height, TimestampNs};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use storage::KeyRing;
 use storage::hex;
@@ -25,10 +26,32 @@ struct ScanResult {
     /// The timestamp of the last restorable block.
     restorable_until: Option<TimestampNs>,
     problems: Vec<String>,
+    shards: ShardHistory,
 }
 
 /// Returns false if anything is missing or damaged and has no intact copy. An unreachable store is an error.
 pub fn run(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing, json: bool) -> Result<bool> {
+    let (first, shards) = verify_shard(store, timeline, keys)?;
+    let mut reports = vec![first];
+    for shard in shards.added_by(TimestampNs::MAX) {
+        let report = match shards.open(store, keys, shard) {
+            Ok(chain) => verify_shard(chain.store(), chain.timeline(), keys)?.0,
+            Err(error)
+                if error
+                    .downcast_ref()
+                    .is_some_and(|it: &ArchiveError| !it.is_damage()) =>
+            {
+                return Err(error);
+            }
+            Err(error) => json!({ "ok": false, "problem": format!("{error:#}") }),
+        };
+        reports.push(super::backup::with_shard(report, shard));
+    }
+    output::print(&reports, json)?;
+    Ok(reports.iter().all(|report| report["ok"] == true))
+}
+
+fn verify_shard(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing) -> Result<(Value, ShardHistory)> {
     // The base backups are listed first, because a running node may add a later one meanwhile.
     let (backups, damaged_backups) = store.read_base_backups(&timeline.ledger)?;
     let chain = Chain::open(store.clone(), keys.clone(), timeline)?;
@@ -37,6 +60,7 @@ pub fn run(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing, json: bool) 
         events,
         restorable_until: mut until,
         mut problems,
+        shards,
     } = scan_blocks(&chain)?;
     if problems.is_empty() {
         until = until.max(chain.extent().recovery_point());
@@ -78,13 +102,13 @@ pub fn run(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing, json: bool) 
         "restorable_until": until.map(format_timestamp),
         "problem": problems.first(),
     });
-    output::print(&[report], json)?;
-    Ok(problems.is_empty())
+    Ok((report, shards))
 }
 
 fn scan_blocks(chain: &Chain) -> Result<ScanResult> {
     let (bar, mut scanned) = (progress_bar("checking", chain.head()), ScanResult::default());
     for block in chain.blocks_skipping_damage(Height(1)) {
+        block.iter().for_each(|block| scanned.shards.add(block));
         match block {
             Ok(block) if scanned.problems.is_empty() => {
                 scanned.restorable_blocks += 1;

@@ -86,7 +86,7 @@ enum Action {
         /// The `cluster.toml` of a cluster on dedicated hosts, with `secrets` next to it.
         #[arg(long, conflicts_with = "dir")]
         topology: Option<PathBuf>,
-        /// The host that should become the writer. Default: the winner of the election.
+        /// The host that should become the writer. Default: the winner of the election on shard 0.
         host: Option<String>,
     },
     Config(ClusterConfigArgs),
@@ -267,7 +267,10 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
                 }
             };
             let to = host.clone().map(HostName);
-            let handover = rollout::hand_over(&topology, &secrets, to.as_ref())?;
+            let shard = to
+                .as_ref()
+                .map_or(Ok(0), |name| topology.host(name).map(|host| host.shard))?;
+            let handover = rollout::hand_over(&topology.shard(shard)?, &secrets, to.as_ref())?;
             let seconds = handover.duration.as_secs_f64();
             println!(
                 "{} took over as writer from {} in {seconds:.2} s",
@@ -503,6 +506,10 @@ fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
         host_or_none(&status.primary),
         host_or_none(&status.etcd_leader)
     );
+    for added in &status.added_shards {
+        let (writer, primary) = (host_or_none(&added.writer), host_or_none(&added.primary));
+        println!("shard {}: writer {writer}, primary {primary}", added.shard);
+    }
     for problem in &status.problems {
         println!("  ! {problem}");
     }

@@ -55,7 +55,7 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
         )),
         Err(error) => problems.push(format!("{service} did not report its rules version: {error:#}")),
     };
-    let mut node_addresses = Vec::new();
+    let mut node_addresses = std::collections::BTreeMap::new();
     for host in &topology.hosts {
         if host.has(Role::Node) {
             let address = host_port(host, topology.ports.node);
@@ -63,7 +63,7 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
             // An autoscaled node that is not running will start with the same version as the others.
             if supported_version.is_ok() || !topology.is_autoscaled(host) {
                 check(format!("the node on {}", host.name.0), supported_version);
-                node_addresses.push(address);
+                node_addresses.entry(host.shard).or_insert(address);
             }
         }
         if topology.runs_projection(host) {
@@ -75,13 +75,12 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
     if !problems.is_empty() {
         bail!("nothing was changed: {}", problems.join("; "));
     }
-    let node = node_addresses.first().context("the topology has no nodes")?;
-    let status: Value = fetch_json(
-        node,
-        &format!("/cluster/activate?version={target_version}"),
-        HttpRequest::Post(""),
-        &options,
-    )?;
+    ensure!(!node_addresses.is_empty(), "the topology has no nodes");
+    let (path, mut status) = (format!("/cluster/activate?version={target_version}"), Value::Null);
+    // Shard 0 goes last, because the others apply what it sends them.
+    for node in node_addresses.values().rev() {
+        status = fetch_json(node, &path, HttpRequest::Post(""), &options)?;
+    }
     println!("rules version {} is active", status["rules_version"]);
     Ok(())
 }

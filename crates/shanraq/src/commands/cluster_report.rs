@@ -29,6 +29,9 @@ pub struct ReportArgs {
     address: Vec<String>,
     #[command(flatten)]
     tls: TlsArgs,
+    /// With shards: the one whose nodes are asked.
+    #[arg(long, default_value_t = 0, conflicts_with = "address")]
+    shard: u8,
     /// Number of most recent reports to show.
     #[arg(long, default_value_t = 1)]
     last: usize,
@@ -43,7 +46,7 @@ pub fn run(args: &ReportArgs) -> Result<bool> {
     let (mut tls, mut token) = (args.tls.tls()?, Token::None);
     if addresses.is_empty() {
         let cluster = LocalCluster::open(&args.dir)?;
-        let topology = cluster.topology();
+        let topology = &cluster.topology().shard(args.shard)?;
         let port = topology.ports.node;
         let hosts = topology.hosts_with(Role::Node);
         addresses.extend(hosts.map(|host| host_port(host, port)));

@@ -2,7 +2,7 @@
 //! sequences the steps; each step is a separate command.
 
 use crate::commands::cluster_bundle::SETTINGS_FILE_NAME;
-use crate::commands::restore::parse_zoned_timestamp;
+use crate::commands::restore_point::parse_zoned_timestamp;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use std::ffi::OsString;
@@ -48,7 +48,6 @@ pub struct ClusterRestoreArgs {
 /// Runs the command.
 pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
     let topology = Topology::read(&args.topology)?;
-    let base_dir = args.topology.parent().unwrap_or(Path::new(""));
     let archive = archive_args(&topology)?;
     let secrets = Secrets::directory_for(&args.topology);
     ensure!(
@@ -56,48 +55,25 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
         "{} has no secrets for this cluster, and newly generated ones cannot decrypt its ledger",
         secrets.display()
     );
-    let postgres_hosts = topology.hosts_with(Role::Postgres);
-    let owner_urls: Vec<String> = postgres_hosts
-        .map(|host| postgres_url(&topology, &secrets, "shanraq_owner", &[host]))
-        .collect();
-    let migrate_command = |schema: &str, owner_url: &str| -> Result<Command> {
-        let mut command = current_exe_command()?;
-        command.args([schema, "migrate", "--url", owner_url, "--password-file"]);
-        command.arg(secrets.join("owner"));
-        Ok(command)
-    };
-    migrate_on_primary(&owner_urls, |owner| migrate_command("journal", owner))?;
-    if topology.projection {
-        migrate_on_primary(&owner_urls, |owner| migrate_command("projection", owner))?;
-    }
-    // Settings go first because reapplying them is harmless, whereas the ledger can be restored only once.
-    let settings_file = base_dir.join(SETTINGS_FILE_NAME);
-    if settings_file.exists() {
-        let mut set_command = current_exe_command()?;
-        set_command.args([
-            "cluster",
-            "config",
-            "set",
-            "--reason",
-            "the cluster was rebuilt",
-            "--file",
-        ]);
-        run_step(
-            set_command
-                .arg(settings_file)
-                .arg("--topology")
-                .arg(&args.topology),
-        )?;
-    }
+    let shards = topology.shards();
+    shards
+        .iter()
+        .try_for_each(|shard| prepare_shard(args, shard, &secrets))?;
     // Given all servers, the journal's client finds the primary itself.
-    let servers: Vec<&Host> = topology.hosts_with(Role::Postgres).collect();
+    let writer_url = |shard: &Topology| {
+        let servers: Vec<&Host> = shard.hosts_with(Role::Postgres).collect();
+        postgres_url(shard, &secrets, "shanraq_writer", &servers)
+    };
     let mut restore_command = current_exe_command()?;
     restore_command.args(["restore", "--from"]).args(archive);
     restore_command.arg("--key-file").arg(secrets.join("ledger-keys"));
-    restore_command.args([
-        "--to",
-        &postgres_url(&topology, &secrets, "shanraq_writer", &servers),
-    ]);
+    restore_command.args(["--to", &writer_url(&shards[0])]);
+    for shard in &shards[1..] {
+        restore_command.args([
+            "--shard-to",
+            &format!("{}={}", shard.own_shard(), writer_url(shard)),
+        ]);
+    }
     restore_command
         .arg("--to-password-file")
         .arg(secrets.join("writer"));
@@ -114,6 +90,49 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
     }
     run_step(&mut restore_command)?;
     chown_archive_for_nodes(&topology)?;
+    Ok(())
+}
+
+/// Creates a shard's schemas and reapplies the saved settings.
+fn prepare_shard(args: &ClusterRestoreArgs, shard: &Topology, secrets: &Path) -> Result<()> {
+    let postgres_hosts = shard.hosts_with(Role::Postgres);
+    let owner_urls: Vec<String> = postgres_hosts
+        .map(|host| postgres_url(shard, secrets, "shanraq_owner", &[host]))
+        .collect();
+    let migrate_command = |schema: &str, owner_url: &str| -> Result<Command> {
+        let mut command = current_exe_command()?;
+        command.args([schema, "migrate", "--url", owner_url, "--password-file"]);
+        command.arg(secrets.join("owner"));
+        Ok(command)
+    };
+    migrate_on_primary(&owner_urls, |owner| migrate_command("journal", owner))?;
+    if shard.projection {
+        migrate_on_primary(&owner_urls, |owner| migrate_command("projection", owner))?;
+    }
+    // Settings go first because reapplying them is harmless, whereas the ledger can be restored only once.
+    let settings_file = args
+        .topology
+        .parent()
+        .unwrap_or(Path::new(""))
+        .join(SETTINGS_FILE_NAME);
+    if settings_file.exists() {
+        let mut set_command = current_exe_command()?;
+        set_command.args([
+            "cluster",
+            "config",
+            "set",
+            "--reason",
+            "the cluster was rebuilt",
+            "--file",
+        ]);
+        set_command.args(["--shard", &shard.own_shard().to_string()]);
+        run_step(
+            set_command
+                .arg(settings_file)
+                .arg("--topology")
+                .arg(&args.topology),
+        )?;
+    }
     Ok(())
 }
 

@@ -6,8 +6,12 @@
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
+use connect::Tls;
 use indicatif::{ProgressBar, ProgressStyle};
-use local_cluster::{EDGES_MAX, HostMode, LocalCluster, RegionLayout, Status, SupervisedHosts, Supervisor};
+use local_cluster::{
+    EDGES_MAX, HostMode, LocalCluster, RegionLayout, SHARDS_MAX, Status, SupervisedHosts, Supervisor,
+};
+use remote::admin_client::AdminClient;
 use rollout::ClusterError;
 use server::build_runtime;
 use service::signals::on_stop_signal;
@@ -22,7 +26,7 @@ use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
-use topology::{HostName, Link, TlsMode};
+use topology::{HostName, Link, TlsMode, host_port};
 
 /// The first words of the healthy-cluster report, which ends with an empty line.
 const HEALTHY_PREFIX: &str = "healthy after ";
@@ -53,6 +57,10 @@ pub struct UpArgs {
     edges: u8,
     #[command(flatten)]
     link: LinkArgs,
+    /// Add shards of three hosts each until there are this many. A cluster that is running gains them without a
+    /// pause, and this command replaces its supervisor. Shards can never be removed.
+    #[arg(long, conflicts_with = "regions", value_parser = clap::value_parser!(u8).range(1..=i64::from(SHARDS_MAX)))]
+    shards: Option<u8>,
     /// Encrypt all connections. Only for a cluster that has never run.
     #[arg(long)]
     tls: bool,
@@ -109,7 +117,7 @@ pub fn run(args: &UpArgs) -> Result<()> {
     let (edges, link) = (args.edges, args.link.link());
     let mut cluster = match (args.regions, mode) {
         (1, _) if edges > 0 => bail!("--edges: needs --regions 2"),
-        (1, _) => local_cluster::prepare(&args.place.dir, mode, &program)?,
+        (1, _) => local_cluster::prepare_shards(&args.place.dir, mode, args.shards.unwrap_or(1), &program)?,
         (_, Some(HostMode::Loopback)) => {
             bail!("--regions: needs network namespaces, so it conflicts with --hosts loopback")
         }
@@ -395,16 +403,39 @@ fn wait_until_healthy(
 /// first primary.
 fn try_finish_startup(cluster: &LocalCluster, progress: &mut Progress) -> Result<()> {
     let status = local_cluster::observe(cluster)?;
-    let (true, Some(primary)) = (status.healthy, &status.primary) else {
+    if !status.added_shards.is_empty() && status.added_shards.iter().all(|it| it.writer.is_some()) {
+        add_shards(cluster, &status).inspect_err(|error| progress.show_state(&format!("{error:#}")))?;
+    }
+    if !status.healthy {
         progress.show_state(&status_summary(&status));
         bail!(status.problems.join("; "));
-    };
-    let finished = finish_startup(cluster, primary, progress);
+    }
+    let finished = finish_startup(cluster, &status, progress);
     finished.inspect_err(|error| progress.show_state(&format!("{error:#}")))
 }
 
-fn finish_startup(cluster: &LocalCluster, primary: &HostName, progress: &mut Progress) -> Result<()> {
+/// Adds the shards that the topology has and the ledger lacks.
+fn add_shards(cluster: &LocalCluster, status: &Status) -> Result<()> {
+    let (topology, secrets) = (cluster.topology(), cluster.secrets_dir());
+    let writer = topology.host(status.writer.as_ref().context("shard 0 has no writer")?)?;
+    let client = || {
+        let tls = rollout::operator_credentials(&secrets, topology)?.map_or(Tls::Off, Tls::On);
+        let client = AdminClient::for_address(host_port(writer, topology.ports.node).parse()?, tls);
+        Ok(client.with_token(rollout::operator_token(&secrets)))
+    };
+    super::shard::grow_to(client, topology.shard_count() as u16)
+}
+
+fn finish_startup(cluster: &LocalCluster, status: &Status, progress: &mut Progress) -> Result<()> {
     rollout::enable_etcd_auth(cluster.topology(), &cluster.secrets_dir())?;
+    let primaries = std::iter::once(&status.primary).chain(status.added_shards.iter().map(|it| &it.primary));
+    for (shard, primary) in cluster.shards().iter().zip(primaries.flatten()) {
+        preallocate_wal(shard, primary, progress)?;
+    }
+    local_cluster::unresponsive_page(cluster).map_or(Ok(()), |problem| bail!(problem))
+}
+
+fn preallocate_wal(cluster: &LocalCluster, primary: &HostName, progress: &mut Progress) -> Result<()> {
     let preallocated = local_cluster::preallocate_wal(cluster, primary, &mut |done, total| {
         progress.show_state(&format!("preallocating WAL segments: {done} of {total}"));
     })?;
@@ -418,7 +449,7 @@ fn finish_startup(cluster: &LocalCluster, primary: &HostName, progress: &mut Pro
             counts.collect::<Vec<_>>().join(", ")
         ));
     }
-    local_cluster::unresponsive_page(cluster).map_or(Ok(()), |problem| bail!(problem))
+    Ok(())
 }
 
 fn status_summary(status: &Status) -> String {

@@ -78,23 +78,26 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         topology.machines().next().is_some() || program.is_none() && !args.packages,
         "all hosts are pods, which get their software from images; set the new images in the topology and use --pods"
     );
-    if args.packages
-        && !rollout::restart_replaced_services(&topology, &secrets, &*manager, &mut |step| {
-            println!("{step}")
-        })?
-    {
-        println!("no service needs a restart: all run their installed package versions");
-    }
-    if let Some(program) = &program {
-        let upgrade = Upgrade {
-            topology: &topology,
-            secrets_dir: &secrets,
-            host_manager: &*manager,
-            new_binary: program,
-            watch_duration: args.care.watch_duration(),
-            health_timeout: args.care.health_timeout(),
-        };
-        upgrade.run(&mut |step| println!("{step}"))?;
+    // Shard 0 goes last, so that a failure leaves the original ledger as it was.
+    for topology in topology.shards().into_iter().rev() {
+        if args.packages
+            && !rollout::restart_replaced_services(&topology, &secrets, &*manager, &mut |step| {
+                println!("{step}")
+            })?
+        {
+            println!("no service needs a restart: all run their installed package versions");
+        }
+        if let Some(program) = &program {
+            let upgrade = Upgrade {
+                topology: &topology,
+                secrets_dir: &secrets,
+                host_manager: &*manager,
+                new_binary: program,
+                watch_duration: args.care.watch_duration(),
+                health_timeout: args.care.health_timeout(),
+            };
+            upgrade.run(&mut |step| println!("{step}"))?;
+        }
     }
     if args.pods {
         apply(&topology, &secrets, &*manager, &args.care)?;

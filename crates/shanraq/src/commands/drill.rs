@@ -20,6 +20,9 @@ pub struct DrillArgs {
     /// The node's data directory. Overrides the one in the configuration.
     #[arg(long, global = true)]
     dir: Option<PathBuf>,
+    /// Of the shards that a standalone node runs, only this one. Default: all.
+    #[arg(long, global = true)]
+    shard: Option<u8>,
     /// Print JSON.
     #[arg(long, global = true)]
     json: bool,
@@ -46,13 +49,21 @@ pub fn run(args: &DrillArgs) -> Result<bool> {
             if args.config.is_none() {
                 bail!("--config: the configuration file of a node with [archive] is required");
             }
-            let settings = args.load_config()?.backup_settings()?;
-            let record = run_drill(&settings.context("archive: the configuration has no [archive] table")?)?;
-            print_records(std::slice::from_ref(&record), args.json)?;
-            Ok(record.ok)
+            let mut records = Vec::new();
+            for config in args.load_configs()? {
+                let settings = config.backup_settings()?;
+                records.push(run_drill(
+                    &settings.context("archive: the configuration has no [archive] table")?,
+                )?);
+            }
+            print_records(&records, args.json)?;
+            Ok(records.iter().all(|record| record.ok))
         }
         Action::History => {
-            let records = DrillHistory::new(&args.load_config()?.node.directory).read()?;
+            let mut records = Vec::new();
+            for config in args.load_configs()? {
+                records.extend(DrillHistory::new(&config.node.directory).read()?);
+            }
             if records.is_empty() && !args.json {
                 eprintln!("shanraq: no drill has run yet");
             }
@@ -63,13 +74,27 @@ pub fn run(args: &DrillArgs) -> Result<bool> {
 }
 
 impl DrillArgs {
-    fn load_config(&self) -> Result<Config> {
+    /// The configuration of each selected shard.
+    fn load_configs(&self) -> Result<Vec<Config>> {
         let from_file = self.config.as_deref().map(Config::read).transpose()?;
         let mut config = from_file.unwrap_or_default();
         if let Some(directory) = &self.dir {
             config.node.directory.clone_from(directory);
         }
-        Ok(config)
+        let added = backup::data_directory::embedded_shards(&config.node.directory);
+        let added = added
+            .iter()
+            .filter(|_| config.embeds_shards())
+            .map(|(shard, _)| config.for_embedded_shard(*shard as u8));
+        let mut configs: Vec<Config> = std::iter::once(config.clone()).chain(added).collect();
+        configs.retain(|it| {
+            self.shard
+                .is_none_or(|shard| it.shard_number() == u32::from(shard))
+        });
+        if configs.is_empty() {
+            bail!("--shard: this node does not hold that shard");
+        }
+        Ok(configs)
     }
 }
 

@@ -31,6 +31,9 @@ pub struct EtcdArgs {
     /// With regions: the one whose etcd is used. Default: the first.
     #[arg(long, conflicts_with = "etcd")]
     region: Option<String>,
+    /// With shards: the one whose etcd is used.
+    #[arg(long, conflicts_with = "etcd", default_value_t = 0)]
+    shard: u8,
     #[command(flatten)]
     tls: TlsArgs,
     /// The ledger's name.
@@ -65,7 +68,7 @@ impl EtcdArgs {
         if !self.etcd.is_empty() {
             return Ok((self.etcd.clone(), "shanraq".to_owned()));
         }
-        let (topology, _) = self.read_topology()?;
+        let topology = self.read_topology()?.0.shard(self.shard)?;
         let region = match &self.region {
             Some(name) => Some(topology.region(name)?),
             None => topology.full_regions().next(),

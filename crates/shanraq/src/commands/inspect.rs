@@ -1,7 +1,7 @@
 //! `shanraq inspect`: prints the blocks in a data directory's journal.
 
 use anyhow::{Context, Result};
-use backup::data_directory::require_ledger;
+use backup::data_directory::{require_ledger, shard_of};
 use clap::Args;
 use journal::{Block, Command, Results, ShardId};
 use ledger::{CommandBody, Height};
@@ -46,7 +46,8 @@ pub fn run(args: &InspectArgs) -> Result<bool> {
     let keys = KeyRing::read_file(&FileSystem, &layout.key_file)?;
     let mut remaining = args.limit;
     let mut is_intact = true;
-    journal::walk(&FileSystem, &layout.journal, &keys, ShardId(0), &mut |visited| {
+    let shard = ShardId(shard_of(&args.dir));
+    journal::walk(&FileSystem, &layout.journal, &keys, shard, &mut |visited| {
         if visited.expected_height < Height(args.from) {
             return ControlFlow::Continue(());
         }

@@ -6,7 +6,7 @@ use journal_postgres::connect_options;
 use journal_postgres::{ConnectOptions, Maintainer, MaintenanceReport, SCHEMA_VERSION};
 use serde_json::json;
 use server::config::Config;
-use server::maintenance::{self, SHARD};
+use server::maintenance;
 use service::log_config::LogFormat;
 use service::tls_config::TlsArgs;
 use std::path::{Path, PathBuf};
@@ -120,7 +120,9 @@ pub fn run(args: &JournalArgs) -> Result<bool> {
                 )
                 .map(|never| match never {}),
                 None => {
-                    let report = Maintainer::open(&connect)?.maintain(SHARD)?;
+                    let mut maintainer = Maintainer::open(&connect)?;
+                    let shard = maintainer.longest_shard()?;
+                    let report = maintainer.maintain(shard)?;
                     print_report(report.as_ref(), *json);
                     Ok(report.is_none_or(|report| !report.is_xid_age_high()))
                 }

@@ -4,15 +4,15 @@
 
 use anyhow::{Context, Result, bail};
 use backup::copying::progress_bar;
-use backup::data_directory::require_ledger;
+use backup::data_directory::{holds_ledger, require_ledger, shard_of};
 use backup::restore_target::{
-    DurabilityArgs, JournalLocation, RestoreTarget, append_blocks, lock_directory, open_local,
+    DurabilityArgs, JournalLocation, RestoreTarget, append_blocks, for_shard, lock_directory, open_local,
     random_writer_id, read_keys, require_same_hash,
 };
 use clap::Args;
 use indicatif::ProgressBar;
-use journal::{BlockReader, Head, Journal};
-use journal_postgres::PostgresJournal;
+use journal::{BlockReader, Head, Journal, ShardId};
+use journal_postgres::{PostgresJournal, PostgresReader};
 use ledger::{Height, TimestampNs};
 use node::{DataLayout, NodeOptions};
 use serde_json::json;
@@ -50,6 +50,10 @@ pub struct MigrateArgs {
     /// `--to`. With a PostgreSQL target there is no default, and every node needs the file.
     #[arg(long)]
     to_key_file: Option<PathBuf>,
+    /// With a PostgreSQL source: the shard to copy, if it runs in a process of its own. Default: shard 0, together with
+    /// the shards that are stored beside it.
+    #[arg(long)]
+    shard: Option<u8>,
     #[command(flatten)]
     durability: DurabilityArgs,
     /// Print JSON.
@@ -73,17 +77,48 @@ pub fn run(args: &MigrateArgs) -> Result<()> {
     }
     let key_file = args.key_file(&source_location)?;
     let keys = read_keys(&key_file)?;
-    let source = SourceLedger::open(&source_location, &keys).context("--from")?;
-    let mut target = RestoreTarget::open(&target_location, &key_file, &keys, args.to_key_file.as_deref())
-        .context("--to")?;
-    let bar = progress_bar("copying", source.head.height);
-    copy_missing_blocks(&source, &mut target, &bar)?;
-    bar.set_message("comparing");
-    compare_chains(&source, &*target.reader(), &bar)?;
-    drop(target.finish(&keys)?);
-    bar.finish_and_clear();
+    let own_shard = match &source_location {
+        JournalLocation::Directory(directory) => shard_of(directory),
+        JournalLocation::Postgres(_) => args.shard.unwrap_or(0).into(),
+    };
+    let copy = |from: &JournalLocation, to: &JournalLocation, shard: u32| -> Result<_> {
+        let source = SourceLedger::open(from, shard, &keys).context("--from")?;
+        let to_key_file = args.to_key_file.as_deref().filter(|_| shard == own_shard);
+        let mut target = RestoreTarget::open((to, shard), &key_file, &keys, to_key_file).context("--to")?;
+        let bar = progress_bar("copying", source.head.height);
+        copy_missing_blocks(&source, &mut target, &bar)?;
+        bar.set_message("comparing");
+        compare_chains(&source, &*target.reader(), &bar)?;
+        bar.finish_and_clear();
+        Ok((source, target))
+    };
+    let (source, target) = copy(&source_location, &target_location, own_shard)?;
+    let mut added = Vec::new();
+    for shard in (1..).take_while(|_| own_shard == 0) {
+        let from = source_location.of_embedded_shard(shard);
+        if !holds_journal(&from, shard, &keys)? {
+            break;
+        }
+        added.push(
+            copy(&from, &target_location.of_embedded_shard(shard), shard)
+                .with_context(|| format!("shard {shard}"))?,
+        );
+    }
+    // Shard 0 is finished last, so that no node starts on an incomplete ledger.
+    for target in added.into_iter().map(|(_, target)| target).chain([target]) {
+        drop(target.finish(&keys)?);
+    }
     print_report(args, &source, started_at);
     Ok(())
+}
+
+fn holds_journal(location: &JournalLocation, shard: u32, keys: &KeyRing) -> Result<bool> {
+    match location {
+        JournalLocation::Directory(directory) => holds_ledger(directory),
+        JournalLocation::Postgres(options) => {
+            Ok(!PostgresReader::open(options.connect.clone(), ShardId(shard), keys.clone())?.is_empty()?)
+        }
+    }
 }
 
 fn print_report(args: &MigrateArgs, source: &SourceLedger, started_at: Instant) {
@@ -132,14 +167,14 @@ struct SourceLedger {
 }
 
 impl SourceLedger {
-    fn open(location: &JournalLocation, keys: &KeyRing) -> Result<Self> {
+    fn open(location: &JournalLocation, shard: u32, keys: &KeyRing) -> Result<Self> {
         let (journal, lock): (Box<dyn Journal>, _) = match location {
             JournalLocation::Directory(directory) => {
                 let lock = lock_directory(directory)?;
                 (Box::new(open_local(directory, keys)?), Some(lock))
             }
             JournalLocation::Postgres(options) => {
-                let mut journal = PostgresJournal::open((**options).clone(), keys.clone())?;
+                let mut journal = PostgresJournal::open(for_shard(options, shard), keys.clone())?;
                 if journal.head().height == Height(0) {
                     bail!("the journal is empty");
                 }

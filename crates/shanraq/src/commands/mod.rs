@@ -68,6 +68,7 @@ mod region_rejoin;
 mod region_salvage;
 mod region_status;
 pub mod restore;
+pub mod restore_point;
 pub mod rewind;
 pub mod screening;
 pub mod serve;

@@ -33,6 +33,9 @@ pub struct MonitorArgs {
     /// With --dir or --topology: the region whose monitors to ask. Each region has its own incidents.
     #[arg(long, global = true)]
     region: Option<String>,
+    /// With shards: the one whose monitors are asked.
+    #[arg(long, global = true, default_value_t = 0)]
+    shard: u8,
     #[command(flatten)]
     tls: TlsArgs,
     /// Print JSON.
@@ -69,10 +72,9 @@ impl MonitorArgs {
             self.region.is_some() == topology.has_regions(),
             "--region: is required for a cluster with regions, and applies to no other"
         );
-        let hosts = topology
-            .hosts
-            .iter()
-            .filter(|host| host.region == self.region && topology.has_monitor_service(host));
+        let hosts = topology.hosts.iter().filter(|host| {
+            host.region == self.region && host.shard == self.shard && topology.has_monitor_service(host)
+        });
         let scheme = if topology.tls == Some(topology::TlsMode::On) {
             "https"
         } else {
@@ -82,7 +84,7 @@ impl MonitorArgs {
         let urls: Vec<String> = hosts.map(url).collect();
         ensure!(
             !urls.is_empty(),
-            "no host of this cluster or region has the role monitor"
+            "no host of this cluster, region or shard has the role monitor"
         );
         Ok((urls, operator_tls(&self.tls, topology, directory)?))
     }

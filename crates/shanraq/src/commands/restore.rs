@@ -1,13 +1,14 @@
 //! `shanraq restore`: builds a ledger from its archive, optionally as of an earlier point. The restore either
 //! reaches its target or fails.
 
+use crate::commands::restore_point::RestorePointArgs;
 use crate::commands::serve::announce;
 use anyhow::{Context, Result, anyhow, bail};
-use archive::{ArchiveError, Archiver, BlockAtTime, Chain, Store};
+use archive::{ArchiveError, Archiver, Chain};
 use backup::archive_store::StoreArgs;
 use backup::archive_timeline::TimelineArgs;
 use backup::archiving::TEST_RESTORE_MARKER;
-use backup::copying::{Cut, copy_blocks, progress_bar, required_bytes};
+use backup::copying::{Cut, copy_blocks, required_bytes};
 use backup::discarded::DiscardedEntry;
 use backup::restore_target::{
     DurabilityArgs, JournalLocation, RestoreTarget, random_writer_id, read_keys, unfinished_journal_path,
@@ -15,10 +16,9 @@ use backup::restore_target::{
 use backup::restored_access;
 use backup::timestamp::format_timestamp;
 use clap::Args;
-use journal::{BlockReader, Entry, Head, Results};
-use ledger::{CommandBody, CreateTransferResult, Height, TimestampNs, TransferId};
+use journal::{BlockReader, Entry, Head};
+use ledger::Height;
 use node::{MetadataCipher, SystemClock};
-use remote::id;
 use serde_json::json;
 use server::address;
 use server::config::Config;
@@ -27,7 +27,6 @@ use service::signals::remove_on_stop_signal;
 use std::io::{BufWriter, IntoInnerError, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Instant;
 use storage::hex;
 use storage::{FileSystem, KeyRing, Storage};
@@ -38,7 +37,7 @@ use tempfile::NamedTempFile;
 /// Every block is verified, and the command fails if anything before the target is missing. The destination
 /// must be empty; in PostgreSQL, create its schema with `shanraq journal migrate`. The restored ledger starts
 /// a new timeline in the archive, and the old one is kept. Credentials revoked after the target stay revoked.
-/// Run the command again to resume after an interruption.
+/// Run the command again to resume after an interruption. All shards of a ledger are restored to one time.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// The archive: `file:///path` or `s3://bucket/path`.
@@ -59,7 +58,11 @@ pub struct RestoreArgs {
     /// `shanraq_writer`.
     #[arg(long, required_unless_present_any = ["discarded", "serve"])]
     to: Option<String>,
-    /// A file with the password of the user in `--to`.
+    /// The destination of an added shard that runs in a process of its own. Give it once for each such shard.
+    /// Default: with shard 0, as a standalone node keeps it.
+    #[arg(long, value_name = "SHARD=DESTINATION", value_parser = parse_shard_destination, requires = "to")]
+    shard_to: Vec<(u32, String)>,
+    /// A file with the password of the user in `--to` and `--shard-to`.
     #[arg(long)]
     to_password_file: Option<PathBuf>,
     #[command(flatten)]
@@ -83,64 +86,19 @@ pub struct RestoreArgs {
     json: bool,
 }
 
-/// The restore target. Default: the end of the archive.
-#[derive(Debug, Args)]
-#[group(multiple = false)]
-pub struct RestorePointArgs {
-    /// Restore to this point in time, such as 2026-01-31T14:03:07Z.
-    #[arg(long, value_parser = parse_zoned_timestamp)]
-    at: Option<jiff::Timestamp>,
-    /// Restore up to and including this block.
-    #[arg(long)]
-    height: Option<u64>,
-    /// Restore up to and including the request that created this transfer.
-    #[arg(long, value_parser = id::parse)]
-    after_transfer: Option<u128>,
+fn parse_shard_destination(text: &str) -> Result<(u32, String), String> {
+    let parsed = text
+        .split_once('=')
+        .and_then(|(shard, to)| Some((shard.parse().ok()?, to.to_owned())));
+    let parsed = parsed.filter(|(shard, to)| *shard > 0 && !to.is_empty());
+    parsed.ok_or_else(|| "must be the number of an added shard, `=`, and a directory or URL".to_owned())
 }
 
-/// Parses a user-supplied timestamp. The time zone is required, to avoid ambiguity.
-pub fn parse_zoned_timestamp(text: &str) -> Result<jiff::Timestamp, String> {
-    text.parse().map_err(|error| {
-        format!("{error}. The timestamp must end with a time zone, as in 2026-01-31T14:03:07Z")
-    })
-}
-
-impl RestorePointArgs {
-    /// Finds the last entry to restore. Runs before anything is written.
-    fn find_cut(&self, chain: &Chain) -> Result<Cut> {
-        let head = chain.head();
-        if let Some(at) = self.at {
-            let at = u64::try_from(at.as_nanosecond()).context("--at: is before 1970")?;
-            return cut_at_time(chain, TimestampNs(at));
-        }
-        if let Some(id) = self.after_transfer {
-            return cut_after_transfer(chain, TransferId(id));
-        }
-        let height = self.height.map_or(head, Height);
-        if height == Height(0) || height > head {
-            bail!("--height: the archive has blocks 1 to {head}");
-        }
-        Ok(Cut::after_block(&chain.block(height)?))
-    }
-}
-
-/// Replaces a damage error with the error for the first unreadable block, which shows how far a restore can
-/// get.
-fn first_failure(chain: &Chain, error: anyhow::Error) -> anyhow::Error {
-    if !error.downcast_ref().is_some_and(ArchiveError::is_damage) {
-        return error;
-    }
-    let first_error = chain.blocks(Height(1), chain.head()).find_map(Result::err);
-    first_error.map_or(error, |first_error| {
-        anyhow::Error::from(first_error).context("--from")
-    })
-}
-
-/// Adds the height that can still be restored to an error about damage.
+/// Adds the height that can still be restored to an error about damage. An added shard has other heights.
 fn with_restorable_height(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref() {
         Some(ArchiveError::Missing { height, .. } | ArchiveError::Damaged { height, .. })
-            if *height > Height(1) =>
+            if *height > Height(1) && !error.to_string().starts_with("shard ") =>
         {
             anyhow!(
                 "{}. To restore what comes before it, use --height {}",
@@ -152,57 +110,6 @@ fn with_restorable_height(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-/// Returns the cut point after the last request that was complete at the given time.
-fn cut_at_time(chain: &Chain, target_time: TimestampNs) -> Result<Cut> {
-    let BlockAtTime {
-        block,
-        is_certain: is_proven,
-    } = chain.block_at(target_time).context("--at")?;
-    let block = block.context("--at: is before the ledger's first request")?;
-    if !is_proven {
-        eprintln!(
-            "warning: --at is after the last archived request, at {}. This archive has no completeness record, \
-             so later requests may be missing",
-            self::format_timestamp(block.last_event_timestamp())
-        );
-    }
-    let height = block.height;
-    let is_before = |entry: &Entry| entry.last_event_timestamp() <= target_time;
-    match block.entries.partition_point(is_before) {
-        // The block's first request had started but not finished.
-        0 if height == Height(1) => bail!("--at: is before the ledger's first request"),
-        0 => Ok(Cut::after_block(&chain.block(Height(height.0 - 1))?)),
-        entries => Ok(Cut::within_block(&block, entries)),
-    }
-}
-
-/// Returns the cut point after the request that created a transfer.
-fn cut_after_transfer(chain: &Chain, id: TransferId) -> Result<Cut> {
-    let bar = progress_bar("searching", chain.head());
-    for block in chain.blocks(Height(1), chain.head()) {
-        let block = block?;
-        bar.set_position(block.height.0);
-        if let Some(index) = block.entries.iter().position(|entry| creates_transfer(entry, id)) {
-            bar.finish_and_clear();
-            return Ok(Cut::within_block(&block, index + 1));
-        }
-    }
-    bar.finish_and_clear();
-    bail!("--after-transfer: the archive has no transfer {}", id.0)
-}
-
-fn creates_transfer(entry: &Entry, id: TransferId) -> bool {
-    let (
-        Some(CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events)),
-        Results::Transfers(results),
-    ) = (entry.command.ledger_body(), &entry.results)
-    else {
-        return false;
-    };
-    let mut outcomes = events.events.iter().zip(results);
-    outcomes.any(|(transfer, result)| transfer.id == id && *result == CreateTransferResult::Created)
-}
-
 /// Runs the command.
 pub fn run(args: &RestoreArgs) -> Result<()> {
     restore(args).map_err(with_restorable_height)
@@ -210,44 +117,42 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
 
 fn restore(args: &RestoreArgs) -> Result<()> {
     let started = Instant::now();
-    let destination = args.to.as_deref().map(|destination| {
-        let location = args
-            .durability
-            .parse_location(destination, args.to_password_file.as_deref());
-        location.context("--to")
-    });
+    let destination = args
+        .to
+        .as_deref()
+        .map(|to| args.parse_location(to).context("--to"));
     let destination = destination.transpose()?;
     let keys = read_keys(&args.key_file)?;
     let store = args.store.open(&args.from).context("--from")?;
     let timeline = args.line.find(&store)?;
-    let chain = Chain::open(store.clone(), keys.clone(), &timeline).context("--from")?;
-    let cut = args
-        .until
-        .find_cut(&chain)
-        .map_err(|error| first_failure(&chain, error))?;
+    let first = Chain::open(store, keys.clone(), &timeline).context("--from")?;
+    let parts = args.until.plan(first, &keys)?;
     if args.serve {
         return server::point_in_time::serve(
-            store,
-            chain,
-            &cut,
+            parts,
             (keys, args.key_store.open()?),
             args.listen,
             |address, node| announce(args.json, address, &Config::default(), node),
         );
     }
-    if let Some(JournalLocation::Directory(directory)) = &destination {
-        require_disk_space(directory, &chain, &cut)?;
+    let locations = destination
+        .map(|first| args.locations(first, parts.len()))
+        .transpose()?;
+    for (location, (chain, cut)) in locations.iter().flatten().zip(&parts) {
+        if let JournalLocation::Directory(directory) = location {
+            require_disk_space(directory, chain, cut)?;
+        }
     }
     if let Some(file) = args.discarded.as_deref().filter(|file| file.exists()) {
         bail!("--discarded: {} already exists", file.display());
     }
-    let (restored_head, revocations) = match &destination {
-        Some(location) => build_ledger(args, location, &chain, &cut, &keys, store)?,
-        None => (Head::from_block(&chain.block(cut.height)?), 0),
+    let (restored_head, revocations) = match &locations {
+        Some(locations) => build_ledger(args, locations, &parts, &keys)?,
+        None => (Head::from_block(&parts[0].0.block(parts[0].1.height)?), 0),
     };
     let discarded_transfers = args.discarded.as_deref().map(|file| {
-        let discarded_transfers = write_discarded(&chain, &cut, &args.key_store.cipher(keys.clone())?, file);
-        let state = if destination.is_some() {
+        let discarded_transfers = write_discarded(&parts, &args.key_store.cipher(keys.clone())?, file);
+        let state = if locations.is_some() {
             "the ledger is restored, but the list was not written"
         } else {
             "no list was written"
@@ -257,7 +162,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     let discarded_transfers = discarded_transfers.transpose()?;
     print_report(
         args,
-        &chain,
+        &parts,
         &restored_head,
         discarded_transfers,
         revocations,
@@ -265,26 +170,88 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     )
 }
 
-/// Builds the ledger. Returns the last block from the archive and the number of later access changes that
-/// were carried over.
+impl RestoreArgs {
+    fn parse_location(&self, text: &str) -> Result<JournalLocation> {
+        self.durability
+            .parse_location(text, self.to_password_file.as_deref())
+    }
+
+    /// The destination of each shard. One that did not exist at the target needs none.
+    fn locations(&self, first: JournalLocation, shard_count: usize) -> Result<Vec<JournalLocation>> {
+        let mut locations = vec![first];
+        for shard in 1..shard_count as u32 {
+            locations.push(match self.shard_to.iter().find(|(number, _)| *number == shard) {
+                Some((_, to)) => self.parse_location(to).context("--shard-to")?,
+                None if self.shard_to.is_empty() => locations[0].of_embedded_shard(shard),
+                None => bail!("--shard-to: shard {shard} has no destination"),
+            });
+        }
+        Ok(locations)
+    }
+}
+
+/// Builds the ledger. Returns the last block of shard 0 from the archive, and the number of later access changes that
+/// were carried over. Shard 0 is finished last, so that no node starts on an incomplete ledger.
 fn build_ledger(
     args: &RestoreArgs,
-    location: &JournalLocation,
-    chain: &Chain,
-    cut: &Cut,
+    locations: &[JournalLocation],
+    parts: &[(Chain, Cut)],
     keys: &KeyRing,
-    store: Arc<Store>,
 ) -> Result<(Head, usize)> {
-    let mut target = RestoreTarget::open(location, &args.key_file, keys, None).context("--to")?;
-    let journal = &mut *target.journal;
-    require_matching_prefix(chain, cut, &journal.head(), location)?;
-    let mut access = restored_access::access_from_journal(journal).context("--to")?;
-    let restored_head = copy_blocks(chain, cut, journal, |entry| access.add(entry))?;
-    let latest_access = restored_access::latest_access(&access, &store, keys, chain, cut)?;
-    let term = journal
-        .begin_term(random_writer_id()?, SystemClock::wall_clock_now())
-        .context("--to")?;
-    let revocations = restored_access::append_revocations(&access, &latest_access, journal, term)?;
+    let open = |shard: usize| -> Result<RestoreTarget> {
+        let (location, (chain, cut)) = (&locations[shard], &parts[shard]);
+        let target =
+            RestoreTarget::open((location, shard as u32), &args.key_file, keys, None).context("--to")?;
+        require_matching_prefix(chain, cut, &target.journal.head(), location)?;
+        Ok(target)
+    };
+    let (mut first, (chain, cut)) = (open(0)?, &parts[0]);
+    let mut access = restored_access::access_from_journal(&*first.journal).context("--to")?;
+    let restored_head = copy_blocks(chain, cut, &mut *first.journal, |entry| access.add(entry))?;
+    if access.added_shards >= parts.len() {
+        bail!(
+            "--from: the ledger has a shard {}, but the archive has none of its blocks",
+            parts.len()
+        );
+    }
+    let mut added = Vec::new();
+    for (shard, (chain, cut)) in parts.iter().enumerate().skip(1) {
+        let fill =
+            |mut target: RestoreTarget| copy_blocks(chain, cut, &mut *target.journal, |_| ()).map(|_| target);
+        added.push((
+            shard,
+            open(shard)
+                .and_then(fill)
+                .with_context(|| format!("shard {shard}"))?,
+        ));
+    }
+    let latest_access = restored_access::latest_access(&access, chain.store(), keys, chain, cut)?;
+    let writer = random_writer_id()?;
+    let begin_term = |target: &mut RestoreTarget| {
+        target
+            .journal
+            .begin_term(writer, SystemClock::wall_clock_now())
+            .context("--to")
+    };
+    for (shard, mut target) in added {
+        begin_term(&mut target)?;
+        finish(args, target, &locations[shard], &parts[shard], keys)?;
+    }
+    let term = begin_term(&mut first)?;
+    let revocations =
+        restored_access::append_revocations(&access, &latest_access, &mut *first.journal, term)?;
+    finish(args, first, &locations[0], &parts[0], keys)?;
+    Ok((restored_head, revocations))
+}
+
+/// Releases one shard's journal for its nodes, and starts its new timeline in the archive.
+fn finish(
+    args: &RestoreArgs,
+    target: RestoreTarget,
+    location: &JournalLocation,
+    (chain, cut): &(Chain, Cut),
+    keys: &KeyRing,
+) -> Result<()> {
     // The marker is written before the journal is finished, so that an interruption cannot leave a test
     // restore without it.
     if let JournalLocation::Directory(directory) = location {
@@ -297,12 +264,12 @@ fn build_ledger(
     }
     let (blocks, _lock) = target.finish(keys)?;
     if args.test {
-        return Ok((restored_head, revocations));
+        return Ok(());
     }
     // A truncated block has a different hash, so it starts the new timeline.
-    let last_shared_height = Height(restored_head.height.0 - u64::from(!cut.is_whole_block));
-    let branch_result =
-        Archiver::with_new_timeline(store, &*blocks, last_shared_height).and_then(|mut archiver| {
+    let last_shared_height = Height(cut.height.0 - u64::from(!cut.is_whole_block));
+    let branch_result = Archiver::with_new_timeline(chain.store().clone(), &*blocks, last_shared_height)
+        .and_then(|mut archiver| {
             archiver.upload(&*blocks)?;
             archiver.record_completeness(SystemClock::wall_clock_now())
         });
@@ -311,29 +278,53 @@ fn build_ledger(
             "warning: cannot start a timeline for the restored ledger; configure its node with a different archive: {error}"
         );
     }
-    Ok((restored_head, revocations))
+    Ok(())
 }
 
-/// Atomically writes everything after the cut to `file`. Returns the number of transfers in it.
-fn write_discarded(chain: &Chain, cut: &Cut, cipher: &MetadataCipher, file: &Path) -> Result<u64> {
+/// The entries of a chain after its cut.
+fn entries_after<'a>(
+    chain: &'a Chain,
+    cut: &'a Cut,
+) -> impl Iterator<Item = Result<Entry, ArchiveError>> + 'a {
+    chain
+        .blocks(cut.height, chain.head())
+        .flat_map(|block| match block {
+            Ok(block) => cut.entries_after(&block).iter().cloned().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        })
+}
+
+/// Atomically writes everything after the cuts to `file`, in the order of time. Returns the number of transfers in it.
+fn write_discarded(parts: &[(Chain, Cut)], cipher: &MetadataCipher, file: &Path) -> Result<u64> {
     let name = file.display();
     let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
     let temp_file = NamedTempFile::new_in(parent.unwrap_or(Path::new(".")))
         .with_context(|| format!("cannot create {name}"))?;
     // The file holds customer data, so an interruption must not leave it behind.
     let cleanup = remove_on_stop_signal(temp_file.path())?;
-    let mut writer = BufWriter::new(temp_file);
-    let (bar, mut transfers) = (progress_bar("listing", chain.head()), 0);
-    for block in chain.blocks(cut.height, chain.head()) {
-        let block = block.context("--from")?;
-        for entry in cut.entries_after(&block) {
-            if let Some(discarded) = DiscardedEntry::from_entry(entry, cipher)? {
-                transfers += (discarded.transfers.len() + discarded.refunds.len()) as u64;
-                serde_json::to_writer(&mut writer, &discarded)?;
-                writer.write_all(b"\n")?;
-            }
+    let (mut writer, mut transfers) = (BufWriter::new(temp_file), 0);
+    let bar = indicatif::ProgressBar::new_spinner().with_message("listing");
+    let mut sources: Vec<_> = parts
+        .iter()
+        .map(|(chain, cut)| entries_after(chain, cut).peekable())
+        .collect();
+    loop {
+        // An error sorts first.
+        let heads = sources
+            .iter_mut()
+            .filter_map(|it| Some((it.peek()?.as_ref().ok().map(|it| it.timestamp), it)));
+        let Some(entry) = heads
+            .min_by_key(|(time, _)| *time)
+            .and_then(|(_, source)| source.next())
+        else {
+            break;
+        };
+        if let Some(discarded) = DiscardedEntry::from_entry(&entry.context("--from")?, cipher)? {
+            transfers += (discarded.transfers.len() + discarded.refunds.len()) as u64;
+            serde_json::to_writer(&mut writer, &discarded)?;
+            writer.write_all(b"\n")?;
         }
-        bar.set_position(block.height.0);
+        bar.inc(1);
     }
     bar.finish_and_clear();
     let temp_file = writer.into_inner().map_err(IntoInnerError::into_error)?;
@@ -387,7 +378,7 @@ fn require_matching_prefix(
 
 fn print_report(
     args: &RestoreArgs,
-    chain: &Chain,
+    parts: &[(Chain, Cut)],
     restored_head: &Head,
     discarded_transfers: Option<u64>,
     revocations: usize,
@@ -397,7 +388,7 @@ fn print_report(
         "height": restored_head.height.0.to_string(),
         "hash": hex(&restored_head.hash.0),
         "last_block": format_timestamp(restored_head.timestamp),
-        "left_out_blocks": chain.head().0.saturating_sub(restored_head.height.0),
+        "left_out_blocks": parts.iter().map(|(chain, cut)| chain.head().0.saturating_sub(cut.height.0)).sum::<u64>(),
         "seconds": started.elapsed().as_secs_f64(),
     });
     if let Some(transfers) = discarded_transfers {
@@ -406,7 +397,10 @@ fn print_report(
     if args.to.is_some() {
         report["access_changes_kept"] = json!(revocations);
     }
-    for damage in chain.damage() {
+    if parts.len() > 1 {
+        report["shards"] = json!(parts.len());
+    }
+    for damage in parts.iter().flat_map(|(chain, _)| chain.damage()) {
         eprintln!("warning: {damage}");
     }
     crate::output::print(&[report], args.json)

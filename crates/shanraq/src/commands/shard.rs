@@ -1,13 +1,15 @@
-//! `shanraq shard`: adds shards, lists them and sets their weights.
+//! `shanraq shard`: adds shards, lists them, sets their weights and moves their writers.
 
 use crate::output::{self, items, print_line, text};
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
-use remote::admin_client::AdminClient;
+use remote::admin_client::{AdminClient, encode_path_segment};
 use remote::grpc::RemoteArgs;
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 
 const PATH: &str = "/v1/shards";
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Spread writes over several shards, each with its own writer.
 #[derive(Debug, Args)]
@@ -32,8 +34,7 @@ enum Action {
         #[arg(long, default_value_t = 1)]
         weight: u32,
     },
-    /// List the shards and their transfers in doubt. The exit code is 1 if a shard is unavailable or a channel has
-    /// stopped.
+    /// List the shards and their transfers in doubt. Exits with 2 if a shard is unavailable or a channel has stopped.
     List,
     /// Set a shard's share of new customers. Existing accounts never move.
     Weight {
@@ -42,6 +43,66 @@ enum Action {
         /// Relative to the other shards' weights. With 0, the shard gets no new customers.
         weight: u32,
     },
+    /// Move a shard's writer to another of its nodes. Clients see a pause. Accounts never move.
+    Move {
+        /// The shard's number.
+        shard: u8,
+        /// The node that should become the writer. Default: the winner of the election.
+        #[arg(long, value_name = "NODE")]
+        to: Option<String>,
+    },
+    /// Issue random ids for new accounts, spread over the shards by their weights.
+    Ids {
+        /// How many, up to 1,000.
+        #[arg(long, default_value_t = 1)]
+        count: u32,
+        /// Issue them on the shard of this id, such as a transfer's debit account.
+        #[arg(long, value_name = "ID", value_parser = remote::id::parse)]
+        beside: Option<u128>,
+    },
+}
+
+/// Asks the shard's writer to step down, and returns the list of all shards once another node has taken over.
+fn move_writer(remote: &RemoteArgs, shard: u8, to: Option<&str>) -> Result<Value> {
+    let client = AdminClient::new(remote)?;
+    let writer_in = |list: &Value| {
+        list["shards"][usize::from(shard)]["writer"]
+            .as_str()
+            .map(str::to_owned)
+    };
+    let list = client.get(PATH)?;
+    let nodes = list["shards"][usize::from(shard)]
+        .get("nodes")
+        .with_context(|| format!("there is no shard {shard}"))?;
+    ensure!(
+        items(nodes).len() > 1,
+        "shard {shard} has no other running node to move to"
+    );
+    let previous = writer_in(&list);
+    if to.is_some() && previous.as_deref() == to {
+        return Ok(list);
+    }
+    let query = to.map_or_else(String::new, |to| format!("?to={}", encode_path_segment(to)));
+    AdminClient::new(remote)?
+        .on_shard(Some(shard))
+        .post(&format!("/cluster/handover{query}"), &json!({}))?;
+    let started = Instant::now();
+    loop {
+        if let Ok(list) = client.get(PATH)
+            && let Some(writer) = writer_in(&list).filter(|it| Some(it) != previous.as_ref())
+        {
+            ensure!(
+                to.is_none_or(|to| to == writer),
+                "{writer} has become the writer instead"
+            );
+            return Ok(list);
+        }
+        ensure!(
+            started.elapsed() < TAKEOVER_TIMEOUT,
+            "the writer stepped down, but no other node has taken over"
+        );
+        std::thread::sleep(Duration::from_millis(100));
+    }
 }
 
 /// Adds a shard, and returns the list of all shards.
@@ -64,6 +125,17 @@ pub fn run(args: &ShardArgs) -> Result<bool> {
     let list = match args.action {
         Action::Add { shard, weight } => add(client, shard, weight)?,
         Action::List => client.get(PATH)?,
+        Action::Move { shard, ref to } => move_writer(&args.remote, shard, to.as_deref())?,
+        Action::Ids { count, beside } => {
+            let mut body = json!({ "count": count });
+            beside.inspect(|id| body["beside"] = id.to_string().into());
+            let issued = client.query("/v1/ids", &body)?;
+            match args.remote.json {
+                true => println!("{}", issued["ids"]),
+                false => items(&issued["ids"]).iter().for_each(|id| print_line(&text(id))),
+            }
+            return Ok(true);
+        }
         Action::Weight { shard, weight } => {
             client.put(&format!("{PATH}/{shard}/weight"), &json!({ "weight": weight }))?
         }

@@ -155,16 +155,16 @@ pub fn run(args: &UpArgs) -> Result<bool> {
     if !args.once {
         return Ok(true);
     }
-    let report = backup::verification::verify(&verify::file_system(), &args.dir, None)?;
+    let reports = backup::verification::verify_with_shards(&verify::file_system(), &args.dir, None)?;
     if args.json {
         let mut value = result.to_json(address);
-        value["verify"] = verify::to_json(&report);
+        value["verify"] = verify::to_json(&reports);
         println!("{value}");
     } else {
         println!();
-        verify::print(&report);
+        verify::print(&reports);
     }
-    Ok(result.is_balanced() && report.is_ok())
+    Ok(result.is_balanced() && reports[0].is_ok())
 }
 
 /// The result of the demo import.

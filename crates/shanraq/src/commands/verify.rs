@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use backup::data_directory::require_ledger;
-use backup::verification::verify;
+use backup::verification::verify_with_shards;
 use clap::Args;
 use node::VerifyReport;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use storage::{FileSystem, Storage};
 
 /// Verify a data directory: check its hash chain, replay it, compare the results and check every invariant.
 ///
-/// The node must be stopped. Exits with 2 if a problem is found.
+/// The node must be stopped. Shards that are stored in the directory are verified too. Exits with 2 if a problem is found.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
     /// The data directory.
@@ -30,13 +30,13 @@ pub struct VerifyArgs {
 /// Runs the command. Returns false if a problem was found.
 pub fn run(args: &VerifyArgs) -> Result<bool> {
     require_ledger(&args.dir)?;
-    let report = verify(&file_system(), &args.dir, args.key_file.clone())?;
+    let reports = verify_with_shards(&file_system(), &args.dir, args.key_file.clone())?;
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&to_json(&report))?);
+        println!("{}", serde_json::to_string_pretty(&to_json(&reports))?);
     } else {
-        print(&report);
+        print(&reports);
     }
-    Ok(report.is_ok())
+    Ok(reports[0].is_ok())
 }
 
 /// Returns the real file system.
@@ -44,8 +44,9 @@ pub fn file_system() -> Arc<dyn Storage> {
     Arc::new(FileSystem)
 }
 
-/// Prints the report as text.
-pub fn print(report: &VerifyReport) {
+/// Prints the directory's report as text, with those of its added shards.
+pub fn print(reports: &[VerifyReport]) {
+    let report = &reports[0];
     println!("height     {}", report.height);
     println!("hash       {}", hex(&report.hash));
     println!("blocks     {}   events {}", report.blocks, report.events);
@@ -59,6 +60,22 @@ pub fn print(report: &VerifyReport) {
             report.torn_bytes
         );
     }
+    for (shard, added) in reports.iter().enumerate().skip(1) {
+        println!(
+            "shard {shard:<4} height {}   hash {}",
+            added.height,
+            hex(&added.hash)
+        );
+    }
+    if let ([_], Some(state)) = (reports, &report.shards)
+        && state.placement().shard_count() > 1
+    {
+        println!(
+            "shard      only shard {} of {} is in this directory",
+            state.shard(),
+            state.placement().shard_count()
+        );
+    }
     for problem in &report.problems {
         println!("PROBLEM    {problem}");
     }
@@ -69,7 +86,15 @@ pub fn print(report: &VerifyReport) {
 }
 
 /// The report as printed by `--json`.
-pub fn to_json(report: &VerifyReport) -> Value {
+pub fn to_json(reports: &[VerifyReport]) -> Value {
+    let mut value = report_json(&reports[0]);
+    if reports.len() > 1 {
+        value["added_shards"] = reports[1..].iter().map(report_json).collect();
+    }
+    value
+}
+
+fn report_json(report: &VerifyReport) -> Value {
     json!({
         "ok": report.is_ok(),
         "height": report.height.0.to_string(),

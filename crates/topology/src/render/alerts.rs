@@ -9,6 +9,7 @@ mod audit;
 mod compliance;
 mod operations;
 mod regions;
+mod shards;
 
 use super::recording_rules::OBJECTIVES;
 use super::{alert_budgets, alert_holds, log_reader, rule_file};
@@ -73,6 +74,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("audit", "15s", audit::alerts(topology)),
         ("compliance", "15s", compliance::alerts(topology)),
         ("regions", "5s", regions::alerts(topology)),
+        ("shards", "5s", shards::alerts(topology)),
         ("copies", "15s", backup_alerts(topology)),
         ("programs", "5s", service_alerts(topology)),
         ("interruptions", "5s", interruption_alerts()),

@@ -199,10 +199,13 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
         .collect()
 }
 
-/// Whether the hosts of other regions connect to a port.
-fn crosses_regions(topology: &Topology, port: u16) -> bool {
+/// Whether the hosts of other regions or shards connect to a port.
+fn crosses_sites(topology: &Topology, port: u16) -> bool {
     let ports = &topology.ports;
     let members = ports.members.unwrap_or(ports.node);
+    if topology.shard_count() > 1 {
+        return port == members;
+    }
     [
         ports.postgres,
         members,
@@ -255,7 +258,7 @@ table inet shanraq_firewall {{
     }
     text += "    }\n    chain ports {\n";
     for service in port_access(topology, host, network) {
-        let sources = if crosses_regions(topology, service.port) {
+        let sources = if crosses_sites(topology, service.port) {
             topology.whole()
         } else {
             topology

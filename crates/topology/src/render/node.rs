@@ -59,7 +59,7 @@ etcd = [{etcd}]
 advertise = \"{advertise}\"
 {members}{only_reads}lease_s = 5
 silent_after_ms = 1200
-{monitors}{sentinel}{regions}
+{monitors}{sentinel}{regions}{shard}
 [log]
 level = \"info\"
 format = \"ecs\"
@@ -93,12 +93,24 @@ format = \"ecs\"
         monitors = monitors_line(topology, host),
         sentinel = sentinel_table(topology, host),
         regions = super::regions::node_table(topology, host),
+        shard = shard_table(topology, host),
         for_clients = tls
             .as_ref()
             .filter(|_| has_public)
             .map_or(String::new(), ServiceTls::public_certificate_settings),
         tls = tls.as_ref().map_or(String::new(), ServiceTls::config_table),
     )
+}
+
+/// An added shard finds the others through shard 0, whose own files therefore stay the same when one is added.
+fn shard_table(topology: &Topology, host: &Host) -> String {
+    if host.shard == 0 {
+        return String::new();
+    }
+    let port = topology.ports.members.unwrap_or(topology.ports.node);
+    let first = topology.whole().writer_candidates().filter(|it| it.shard == 0);
+    let first = quoted_list(first.map(|it| host_port(it, port)));
+    format!("\n[shard]\nnumber = {}\nfirst = [{first}]\n", host.shard)
 }
 
 fn public_url_line(topology: &Topology) -> String {

@@ -257,8 +257,10 @@ fn postgresql_section(topology: &Topology, host: &Host, measured: Machine, secre
 /// Every other role uses SCRAM from the topology's hosts, and only for its own database.
 fn pg_hba_rules(topology: &Topology, host: &Host) -> Vec<String> {
     // Of another region, only the servers and the nodes connect.
-    let is_client =
-        |other: &&Host| other.region == host.region || other.has(Role::Postgres) || other.has(Role::Node);
+    let is_client = |other: &&Host| {
+        other.shard == host.shard
+            && (other.region == host.region || other.has(Role::Postgres) || other.has(Role::Node))
+    };
     let networks: BTreeSet<String> = match topology.kubernetes {
         // Pods have no stable addresses; network policies restrict access instead.
         Some(_) => ["all".to_owned()].into(),

@@ -27,7 +27,7 @@ password_file = \"{password}\"
         "# {HEADER}
 key_file = \"{keys}\"
 metrics = \"{metrics}\"
-{plain}
+{plain}{shard}
 [journal.postgres]
 {server}{durability}
 [target]
@@ -39,6 +39,10 @@ format = \"ecs\"
         keys = host.directories.config.join(KEYS_FILE).display(),
         metrics = listen_address(topology, host, topology.ports.projection),
         plain = plain_network_line(topology, host),
+        shard = match host.shard {
+            0 => String::new(),
+            shard => format!("\n[journal]\nshard = {shard}\n"),
+        },
         durability = durability_settings(topology),
         tls = ServiceTls::new(topology, host, pki::Role::Projection)
             .map_or(String::new(), |tls| tls.config_table()),

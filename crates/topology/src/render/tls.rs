@@ -120,7 +120,7 @@ impl<'a> ServiceTls<'a> {
 
     /// The option that verifies the server's certificate against the host's name.
     pub(super) fn verify_host(&self, host: &Host) -> String {
-        format!(" verifyhost {}.{}.shanraq", host.name, self.topology.name)
+        format!(" verifyhost {}.{}.shanraq", host.name, self.topology.whole().name)
     }
 
     /// HAProxy reads the certificate and the key from one file.

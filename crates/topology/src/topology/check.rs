@@ -24,6 +24,7 @@ impl Topology {
         }
         self.check_distinct()?;
         self.check_address_families()?;
+        crate::shards::check(self)?;
         crate::regions::check(self)?;
         self.check_no_unresolved_names()?;
         self.sites().iter().try_for_each(Self::check_site)?;
@@ -50,7 +51,7 @@ impl Topology {
         crate::kubernetes::check(self)
     }
 
-    /// Validates what each region must satisfy by itself.
+    /// Validates what each region or shard must satisfy by itself.
     fn check_site(&self) -> Result<(), TopologyError> {
         let region = self.own_region();
         if region.is_some_and(|region| region.kind == RegionKind::Witness) {
@@ -67,6 +68,9 @@ impl Topology {
                 field,
                 format!("in region {}, {problem}", region.name),
             )),
+            (Err(TopologyError::Field { field, problem }), None) if self.shard_count() > 1 => Err(
+                TopologyError::field(field, format!("in shard {}, {problem}", self.own_shard())),
+            ),
             (result, _) => result,
         }
     }

@@ -49,7 +49,7 @@ pub(super) fn all() -> Map<String, Value> {
         reconciliation::ResolveBreak, periods::ClosePeriod,
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
         persons::ErasePerson, persons::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
-        crate::rest::shards::SetShardWeight,
+        crate::rest::shards::SetShardWeight, crate::rest::shards::IssueIds,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -71,6 +71,7 @@ pub(super) fn all() -> Map<String, Value> {
         privacy::PrivacyStatus, persons::PersonStatus, persons::ErasureList,
         diagnostics::LogVolume, incident_views::IncidentList, incident_views::IncidentDetails,
         incident_views::IncidentReport, scaling_views::Autoscaling, crate::rest::shards::ShardList,
+        crate::rest::shards::Placement, crate::rest::shards::IssuedIds,
     ));
     all
 }

@@ -69,6 +69,28 @@ impl Draft {
         self.params.set("id", id.to_string());
     }
 
+    /// Gives the id the prefix of `sibling`, if that belongs to an added shard. Returns whether the id has changed.
+    pub(super) async fn move_id_beside(&mut self, sibling: u128) -> Result<bool, Problem> {
+        const SUFFIX: u128 = (1 << 88) - 1;
+        let id: u128 = self.get("id").parse().unwrap_or_default();
+        let moved = (sibling & !SUFFIX) | (id & SUFFIX);
+        if sibling >> 127 == 0 || moved == id {
+            return Ok(false);
+        }
+        let (placement, prefix) = (
+            self.v.get("/v1/placement").await?,
+            format!("{:010x}", sibling >> 88),
+        );
+        let has_prefix = placement
+            .list("shards")
+            .iter()
+            .any(|shard| shard["prefix"] == prefix);
+        if has_prefix {
+            self.params.set("id", moved.to_string());
+        }
+        Ok(has_prefix)
+    }
+
     pub(super) fn get(&self, name: &str) -> &str {
         self.params.get(name)
     }

@@ -131,7 +131,14 @@ async fn handle<F: MoneyForm>(
     if F::HAS_FIELDS && (method.is_safe() || matches!(draft.get("step"), "edit" | "more")) {
         return Ok(edit_page::<F>(&draft, html! {}));
     }
-    let plan = F::plan(&mut draft).await;
+    let mut plan = F::plan(&mut draft).await;
+    let sibling = match plan.as_ref().map(|plan| &plan.check) {
+        Some(Check::Transfer(transfer)) if F::SUBJECT.is_none() => transfer.number("debit_account_id"),
+        _ => subject_id,
+    };
+    if draft.move_id_beside(sibling).await? {
+        plan = F::plan(&mut draft).await;
+    }
     match plan.filter(|_| draft.is_valid()) {
         Some(plan) if draft.is_confirmed() => Ok(commit::<F>(&mut draft, &plan).await),
         Some(plan) => Ok(preview::<F>(&mut draft, &plan).await),
@@ -170,6 +177,9 @@ async fn preview<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
         }
         // Posting does not need the right to read, so only the ledger's answer to the booking is final.
         Err(problem) if problem.is_forbidden() => ui::notice(Tone::Warn, t!(v, "preview-forbidden")),
+        Err(problem) if problem.code() == "API-0072" => {
+            ui::notice(Tone::Warn, t!(v, "preview-across-shards"))
+        }
         Err(problem) => return refusal_page::<F>(draft, &problem),
     };
     confirmation_page::<F>(draft, plan, outlook, F::HAS_FIELDS)

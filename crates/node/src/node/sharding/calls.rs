@@ -196,4 +196,7 @@ reads! {
     22 => limit_usage(accounts: Vec<AccountId>) -> Vec<Option<super::encoding::Usage>>;
     23 => has_prepared_leg(account: AccountId) -> bool;
     24 => status() -> ShardStatus;
+    25 => rows_until(cut: TimestampNs, query: Query) -> Page<(ledger::Row, bool)>;
+    26 => all_open_holds() -> Vec<Transfer>;
+    27 => text_census(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextCensus;
 }

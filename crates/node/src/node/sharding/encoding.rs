@@ -23,6 +23,8 @@ struct_codec! { IdempotencyMarkers { key, request } }
 struct_codec! { LedgerTotals { lines, other_shards } }
 struct_codec! { Page<AccountView> { items, next_cursor } }
 struct_codec! { Page<TransferView> { items, next_cursor } }
+struct_codec! { Page<(ledger::Row, bool)> { items, next_cursor } }
+struct_codec! { crate::TextCensus { transfers, shared_transfers, counterparties, indestructible } }
 struct_codec! { Proposer { api_key, approver_part } }
 struct_codec! { ScheduledPage { items, next_cursor } }
 struct_codec! { ScheduledTransferView { transfer, accepted_at, metadata, withheld } }

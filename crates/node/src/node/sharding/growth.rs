@@ -4,7 +4,9 @@ use super::Node;
 use crate::node::queries::run_query;
 use crate::{ReadError, SubmitError};
 use shards::{Command, Prefix, Refusal, ShardId};
-use std::collections::BTreeMap;
+
+/// Clients may use a cached placement for half this time, and must know a prefix before any id has it.
+const CLIENT_CACHE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Why the placement was not changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,12 +43,12 @@ impl Node {
         }
         futures::executor::block_on(self.inspect(|state, _| {
             let shards = state.shards().expect("there is a placement");
-            let backlogs: BTreeMap<_, _> = shards.backlogs().collect();
-            let has_answered = |peer: &ShardId| {
-                shards.sent(*peer).number > backlogs.get(peer).copied().unwrap_or(0) as u64
-                    || shards.receipt(*peer).position.number > 0
-            };
-            shards.placement().shards().skip(1).filter(has_answered).collect()
+            shards
+                .placement()
+                .shards()
+                .skip(1)
+                .filter(|peer| shards.has_heard_from(*peer))
+                .collect()
         }))
     }
 
@@ -66,8 +68,9 @@ impl Node {
                 "the next shard has the number {count}"
             )));
         }
-        drop(guard);
         self.wait_for_other_shards().await;
+        tokio::time::sleep(CLIENT_CACHE_WAIT).await;
+        drop(guard);
         self.set_shard_weight(shard, weight).await
     }
 

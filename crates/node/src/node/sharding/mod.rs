@@ -9,6 +9,7 @@ mod encoding;
 mod growth;
 mod own_shard;
 mod reads;
+mod surveys;
 mod writes;
 
 pub use calls::{CallKind, ShardTransport, TransportError};
@@ -61,6 +62,20 @@ impl Node {
     #[must_use]
     pub fn awaits_first_shard(&self) -> bool {
         self.shard() != ShardId::FIRST && self.inner.shared.placement.load().is_none()
+    }
+
+    /// Whether this node does the background work of the whole ledger: it can write, and holds shard 0.
+    #[must_use]
+    pub fn is_first_writer(&self) -> bool {
+        self.shard() == ShardId::FIRST && self.status().writable
+    }
+
+    /// For a copy of the ledger that never advances: lookups no longer wait for chains in progress.
+    pub fn stop_waiting_for_chains(&self) {
+        self.inner
+            .shared
+            .open_attempts
+            .store(0, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Whether this node's shard owns all of these account or transfer ids.

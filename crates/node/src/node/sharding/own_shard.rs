@@ -8,14 +8,14 @@ use super::{AllShards, Node, ShardStatus};
 use crate::node::queries::run_query;
 use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Clock as _, LedgerView, NotAcrossShards, Page, ReadError,
-    ScheduledPage, ScheduledQuery, ScheduledTransferView, TransferRecord, TransferView, TrialBalanceLine,
-    trial_balance,
+    ScheduledPage, ScheduledQuery, ScheduledTransferView, TextCensus, TransferRecord, TransferView,
+    TrialBalanceLine, trial_balance,
 };
 use controls::compliance::LimitSubject;
 use history::{Filter, Order};
 use ledger::{
     Account, AccountId, AccountNumber, ActorId, Balances, Control, EVENTS_PER_REQUEST_MAX, EncryptedMetadata,
-    Events, LedgerId, RowKind, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
+    Events, LedgerId, Row, RowKind, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
 };
 use shards::{Placement, ShardId};
 use std::collections::{BTreeSet, HashMap};
@@ -88,10 +88,7 @@ impl OwnShard<'_> {
     }
 
     fn is_home_of(self, view: &TransferView) -> bool {
-        match view.row.kind {
-            RowKind::Expired => self.owns(view.row.transfer.pending_id.0),
-            _ => self.owns(view.row.transfer.id.0),
-        }
+        self.placement.is_home_of(self.node.shard(), &view.row)
     }
 
     /// Waits until every shard has booked these transfers, so that whoever sees one also sees its effects.
@@ -195,6 +192,34 @@ impl OwnShard<'_> {
     ) -> Result<Page<TransferView>, ReadError> {
         self.reach(cut).await?;
         self.visible_rows(None, query.0).await
+    }
+
+    /// Like [`Self::transfers_until`], without metadata. Each row comes with whether it is a refund.
+    pub(super) async fn rows_until(
+        self,
+        cut: TimestampNs,
+        query: Query,
+    ) -> Result<Page<(Row, bool)>, ReadError> {
+        let (page, records) = (self.transfers_until(cut, query).await?, self.node.records());
+        let with_origin = |it: TransferView| (it.row, records.original_of(&it.row.transfer).is_some());
+        Ok(Page {
+            items: page.items.into_iter().map(with_origin).collect(),
+            next_cursor: page.next_cursor,
+        })
+    }
+
+    pub(super) async fn all_open_holds(self) -> Result<Vec<Transfer>, ReadError> {
+        let view = self.node.ledger_view().await?;
+        Ok(view
+            .snapshot
+            .open_pendings()
+            .filter(|it| self.owns(it.id.0))
+            .copied()
+            .collect())
+    }
+
+    pub(super) async fn text_census(self, accounts: BTreeSet<AccountId>) -> Result<TextCensus, ReadError> {
+        self.node.local_text_census(&accounts).await
     }
 
     /// The page may hold more than the limit.

@@ -26,12 +26,12 @@ use std::sync::Arc;
 
 /// Marks the cursor of a merged query, whose other bits are a timestamp. Any other cursor is a row of shard 0, from
 /// before the ledger had shards.
-const TIME_CURSOR: u64 = 1 << 63;
+pub(super) const TIME_CURSOR: u64 = 1 << 63;
 
 type Read<T> = Result<T, ReadError>;
 
 impl AllShards {
-    async fn on_each<'a, T, F: Future<Output = Read<T>>>(
+    pub(super) async fn on_each<'a, T, F: Future<Output = Read<T>>>(
         &'a self,
         read: impl Fn(Target<'a>) -> F,
     ) -> Read<Vec<T>> {
@@ -95,7 +95,7 @@ impl AllShards {
         Ok(in_order(found.into_iter()))
     }
 
-    async fn cut(&self) -> Read<TimestampNs> {
+    pub(super) async fn cut(&self) -> Read<TimestampNs> {
         let timestamps = self.on_each(Target::last_timestamp).await?;
         Ok(timestamps.into_iter().max().unwrap_or_default())
     }
@@ -167,7 +167,7 @@ impl AllShards {
     }
 
     /// One page of all shards' matches up to a cut, ordered by timestamp and then by shard.
-    async fn merged<'a, T, F: Future<Output = Read<Page<T>>>>(
+    pub(super) async fn merged<'a, T, F: Future<Output = Read<Page<T>>>>(
         &'a self,
         mut filter: Filter,
         read: impl Fn(Target<'a>, TimestampNs, Query) -> F,

@@ -1,0 +1,41 @@
+//! The table of shards on the cluster page.
+
+use crate::json::Json as _;
+use crate::ui::{self, Tone};
+use crate::visitor::Visitor;
+use maud::{Markup, html};
+use serde_json::Value;
+
+/// Renders the response of `/v1/shards`. It is empty without added shards.
+pub(super) fn card(v: &Visitor, list: &Value) -> Markup {
+    let (title, shards) = (t!(v, "ops-shards"), list.list("shards"));
+    if shards.len() < 2 {
+        return html! {};
+    }
+    let head = html! {
+        th { (t!(v, "ops-shard")) }
+        th { (t!(v, "ops-shard-writer")) }
+        th.number { (t!(v, "ops-shard-weight")) }
+        th.number { (t!(v, "ops-shard-in-doubt")) }
+        th.number { (t!(v, "ops-shard-state")) }
+    };
+    let rows = html! {
+        @for shard in shards {
+            @let progress = &shard["progress"];
+            @let (tone, state) = match progress.list("faults") {
+                _ if progress.is_null() => (Tone::Bad, "ops-shard-unavailable"),
+                [] => (Tone::Good, "ops-shard-working"),
+                _ => (Tone::Bad, "ops-shard-stopped"),
+            };
+            tr {
+                td { (shard["shard"]) }
+                td { (shard.text("writer")) }
+                td.number { (v.count(shard.number("weight"))) }
+                td.number { @if !progress.is_null() { (v.count(progress.number("in_doubt"))) } }
+                td.number { (ui::badge(tone, &t!(v, state))) }
+            }
+        }
+    };
+    let content = html! { (ui::table(&title, head, rows)) p.muted { (t!(v, "ops-shards-hint")) } };
+    html! { div id="shards" data-poll { (ui::card(&title, content)) } }
+}

@@ -246,27 +246,36 @@ pub fn campaign(options: &CampaignOptions) -> Result<()> {
     run(&mut command)
 }
 
-/// Options of the regions' campaign.
+/// Options of the campaigns for regions and shards.
 #[derive(clap::Args)]
-pub struct RegionsOptions {
+pub struct LayoutOptions {
     /// Test the release build.
     #[arg(long)]
     pub release: bool,
-    /// Further options, such as `--faults home-kill` or `--measure`; `-- --help` lists them.
+    /// Further options, such as `--faults`; `-- --help` lists them.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub arguments: Vec<String>,
 }
 
 /// Injects faults into two regions under load, or measures them.
-pub fn regions(options: &RegionsOptions, scope: BuildScope) -> Result<()> {
+pub fn regions(options: &LayoutOptions, scope: BuildScope) -> Result<()> {
+    crate::setup::install_dns_client()?;
+    run_on_layout("regions", options, scope)
+}
+
+/// Adds shards and injects faults under cross-shard load, then restores all shards to one time.
+pub fn shards(options: &LayoutOptions, scope: BuildScope) -> Result<()> {
+    run_on_layout("shards", options, scope)
+}
+
+fn run_on_layout(check: &str, options: &LayoutOptions, scope: BuildScope) -> Result<()> {
     let binary = match options.release {
         true => binary::build_release("shanraq")?,
         false => binary::build_debug("shanraq", scope)?,
     };
-    crate::setup::install_dns_client()?;
     let mut command = Command::new(binary::build_debug("checks", scope)?);
     run(command
-        .arg("regions")
+        .arg(check)
         .arg("--binary")
         .arg(binary)
         .args(&options.arguments))

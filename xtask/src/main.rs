@@ -60,7 +60,9 @@ enum Task {
     /// Inject faults into a cluster, and check that each alert fires in time and resolves.
     Alerts(campaigns::AlertsOptions),
     /// Inject faults into two regions under load, or measure them. Requires root.
-    Regions(campaigns::RegionsOptions),
+    Regions(campaigns::LayoutOptions),
+    /// Add shards and inject faults under cross-shard load. With `--cluster`, it requires root.
+    Shards(campaigns::LayoutOptions),
     /// Upgrade a cluster under load from an earlier release, host by host, and check the clients' responses.
     Update(campaigns::UpdateOptions),
     /// Compare throughput with an earlier commit, in alternating runs.
@@ -103,6 +105,7 @@ fn main() -> ExitCode {
         Task::Scale(options) => campaigns::scale(&options, BuildScope::Package),
         Task::Campaign(options) => campaigns::campaign(&options),
         Task::Alerts(options) => campaigns::alerts(&options),
+        Task::Shards(options) => campaigns::shards(&options, BuildScope::Package),
         Task::Regions(options) => campaigns::regions(&options, BuildScope::Package),
         Task::Update(options) => campaigns::update(&options),
         Task::Compare(options) => earlier_release::compare(&options),

@@ -30,6 +30,8 @@ enum Suite {
     Campaign,
     /// Inject every fault into two regions under load.
     Regions,
+    /// Inject every fault into a cluster with two shards under load.
+    Shards,
 }
 
 /// Runs every selected suite, even after a failure.
@@ -59,6 +61,7 @@ impl Suite {
             Self::Kubernetes => &["kubernetes"],
             Self::Campaign => &["campaign", "--release"],
             Self::Regions => &["regions", "--release", "--targets"],
+            Self::Shards => &["shards", "--release", "--cluster"],
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The steps of `cargo xtask test`, which is the merge gate.
 
-use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, RegionsOptions, ScaleOptions};
+use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, LayoutOptions, ScaleOptions};
 use crate::report::{StepOutcome, run_timed, summarize};
 use crate::supply_chain::SbomOptions;
 use crate::tier::{self, Tier};
@@ -75,7 +75,7 @@ enum Step {
     Manifests,
     /// Run the examples of the manual.
     Guide,
-    /// Kill a node twenty times under load.
+    /// Kill a node twenty times under load, and then the shards of a ledger.
     Crash,
 }
 
@@ -155,7 +155,7 @@ fn execute(step: Step, options: &Options) -> Result<()> {
         }
         Step::RegionFailover => {
             let arguments = ["--faults", "home-kill", "--local-failover", "no", "--edges", "0"];
-            let options = RegionsOptions {
+            let options = LayoutOptions {
                 release: false,
                 arguments: arguments.map(str::to_owned).to_vec(),
             };
@@ -208,7 +208,12 @@ fn execute(step: Step, options: &Options) -> Result<()> {
                 seed: None,
                 release: false,
             };
-            campaigns::crash(&options, BuildScope::Workspace)
+            campaigns::crash(&options, BuildScope::Workspace)?;
+            let options = LayoutOptions {
+                release: false,
+                arguments: Vec::new(),
+            };
+            campaigns::shards(&options, BuildScope::Workspace)
         }
     }
 }

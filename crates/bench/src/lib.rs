@@ -7,12 +7,14 @@
 extern crate logs;
 
 mod control_overhead;
+mod cpu_quota;
 mod engine;
 mod flood;
 mod histogram;
 mod large_history;
 mod monitoring_overhead;
 mod open_loop;
+mod shards;
 mod stalls;
 mod stream;
 mod target;
@@ -118,6 +120,8 @@ pub enum Workload {
     Report,
     /// The ledger state machine only, on one core, without a server.
     Engine,
+    /// One shard against four, each with the same CPU quota, and the latency across shards. Requires root.
+    Shards,
 }
 
 /// Results common to all workloads. Workload-specific results are in `extra`.

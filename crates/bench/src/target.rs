@@ -51,6 +51,11 @@ impl BenchServer {
     /// Starts this binary's `serve` in a temporary directory under `--directory` (or the system default),
     /// unless `--address` is given.
     pub fn start(args: &BenchArgs) -> Result<Self> {
+        Self::start_at(args, "127.0.0.1:0")
+    }
+
+    /// Like [`BenchServer::start`], on a given address.
+    pub fn start_at(args: &BenchArgs, listen: &str) -> Result<Self> {
         if let Some(address) = &args.address {
             return Ok(Self {
                 endpoint: ServerEndpoint {
@@ -87,7 +92,13 @@ impl BenchServer {
         let log = monitoring.as_ref().map(Monitoring::create_log_file).transpose()?;
         let log = log.map_or_else(Stdio::inherit, Stdio::from);
         let key_store = args.privacy.map(|_| tempfile::tempdir()).transpose()?;
-        let (child, listening) = spawn_server(directory.path(), config.as_deref(), key_store.as_ref(), log)?;
+        let (child, listening) = spawn_server(
+            listen,
+            directory.path(),
+            config.as_deref(),
+            key_store.as_ref(),
+            log,
+        )?;
         if let Some(monitoring) = monitoring.as_mut().filter(|_| is_monitored == Some(true)) {
             monitoring.start_scraping(&listening.address)?;
         }
@@ -125,6 +136,7 @@ impl BenchServer {
         process.child.wait()?;
         let started = Instant::now();
         let (child, listening) = spawn_server(
+            "127.0.0.1:0",
             process.directory.path(),
             process.config.as_deref(),
             process.key_store.as_ref(),
@@ -133,6 +145,11 @@ impl BenchServer {
         process.child = child;
         self.endpoint.address = listening.address;
         Ok(started.elapsed())
+    }
+
+    /// `None` for an external server.
+    pub fn process_id(&self) -> Option<u32> {
+        self.process.as_ref().map(|process| process.child.id())
     }
 
     /// CPU seconds that the process has used so far; 0 for an external server.
@@ -178,6 +195,7 @@ impl Drop for ServerProcess {
 }
 
 fn spawn_server(
+    listen: &str,
     directory: &Path,
     config: Option<&Path>,
     key_store: Option<&TempDir>,
@@ -185,7 +203,7 @@ fn spawn_server(
 ) -> Result<(Child, Listening)> {
     let binary = std::env::current_exe().context("cannot find this binary")?;
     let mut child = Command::new(binary)
-        .args(["serve", "--json", "--listen", "127.0.0.1:0", "--dir"])
+        .args(["serve", "--json", "--listen", listen, "--dir"])
         .arg(directory)
         .args(config.iter().flat_map(|path| [Path::new("--config"), path]))
         .args(

@@ -33,6 +33,18 @@ pub struct TrafficGenerator {
     stream: u64,
     generated_count: u64,
     has_metadata: bool,
+    shards: Option<ShardTraffic>,
+}
+
+/// The shards of a stream's transfers. Each shard is given as the high half of its first id.
+#[derive(Clone, Debug)]
+pub struct ShardTraffic {
+    /// Owns each transfer and its debit account.
+    pub home: u64,
+    /// One of these owns the credit account of a cross-shard transfer.
+    pub others: Vec<u64>,
+    /// The share of cross-shard transfers.
+    pub cross_percent: u32,
 }
 
 impl TrafficGenerator {
@@ -46,12 +58,21 @@ impl TrafficGenerator {
             stream,
             generated_count: 0,
             has_metadata: false,
+            shards: None,
         }
     }
 
     /// Chooses whether each transfer has a name and a reference.
     pub fn with_metadata(self, has_metadata: bool) -> Self {
         Self { has_metadata, ..self }
+    }
+
+    /// Places the ids on shards. It needs ordered ids, and fewer than 2^24 transfers.
+    pub fn with_shards(self, shards: ShardTraffic) -> Self {
+        Self {
+            shards: Some(shards),
+            ..self
+        }
     }
 
     /// The next transfer.
@@ -66,10 +87,19 @@ impl TrafficGenerator {
             let number = self.generated_count;
             format!(r#"{{"creditor_name":"Customer {credit}","end_to_end_id":"E-{number}","remittance":"Invoice {number} of March"}}"#)
         });
+        let (home, credit_shard) = match &self.shards {
+            Some(it) if self.rng.random_ratio(it.cross_percent, 100) => {
+                (it.home, it.others[self.rng.random_range(0..it.others.len())])
+            }
+            Some(it) => (it.home, it.home),
+            None => (0, 0),
+        };
         proto::Transfer {
             metadata_json: metadata_json.unwrap_or_default(),
             id,
-            id_high,
+            id_high: home | id_high,
+            debit_account_id_high: home,
+            credit_account_id_high: credit_shard,
             debit_account_id: debit,
             credit_account_id: credit,
             amount: self.rng.random_range(1..10_000),

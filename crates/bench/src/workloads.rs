@@ -35,6 +35,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Restart => large_history::restart(args).await,
         Workload::History => large_history::history(args).await,
         Workload::Report => large_history::report(args).await,
+        Workload::Shards => crate::shards::run(args).await,
         Workload::Engine => tokio::task::block_in_place(|| engine::run(args)),
     }
 }
@@ -96,13 +97,7 @@ impl<'a> Bench<'a> {
 
     /// Waits until history has indexed every durable block.
     pub async fn wait_until_indexed(&mut self) -> Result<()> {
-        loop {
-            let status = self.client.status(proto::StatusRequest {}).await?.into_inner();
-            if status.indexed >= status.height {
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        wait_until_indexed(&mut self.client).await
     }
 
     /// Builds the report for a measurement that took `elapsed`.
@@ -127,6 +122,17 @@ impl<'a> Bench<'a> {
             command: command_to_repeat(self.args),
             extra: self.extra,
         }
+    }
+}
+
+/// Waits until a server's history has indexed every durable block.
+pub async fn wait_until_indexed(client: &mut LedgerClient<Channel>) -> Result<()> {
+    loop {
+        let status = client.status(proto::StatusRequest {}).await?.into_inner();
+        if status.indexed >= status.height {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 
@@ -200,10 +206,16 @@ pub fn progress_bar(length: u64, message: &'static str) -> ProgressBar {
 
 /// Creates `count` accounts with ids starting at `first_id`.
 pub async fn create_accounts(client: &mut LedgerClient<Channel>, first_id: u64, count: u64) -> Result<()> {
-    let ids: Vec<u64> = (first_id..first_id + count).collect();
-    for ids in ids.chunks(BATCH_SIZE_MAX) {
-        let accounts = ids.iter().map(|id| traffic::account(*id)).collect();
-        let request = proto::CreateAccountsRequest { accounts };
+    let accounts: Vec<_> = (first_id..first_id + count).map(traffic::account).collect();
+    send_accounts(client, &accounts).await
+}
+
+/// Creates these accounts.
+pub async fn send_accounts(client: &mut LedgerClient<Channel>, accounts: &[proto::Account]) -> Result<()> {
+    for accounts in accounts.chunks(BATCH_SIZE_MAX) {
+        let request = proto::CreateAccountsRequest {
+            accounts: accounts.to_vec(),
+        };
         let reply = client.create_accounts(request).await?.into_inner();
         let accepted = [
             proto::CreateAccountResult::Created as i32,

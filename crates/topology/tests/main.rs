@@ -8,6 +8,7 @@ mod kubernetes;
 mod monitoring;
 mod network;
 mod regions;
+mod shards;
 mod support;
 mod topology;
 mod traces;

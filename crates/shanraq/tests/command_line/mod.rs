@@ -29,5 +29,6 @@ use harness::provider;
 mod privacy;
 mod refunds;
 mod scrubbing;
+mod shards;
 mod sign_on;
 mod support;

@@ -2,7 +2,7 @@
 //! be rebuilt with one command.
 
 use crate::on_postgres::support::{DATABASE, Fixture, all_results_are, run_checked, shanraq, stdout};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
@@ -152,4 +152,38 @@ fn the_ledger_of_a_directory_is_projected_too() {
     let _ = run_checked(&mut projection_command(&fixture, &["run"]));
     let count_query = "select count(*) from ledger.transfers";
     assert_eq!(fixture.servers.primary.sql_in(DATABASE, count_query), "50");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_tables_of_a_shard_follow_transfers_and_holds_from_another() {
+    let fixture = Fixture::start(2);
+    fixture.migrate("projection");
+    let node = fixture.serve("node");
+    write_projection_config(&fixture);
+    node.open_accounts();
+    run_checked(shanraq().args(["shard", "--address", &node.address, "add", "1"]));
+    let (_, placement) = node.request("GET", "/v1/placement", "", "").unwrap();
+    let prefix = u128::from_str_radix(placement["shards"][1]["prefix"].as_str().unwrap(), 16).unwrap();
+    let id = |number: u128| ((prefix << 88) + number).to_string();
+    node.post(
+        "/v1/accounts",
+        &json!({ "accounts": [{ "id": id(1), "ledger": 1, "code": 10 }] }),
+    );
+    let transfer = |id: String, debit: String, amount: u32, flags: &[&str]| json!({ "id": id, "debit_account_id": debit, "credit_account_id": 2, "amount": amount, "ledger": 1, "code": 1, "flags": flags });
+    let mut expiring = transfer(id(12), id(1), 1_000, &["pending"]);
+    expiring["timeout"] = 1.into();
+    let transfers = [
+        expiring,
+        transfer(id(10), id(1), 1, &["linked"]),
+        transfer(id(11), "1".to_owned(), 10, &[]),
+        transfer("10".to_owned(), id(1), 100, &[]),
+    ];
+    assert_eq!(
+        node.post_results("/v1/transfers", &json!({ "transfers": transfers })),
+        ["created"; 4]
+    );
+    let _running = KillOnDrop(projection_command(&fixture, &["run"]).spawn().unwrap());
+    let query = "select trim_scale(credits_posted), trim_scale(credits_pending) from ledger.balance(ledger.to_uuid(2))";
+    fixture.servers.primary.wait_for_in(DATABASE, query, "111|0");
 }

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail};
 use chaos::faults::Fault;
-use chaos::{alerts, crash, full_disk, fuzz, history, regions, scale, steady, units, update};
+use chaos::{alerts, crash, full_disk, fuzz, history, regions, scale, shards, steady, units, update};
 use clap::{Parser, Subcommand};
 use rand::TryRng;
 use rand::rngs::SysRng;
@@ -33,6 +33,8 @@ enum Check {
     Alerts(AlertsOptions),
     /// Inject faults into two regions under load, or measure them.
     Regions(regions::Options),
+    /// Add shards and inject faults under cross-shard load, then restore all shards to one time.
+    Shards(shards::Options),
     /// Upgrade a cluster under load from an earlier version.
     Update(UpdateOptions),
     /// Write until standard input closes. For each input line, print client statistics since the previous
@@ -169,6 +171,7 @@ fn main() -> ExitCode {
         Check::Scale(options) => run_scale(&options),
         Check::Alerts(options) => run_alerts(options),
         Check::Regions(options) => regions::run(&options),
+        Check::Shards(options) => shards::run(&options),
         Check::Update(options) => run_update(&options),
         Check::Steady(args) => run_steady(&args),
         Check::Install => install_services(),

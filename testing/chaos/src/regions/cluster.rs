@@ -4,6 +4,7 @@ use super::load::number;
 use super::runbook;
 use crate::history::Consistency;
 use crate::load::RestClient;
+pub(super) use crate::polling::eventually;
 use crate::test_cluster::{remove_cluster, run_command, stop_cluster};
 use anyhow::{Context, Result, anyhow, ensure};
 use local_cluster::{LocalCluster, RegionLayout};
@@ -11,12 +12,9 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use topology::{Link, RegionKind, Role, Secrets};
 
-/// The longest wait for anything. It is far above every target, so that a slow machine fails no test.
-const TIMEOUT: Duration = Duration::from_secs(240);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The archive's directory, which stands in for an object store at a third site.
 const ARCHIVE: &str = "archive";
@@ -24,17 +22,6 @@ const ARCHIVE: &str = "archive";
 pub(super) struct RegionCluster {
     program: PathBuf,
     pub(super) local: LocalCluster,
-}
-
-/// Polls until `check` succeeds. At the deadline, its last error is returned.
-pub(super) async fn eventually<T>(goal: &str, mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let started = Instant::now();
-    loop {
-        match check().await {
-            Err(_) if started.elapsed() < TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
-            result => return result.with_context(|| format!("timed out waiting for {goal}")),
-        }
-    }
 }
 
 impl RegionCluster {

@@ -6,11 +6,12 @@
 use super::cluster::{RegionCluster, eventually};
 use crate::history::Consistency;
 use crate::load::RestClient;
+pub(super) use crate::polling::{now, number};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 const THINK_TIME: Duration = Duration::from_millis(100);
@@ -79,17 +80,6 @@ pub(super) struct Load {
 struct Shared {
     history: Mutex<History>,
     is_stopped: AtomicBool,
-}
-
-pub(super) fn now() -> Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
-pub(super) fn number(value: &Value) -> Result<u128> {
-    value
-        .as_str()
-        .and_then(|text| text.parse().ok())
-        .with_context(|| format!("{value} is not a decimal string"))
 }
 
 pub(super) fn time(nanoseconds: &Value) -> Result<Duration> {

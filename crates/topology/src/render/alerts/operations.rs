@@ -41,7 +41,7 @@ pub(super) fn writer_saturates() -> Alert {
         Ticket,
         "6h",
         "time() + 86400 * (shanraq:capacity:writer_days_left < 90)",
-        "The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll \" .*\" \"\" }}. Move it to a host with faster cores, or split the load into shards, each in a cluster of its own. Readers do not help.",
+        "The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll \" .*\" \"\" }}. Move it to a host with faster cores, or add a shard. Readers do not help.",
         "capacity",
     )
 }

@@ -1,0 +1,260 @@
+//! Measures how throughput grows with shards, and the latency of a cross-shard transfer.
+//!
+//! Each shard is a process with the same CPU quota, which models separate hosts on one machine. The layouts take turns.
+
+use crate::cpu_quota::CpuQuota;
+use crate::histogram::{Latencies, Percentiles};
+use crate::stream::{self, ClosedLoop, LoadResult};
+use crate::target::{BenchServer, own_cpu_seconds};
+use crate::tls_overhead::median;
+use crate::traffic::{self, ACCOUNT_COUNT, AccountDistribution, IdOrder, ShardTraffic, TrafficGenerator};
+use crate::workloads::{self, BATCH_SIZE_MAX};
+use crate::{BenchArgs, BenchReport, Machine, TlsMode};
+use anyhow::{Context, Result, ensure};
+use remote::admin_client::AdminClient;
+use serde_json::json;
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use wire::v1 as proto;
+
+const SHARDS: usize = 4;
+const ROUNDS: usize = 3;
+/// Each layout's name, its shards, and its share of cross-shard transfers.
+const LAYOUTS: [(&str, usize, u32); 4] = [
+    ("one_shard", 1, 0),
+    ("four_shards", SHARDS, 0),
+    ("four_shards_10_percent_across", SHARDS, 10),
+    ("four_shards_all_across", SHARDS, 100),
+];
+/// The share of the machine's cores that the shards get together. The rest is for the clients and the kernel.
+const CORES_SHARE: f64 = 0.6;
+/// A stream numbers its transfers in the 24 bits below the prefix.
+const TRANSFERS_PER_SHARD_MAX: u64 = 1 << 24;
+const LATENCY_SAMPLES: usize = 2_000;
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A ledger with one process for each shard.
+struct ShardedLedger {
+    servers: Vec<BenchServer>,
+    /// The high half of each shard's first id.
+    bases: Vec<u64>,
+}
+
+impl ShardedLedger {
+    /// Starts the shards, and creates the accounts of each.
+    async fn start(args: &BenchArgs, count: usize) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let mut servers: Vec<BenchServer> = Vec::new();
+        for number in 0..count {
+            let mut config = format!("[shard]\nnumber = {number}\n");
+            if let Some(first) = servers.first() {
+                let keys = first.directory().context("the server is external")?.join("keys");
+                config += &format!(
+                    "first = [{:?}]\n[node]\nkey_file = {keys:?}\n",
+                    first.endpoint().address
+                );
+            }
+            let path = folder.path().join(format!("{number}.toml"));
+            std::fs::write(&path, config)?;
+            let listen = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+            let args = BenchArgs {
+                config: Some(path),
+                ..args.clone()
+            };
+            servers.push(BenchServer::start_at(&args, &listen)?);
+        }
+        let first = servers[0].endpoint();
+        let admin = AdminClient::for_address(first.address.parse()?, first.tls.clone()).for_long_work();
+        for number in 1..count {
+            let started = Instant::now();
+            // Shard 0 refuses until the new shard's node has reported to it.
+            while let Err(error) = admin.put(&format!("/v1/shards/{number}"), &json!({ "weight": 1 })) {
+                ensure!(started.elapsed() < START_TIMEOUT, error);
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+        let mut client = stream::connect(first).await?;
+        let placement = client.placement(proto::PlacementRequest {}).await?.into_inner();
+        let bases: Vec<u64> = placement.shards.iter().map(|it| it.prefix << 24).collect();
+        for &id_high in &bases {
+            let accounts = (1..=ACCOUNT_COUNT).map(|id| proto::Account {
+                id_high,
+                ..traffic::account(id)
+            });
+            workloads::send_accounts(&mut client, &accounts.collect::<Vec<_>>()).await?;
+        }
+        Ok(Self { servers, bases })
+    }
+
+    /// The servers' CPU seconds, this process's CPU seconds, and the servers' bytes on disk.
+    fn usage(&self) -> [f64; 3] {
+        let cpu_seconds = self.servers.iter().map(BenchServer::cpu_seconds).sum();
+        let disk_bytes: u64 = self.servers.iter().map(BenchServer::disk_bytes).sum();
+        [cpu_seconds, own_cpu_seconds(), disk_bytes as f64]
+    }
+
+    fn traffic(
+        &self,
+        shard: usize,
+        cross_percent: u32,
+        seed: u64,
+    ) -> impl Fn(u64) -> TrafficGenerator + use<> {
+        let mut others = self.bases.clone();
+        let home = others.remove(shard);
+        let shards = ShardTraffic {
+            home,
+            others,
+            cross_percent,
+        };
+        move |stream| {
+            TrafficGenerator::new(
+                seed + shard as u64,
+                stream,
+                AccountDistribution::Uniform,
+                IdOrder::Ordered,
+            )
+            .with_shards(shards.clone())
+        }
+    }
+
+    /// Sends batches to every shard until all are durable and indexed. Returns the transfers per second.
+    async fn throughput(
+        &self,
+        cross_percent: u32,
+        transfers: u64,
+        seed: u64,
+        total: &mut LoadResult,
+    ) -> Result<f64> {
+        let load = ClosedLoop {
+            streams: 2,
+            max_in_flight: 2,
+            batch_size: BATCH_SIZE_MAX,
+            transfers,
+        };
+        let (started, mut tasks) = (Instant::now(), JoinSet::new());
+        for (shard, server) in self.servers.iter().enumerate() {
+            let (endpoint, traffic) = (
+                server.endpoint().clone(),
+                self.traffic(shard, cross_percent, seed),
+            );
+            tasks.spawn(async move { stream::closed_loop(&endpoint, load, traffic, Arc::new(|_| {})).await });
+        }
+        let before = total.transfers;
+        while let Some(result) = tasks.join_next().await {
+            total.merge(result??);
+        }
+        for server in &self.servers {
+            workloads::wait_until_indexed(&mut stream::connect(server.endpoint()).await?).await?;
+        }
+        Ok((total.transfers - before) as f64 / started.elapsed().as_secs_f64())
+    }
+
+    /// Sends local and cross-shard transfers in turns, one at a time, and returns the latencies of each kind.
+    async fn latencies(&self, seed: u64) -> Result<[Percentiles; 2]> {
+        let mut client = stream::connect(self.servers[0].endpoint()).await?;
+        let mut kinds = [0, 100].map(|percent| {
+            (
+                self.traffic(0, percent, seed)(percent.into()),
+                Latencies::default(),
+            )
+        });
+        for _ in 0..LATENCY_SAMPLES {
+            for (traffic, latencies) in &mut kinds {
+                let (transfers, sent_at) = (traffic.next_transfers(1), Instant::now());
+                let reply = client
+                    .create_transfers(proto::CreateTransfersRequest { transfers })
+                    .await?;
+                latencies.record(sent_at.elapsed());
+                let result = reply.into_inner().results.first().map(|it| it.result());
+                ensure!(
+                    result == Some(proto::CreateTransferResult::Created),
+                    "a transfer failed: {result:?}"
+                );
+            }
+        }
+        Ok(kinds.map(|(_, latencies)| latencies.percentiles()))
+    }
+}
+
+/// Runs the workload. The report's latency is that across shards. Its other common figures are those of four shards
+/// without cross-shard traffic.
+pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
+    let has_defaults = args.address.is_none() && args.config.is_none() && args.tls == TlsMode::Off;
+    ensure!(
+        has_defaults && args.monitoring.is_none() && args.limits.is_none() && args.privacy.is_none(),
+        "--workload shards: starts its own servers, and takes no options for them"
+    );
+    let per_shard = args.transfers.unwrap_or(1_000_000);
+    ensure!(
+        (10..=TRANSFERS_PER_SHARD_MAX).contains(&per_shard),
+        "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number for each shard"
+    );
+    let machine = Machine::detect();
+    let cores = (machine.cores as f64 * CORES_SHARE / SHARDS as f64).min(1.0);
+    let (mut rates, mut total) = (LAYOUTS.map(|_| Vec::new()), LoadResult::default());
+    let (mut usage_per_transfer, mut resident_bytes) = ([0.0; 3], 0);
+    let bar = workloads::progress_bar((ROUNDS * LAYOUTS.len()) as u64, "layouts");
+    for _ in 0..ROUNDS {
+        for ((_, count, cross_percent), rates) in LAYOUTS.into_iter().zip(&mut rates) {
+            let ledger = ShardedLedger::start(args, count).await?;
+            let processes = ledger.servers.iter().filter_map(BenchServer::process_id);
+            let _quotas = processes
+                .map(|id| CpuQuota::apply(id, cores))
+                .collect::<Result<Vec<_>>>()?;
+            let transfers = if cross_percent == 100 {
+                per_shard / 10
+            } else {
+                per_shard
+            };
+            let before = ledger.usage();
+            rates.push(
+                ledger
+                    .throughput(cross_percent, transfers, args.seed, &mut total)
+                    .await?,
+            );
+            if (count, cross_percent) == (SHARDS, 0) {
+                let after = ledger.usage();
+                usage_per_transfer =
+                    [0, 1, 2].map(|at| (after[at] - before[at]) / (transfers as f64 * SHARDS as f64));
+                resident_bytes = ledger.servers.iter().map(BenchServer::resident_bytes).sum();
+            }
+            bar.inc(1);
+        }
+    }
+    bar.finish_and_clear();
+    let [local, across] = ShardedLedger::start(args, 2).await?.latencies(args.seed).await?;
+    let rates = rates.map(median);
+    let mut extra = serde_json::Map::new();
+    for ((name, ..), rate) in LAYOUTS.into_iter().zip(rates) {
+        let figures = json!({ "transfers_per_second": rate.round(), "over_one_shard": rate / rates[0] });
+        extra.insert(name.to_owned(), figures);
+    }
+    extra.extend([
+        ("cores_per_shard".to_owned(), cores.into()),
+        ("local_p50_us".to_owned(), local.p50_us.into()),
+        (
+            "p50_over_local_p50".to_owned(),
+            (across.p50_us / local.p50_us).into(),
+        ),
+    ]);
+    Ok(BenchReport {
+        workload: workloads::workload_name(args.workload),
+        transfers: total.transfers,
+        transfers_per_second: rates[1],
+        latency: across,
+        cpu_seconds_per_million: usage_per_transfer[0] * 1e6,
+        client_cpu_seconds_per_million: usage_per_transfer[1] * 1e6,
+        resident_bytes,
+        disk_bytes_per_transfer: usage_per_transfer[2],
+        durability: "written and fdatasync'ed to the journal of every shard involved before the response"
+            .to_owned(),
+        errors: total.errors,
+        error_example: total.error_example,
+        seed: args.seed,
+        machine,
+        command: workloads::command_to_repeat(args),
+        extra,
+    })
+}

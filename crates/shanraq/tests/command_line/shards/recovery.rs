@@ -1,0 +1,72 @@
+//! Backups, restores and copies include every shard, or fail.
+
+use super::{Ids, send};
+use crate::command_line::backups::ArchiveFixture;
+use crate::command_line::support::{Node, eventually, run};
+use std::fs;
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
+    let fixture = ArchiveFixture::new();
+    let file = |name: &str| fixture.path(name).display().to_string();
+    let node = fixture.serve("data");
+    let ids = Ids::grow(&node);
+    for (number, route, amount) in [(10, [1, 2], 1), (11, [2, 0], 10), (12, [0, 1], 100)] {
+        assert_eq!(
+            send(&node, "", &[ids.transfer(number, route, amount)]),
+            ["created"]
+        );
+    }
+    fs::copy(file("data/keys"), file("keys")).unwrap();
+    let moved = |node: &Node| node.get("/v1/ledgers/1/trial-balance")["totals"]["credits_posted"].clone();
+    let now = jiff::Timestamp::now().to_string();
+    eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);
+    assert_eq!(moved(&fixture.serve_restored(&["--at", &now])), "111");
+    drop(node);
+
+    let report = fixture
+        .restore(
+            "earlier",
+            &[
+                "--test",
+                "--after-transfer",
+                &ids.on(2, 11),
+                "--discarded",
+                &file("discarded"),
+            ],
+        )
+        .json();
+    assert_eq!([&report[0]["shards"], &report[0]["left_out_transfers"]], [3, 1]);
+    let earlier = Node::start_in(&fixture.path("earlier"));
+    eventually(|| moved(&earlier) == "11");
+    earlier.run_ok(&format!("transfer replay {}", file("discarded")));
+    assert_eq!(moved(&earlier), "111");
+
+    let copied = run(&format!("migrate --from {} --to {}", file("data"), file("copy")));
+    assert_eq!(copied.code, 0, "{copied:?}");
+    assert_eq!(moved(&Node::start_in(&fixture.path("copy"))), "111");
+    let verify = |directory| run(&format!("verify --dir {}", file(directory)));
+    let verify_archive =
+        || fixture.run_backup(&["verify", "--from", &fixture.url(), "--key-file", &file("keys")]);
+    assert_eq!(
+        [verify("latest").code, verify("copy").code, verify_archive().code],
+        [0; 3]
+    );
+
+    for directory in ["copy", "archive"] {
+        fs::remove_dir_all(fixture.path(directory).join("shards/2")).unwrap();
+    }
+    let serve = run(&format!("serve --listen 127.0.0.1:0 --dir {}", file("copy")));
+    for output in [
+        serve,
+        verify("copy"),
+        verify_archive(),
+        fixture.restore("partial", &["--test"]),
+    ] {
+        assert!(
+            output.code != 0 && (output.stdout.clone() + &output.stderr).contains("shard 2"),
+            "{output:?}"
+        );
+    }
+}

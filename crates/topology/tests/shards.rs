@@ -1,0 +1,48 @@
+//! The validation of shards, and what is rendered for them. `cargo xtask shards --cluster` runs the rendered files.
+
+use crate::golden::render_host;
+use topology::{Topology, TopologyError};
+
+fn two_shards() -> String {
+    let host = |number: u8| {
+        format!(
+            "[[hosts]]\nname = 'h{number}'\naddress = '127.0.1.{number}'\nshard = {}\nroles = ['etcd', 'postgres', 'node', 'balancer']\n",
+            (number - 1) / 3
+        )
+    };
+    (1..=6)
+        .map(host)
+        .fold("name = 'bank'\n".to_owned(), |text, host| text + &host)
+}
+
+#[test]
+fn only_a_node_knows_the_hosts_of_another_shard() {
+    let topology: Topology = toml::from_str(&two_shards()).unwrap();
+    topology.check().unwrap();
+    let files = render_host(&topology, "h4");
+    let naming_shard_0 = files.iter().filter(|file| file.text.contains("127.0.1.1"));
+    let names: Vec<_> = naming_shard_0.map(|file| file.path.to_str().unwrap()).collect();
+    assert!(names.contains(&"node.toml"), "{names:?}");
+    assert!(
+        names
+            .iter()
+            .all(|name| *name == "node.toml" || name.contains("nft")),
+        "{names:?}"
+    );
+}
+
+#[test]
+fn every_unsupported_layout_is_rejected_with_its_field() {
+    for (old, new, expected) in [
+        ("shard = 1", "shard = 2", "hosts[].shard"),
+        ("name = 'bank'", "name = 'bank'\nnodes = false", "nodes"),
+        ("127.0.1.6", "127.0.1.1", "hosts[5].address"),
+    ] {
+        let topology: Topology = toml::from_str(&two_shards().replace(old, new)).unwrap();
+        let result = topology.check();
+        assert!(
+            matches!(&result, Err(TopologyError::Field { field, .. }) if field == expected),
+            "{new}: {result:?}"
+        );
+    }
+}

@@ -6,7 +6,8 @@ use topology::{Topology, TopologyError};
 fn two_shards() -> String {
     let host = |number: u8| {
         format!(
-            "[[hosts]]\nname = 'h{number}'\naddress = '127.0.1.{number}'\nshard = {}\nroles = ['etcd', 'postgres', 'node', 'balancer']\n",
+            "[[hosts]]\nname = 'h{number}'\naddress = '127.0.1.{number}'\nshard = {}\nroles = ['etcd', 'postgres', 'node', 'balancer']\n\
+             [hosts.directories]\nconfig = '/h{number}/etc'\ndata = '/h{number}/data'\nlog = '/h{number}/log'\nrun = '/h{number}/run'\n",
             (number - 1) / 3
         )
     };

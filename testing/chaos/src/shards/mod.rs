@@ -16,6 +16,7 @@ use anyhow::{Context, Result, ensure};
 use load::{Api, History, Load};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -130,7 +131,8 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
         );
         ensure!(
             fault.is_some() || repeated.is_empty(),
-            "requests failed while shards were added: {repeated:?}"
+            "requests failed while shards were added: {:?}",
+            BTreeSet::from_iter(repeated)
         );
     }
     let across: Vec<_> = history

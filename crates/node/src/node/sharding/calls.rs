@@ -17,6 +17,7 @@ use ledger::{
 };
 use shards::codec::{self, Codec};
 use shards::{DecodeError, Envelope, ShardId};
+use std::time::{Duration, Instant};
 
 /// What a call needs from the node that serves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +50,8 @@ pub trait ShardTransport: Send + Sync + 'static {
 
 const WRITE: u8 = 100;
 const DELIVER: u8 = 101;
+const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
+const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One shard, which may be this node's own.
 #[derive(Clone, Copy)]
@@ -64,6 +67,28 @@ impl AllShards {
 
     pub(super) fn owner_of(&self, id: u128) -> Target<'_> {
         self.on(self.placement.owner(id))
+    }
+}
+
+impl Target<'_> {
+    /// Waits for a shard that is being added, so that reads of all shards do not fail meanwhile.
+    async fn read<T: Codec>(self, request: Vec<u8>) -> Result<T, ReadError> {
+        let weights = self.all.placement.weights();
+        let may_be_joining = self.shard.0 as usize == weights.len() - 1 && weights.last() == Some(&0);
+        let give_up_at = Instant::now() + JOIN_WAIT_MAX;
+        loop {
+            let response = self
+                .all
+                .node
+                .call(self.shard, CallKind::Read, request.clone())
+                .await;
+            match response.unwrap_or(Err(ReadError::Unavailable)) {
+                Err(ReadError::Unavailable) if may_be_joining && Instant::now() < give_up_at => {
+                    tokio::time::sleep(JOIN_POLL_INTERVAL).await;
+                }
+                result => return result,
+            }
+        }
     }
 }
 
@@ -148,14 +173,11 @@ macro_rules! reads {
     ($($number:literal => $name:ident($($argument:ident: $kind:ty),*) -> $result:ty;)+) => {
         impl Target<'_> {
             $(pub(super) async fn $name(self, $($argument: $kind),*) -> Result<$result, ReadError> {
-                let node = &self.all.node;
-                if self.shard == node.shard() {
+                if self.shard == self.all.node.shard() {
                     return self.all.own().$name($($argument),*).await;
                 }
                 let number: u8 = $number;
-                let request = codec::encode(&pairs!(number $(, $argument)*));
-                let response = node.call(self.shard, CallKind::Read, request).await;
-                response.unwrap_or(Err(ReadError::Unavailable))
+                self.read(codec::encode(&pairs!(number $(, $argument)*))).await
             })+
         }
 

@@ -82,8 +82,7 @@ fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
         )
         .0
     };
-    assert_eq!(refund(17, 60), 200);
-    assert_ne!(refund(18, 60), 200);
+    assert_eq!([refund(17, 60), refund(18, 60)], [201, 422]);
 
     eventually(|| totals(2) == [103, 104, 0]);
     assert_eq!([totals(0), totals(1)], [[27, 3, 0], [100, 123, 0]]);
@@ -118,7 +117,7 @@ fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
 fn new_ids_follow_the_weights() {
     let node = Node::new();
     let ids = Ids::grow(&node);
-    node.run("shard add 4").assert_fails(1, &["API-0073"]);
+    node.run("shard add 4").assert_fails(1, &["the number 3"]);
     node.run_ok("shard weight 1 3");
     node.run_ok("shard weight 2 4");
     let mut counts = [0_u32; SHARDS];

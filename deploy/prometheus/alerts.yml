@@ -1046,6 +1046,6 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll " .*" "" }}. Move it to a host with faster cores, or split the load into shards, each in a cluster of its own. Readers do not help.
+          summary: The writer is expected to be saturated by {{ $value | humanizeTimestamp | reReplaceAll " .*" "" }}. Move it to a host with faster cores, or add a shard. Readers do not help.
           runbook_url: docs/runbooks/capacity.md
           cause_url: http://192.0.2.1:7482/alerts/WriterSaturates?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}

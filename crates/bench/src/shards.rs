@@ -28,6 +28,8 @@ const LAYOUTS: [(&str, usize, u32); 4] = [
     ("four_shards_10_percent_across", SHARDS, 10),
     ("four_shards_all_across", SHARDS, 100),
 ];
+/// The transfers in a request, and the requests in flight on each stream.
+const REQUESTS: [(usize, usize); 2] = [(BATCH_SIZE_MAX, 2), (32, 64)];
 /// The share of the machine's cores that the shards get together. The rest is for the clients and the kernel.
 const CORES_SHARE: f64 = 0.6;
 /// A stream numbers its transfers in the 24 bits below the prefix.
@@ -122,17 +124,11 @@ impl ShardedLedger {
     /// Sends batches to every shard until all are durable and indexed. Returns the transfers per second.
     async fn throughput(
         &self,
+        load: ClosedLoop,
         cross_percent: u32,
-        transfers: u64,
         seed: u64,
         total: &mut LoadResult,
     ) -> Result<f64> {
-        let load = ClosedLoop {
-            streams: 2,
-            max_in_flight: 2,
-            batch_size: BATCH_SIZE_MAX,
-            transfers,
-        };
         let (started, mut tasks) = (Instant::now(), JoinSet::new());
         for (shard, server) in self.servers.iter().enumerate() {
             let (endpoint, traffic) = (
@@ -179,25 +175,29 @@ impl ShardedLedger {
 }
 
 /// Runs the workload. The report's latency is that across shards. Its other common figures are those of four shards
-/// without cross-shard traffic.
+/// with full batches and without cross-shard traffic.
 pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let has_defaults = args.address.is_none() && args.config.is_none() && args.tls == TlsMode::Off;
     ensure!(
         has_defaults && args.monitoring.is_none() && args.limits.is_none() && args.privacy.is_none(),
         "--workload shards: starts its own servers, and takes no options for them"
     );
-    let per_shard = args.transfers.unwrap_or(1_000_000);
+    let per_shard = args.transfers.unwrap_or(600_000);
     ensure!(
         (10..=TRANSFERS_PER_SHARD_MAX).contains(&per_shard),
         "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number for each shard"
     );
     let machine = Machine::detect();
     let cores = (machine.cores as f64 * CORES_SHARE / SHARDS as f64).min(1.0);
-    let (mut rates, mut total) = (LAYOUTS.map(|_| Vec::new()), LoadResult::default());
+    let (mut rates, mut total) = (
+        REQUESTS.map(|_| LAYOUTS.map(|_| Vec::new())),
+        LoadResult::default(),
+    );
     let (mut usage_per_transfer, mut resident_bytes) = ([0.0; 3], 0);
-    let bar = workloads::progress_bar((ROUNDS * LAYOUTS.len()) as u64, "layouts");
-    for _ in 0..ROUNDS {
-        for ((_, count, cross_percent), rates) in LAYOUTS.into_iter().zip(&mut rates) {
+    let bar = workloads::progress_bar((ROUNDS * REQUESTS.len() * LAYOUTS.len()) as u64, "layouts");
+    for turn in (0..REQUESTS.len()).cycle().take(ROUNDS * REQUESTS.len()) {
+        let (batch_size, max_in_flight) = REQUESTS[turn];
+        for ((_, count, cross_percent), rates) in LAYOUTS.into_iter().zip(&mut rates[turn]) {
             let ledger = ShardedLedger::start(args, count).await?;
             let processes = ledger.servers.iter().filter_map(BenchServer::process_id);
             let _quotas = processes
@@ -208,13 +208,19 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
             } else {
                 per_shard
             };
+            let load = ClosedLoop {
+                streams: 2,
+                max_in_flight,
+                batch_size,
+                transfers,
+            };
             let before = ledger.usage();
             rates.push(
                 ledger
-                    .throughput(cross_percent, transfers, args.seed, &mut total)
+                    .throughput(load, cross_percent, args.seed, &mut total)
                     .await?,
             );
-            if (count, cross_percent) == (SHARDS, 0) {
+            if (turn, count, cross_percent) == (0, SHARDS, 0) {
                 let after = ledger.usage();
                 usage_per_transfer =
                     [0, 1, 2].map(|at| (after[at] - before[at]) / (transfers as f64 * SHARDS as f64));
@@ -225,11 +231,13 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     }
     bar.finish_and_clear();
     let [local, across] = ShardedLedger::start(args, 2).await?.latencies(args.seed).await?;
-    let rates = rates.map(median);
+    let rates = rates.map(|rates| rates.map(median));
     let mut extra = serde_json::Map::new();
-    for ((name, ..), rate) in LAYOUTS.into_iter().zip(rates) {
-        let figures = json!({ "transfers_per_second": rate.round(), "over_one_shard": rate / rates[0] });
-        extra.insert(name.to_owned(), figures);
+    for ((batch_size, _), rates) in REQUESTS.into_iter().zip(rates) {
+        for ((name, ..), rate) in LAYOUTS.into_iter().zip(rates) {
+            let figures = json!({ "transfers_per_second": rate.round(), "over_one_shard": rate / rates[0] });
+            extra.insert(format!("{name}_in_requests_of_{batch_size}"), figures);
+        }
     }
     extra.extend([
         ("cores_per_shard".to_owned(), cores.into()),
@@ -242,7 +250,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     Ok(BenchReport {
         workload: workloads::workload_name(args.workload),
         transfers: total.transfers,
-        transfers_per_second: rates[1],
+        transfers_per_second: rates[0][1],
         latency: across,
         cpu_seconds_per_million: usage_per_transfer[0] * 1e6,
         client_cpu_seconds_per_million: usage_per_transfer[1] * 1e6,

@@ -20,7 +20,8 @@ fn rendered_text(name: &str) -> String {
 
 /// The alert rules of a cluster with every component, and of one with regions.
 fn all_alert_rules() -> String {
-    rendered_text("monitor/alerts.yml") + &rendered_for(&support::regions(), "monitor/alerts.yml")
+    let others = [support::regions(), support::shards()].map(|it| rendered_for(&it, "monitor/alerts.yml"));
+    rendered_text("monitor/alerts.yml") + &others.concat()
 }
 
 fn rendered_for(topology: &Topology, name: &str) -> String {

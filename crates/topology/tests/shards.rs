@@ -1,26 +1,12 @@
 //! The validation of shards, and what is rendered for them. `cargo xtask shards --cluster` runs the rendered files.
 
 use crate::golden::render_host;
+use crate::support::{shards, shards_toml};
 use topology::{Topology, TopologyError};
-
-fn two_shards() -> String {
-    let host = |number: u8| {
-        format!(
-            "[[hosts]]\nname = 'h{number}'\naddress = '127.0.1.{number}'\nshard = {}\nroles = ['etcd', 'postgres', 'node', 'balancer']\n\
-             [hosts.directories]\nconfig = '/h{number}/etc'\ndata = '/h{number}/data'\nlog = '/h{number}/log'\nrun = '/h{number}/run'\n",
-            (number - 1) / 3
-        )
-    };
-    (1..=6)
-        .map(host)
-        .fold("name = 'bank'\n".to_owned(), |text, host| text + &host)
-}
 
 #[test]
 fn only_a_node_knows_the_hosts_of_another_shard() {
-    let topology: Topology = toml::from_str(&two_shards()).unwrap();
-    topology.check().unwrap();
-    let files = render_host(&topology, "h4");
+    let files = render_host(&shards(), "h4");
     let naming_shard_0 = files.iter().filter(|file| file.text.contains("127.0.1.1"));
     let names: Vec<_> = naming_shard_0.map(|file| file.path.to_str().unwrap()).collect();
     assert!(names.contains(&"node.toml"), "{names:?}");
@@ -39,7 +25,7 @@ fn every_unsupported_layout_is_rejected_with_its_field() {
         ("name = 'bank'", "name = 'bank'\nnodes = false", "nodes"),
         ("127.0.1.6", "127.0.1.1", "hosts[5].address"),
     ] {
-        let topology: Topology = toml::from_str(&two_shards().replace(old, new)).unwrap();
+        let topology: Topology = toml::from_str(&shards_toml().replace(old, new)).unwrap();
         let result = topology.check();
         assert!(
             matches!(&result, Err(TopologyError::Field { field, .. }) if field == expected),

@@ -328,3 +328,21 @@ pub fn regions() -> Topology {
     topology.check().unwrap();
     topology
 }
+
+/// Two shards of three hosts each.
+pub fn shards_toml() -> String {
+    let host = |number: u8| {
+        format!(
+            "[[hosts]]\nname = 'h{number}'\naddress = '127.0.1.{number}'\nshard = {}\nroles = ['etcd', 'postgres', 'node', 'balancer', 'monitor']\n\
+             [hosts.directories]\nconfig = '/h{number}/etc'\ndata = '/h{number}/data'\nlog = '/h{number}/log'\nrun = '/h{number}/run'\n",
+            (number - 1) / 3
+        )
+    };
+    (1..=6)
+        .map(host)
+        .fold("name = 'bank'\n".to_owned(), |text, host| text + &host)
+}
+
+pub fn shards() -> Topology {
+    parse_checked(&shards_toml())
+}

@@ -100,6 +100,7 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
     println!(
         "| Fault | Chains | Across shards | Repeated requests | Slowest answer |\n| --- | --- | --- | --- | --- |"
     );
+    let mut growth_failures = BTreeSet::new();
     for fault in [None].into_iter().chain(faults) {
         let name = fault.as_deref().unwrap_or("shards are added");
         let (first, addresses) = (history.chains.len(), deployment.addresses());
@@ -129,11 +130,9 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
             repeated.len(),
             slowest.as_secs_f64()
         );
-        ensure!(
-            fault.is_some() || repeated.is_empty(),
-            "requests failed while shards were added: {:?}",
-            BTreeSet::from_iter(repeated)
-        );
+        if fault.is_none() {
+            growth_failures.extend(repeated);
+        }
     }
     let across: Vec<_> = history
         .chains
@@ -150,6 +149,10 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
             restored.with_context(|| format!("the restore to {time:?}"))?
         );
     }
+    ensure!(
+        growth_failures.is_empty(),
+        "requests failed while shards were added: {growth_failures:?}"
+    );
     Ok(())
 }
 

@@ -176,12 +176,23 @@ fn erasure_and_proofs_cover_every_shard() {
     node.run(&format!("audit export --to {}", file("export")))
         .assert_fails(1, &["--shard"]);
     fs::write(file("log.key"), node.run_ok("audit key --shard 1").stdout).unwrap();
-    fs::write(file("checkpoint"), node.run_ok("audit checkpoint --shard 1").stdout).unwrap();
+    fs::write(
+        file("checkpoint"),
+        node.run_ok("audit checkpoint --shard 1").stdout,
+    )
+    .unwrap();
     let checkpoint = format!("--checkpoint {}", file("checkpoint"));
-    node.run_ok(&format!("audit prove {payment} {checkpoint} --out {}", file("1.tlog-proof")));
+    node.run_ok(&format!(
+        "audit prove {payment} {checkpoint} --out {}",
+        file("1.tlog-proof")
+    ));
     node.run_ok(&format!("audit export --shard 1 --to {}", file("export")));
     for evidence in ["1.tlog-proof", "export"] {
-        let verified = run(&format!("audit verify {} {checkpoint} --key {}", file(evidence), file("log.key")));
+        let verified = run(&format!(
+            "audit verify {} {checkpoint} --key {}",
+            file(evidence),
+            file("log.key")
+        ));
         assert_eq!(verified.code, 0, "{verified:?}");
     }
 }

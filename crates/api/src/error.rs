@@ -176,6 +176,9 @@ pub enum ApiError {
     /// The state of an incident does not allow a step.
     #[error("{0}")]
     IncidentStepRefused(String),
+    /// The request needs a shard whose writer does not answer.
+    #[error("shard {0} is unavailable; nothing was done")]
+    ShardUnavailable(u32),
     /// The request is of a kind that cannot cross shards.
     #[error("not_across_shards: {0}; nothing was done")]
     NotAcrossShards(node::NotAcrossShards),
@@ -347,7 +350,7 @@ impl ApiError {
             Self::AccountNotFound | Self::UnknownAccount { .. } => problem_type("API-0007", "account-not-found", "The account does not exist", S::NOT_FOUND, Code::NotFound),
             Self::InvalidTransaction(_) => problem_type("API-0008", "invalid-transaction", "The postings do not form a valid transaction", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
             Self::Overloaded { .. } => problem_type("API-0009", "overloaded", "Overloaded", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
-            Self::Unavailable { .. } => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::Unavailable { .. } | Self::ShardUnavailable(_) => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::PartnerUnavailable => problem_type("API-0065", "partner-unavailable", "The partner region is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::NoRegions => problem_type("API-0066", "no-regions", "The cluster has no regions", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StorageFull { .. } => problem_type("API-0011", "storage-full", "Storage is full", S::SERVICE_UNAVAILABLE, Code::Unavailable),
@@ -429,6 +432,7 @@ impl ApiError {
             Self::Unhealthy(_)
             | Self::AuditUnavailable(_)
             | Self::PartnerUnavailable
+            | Self::ShardUnavailable(_)
             | Self::AccountKeysUnavailable
             | Self::ScreeningUnavailable => Some(UNHEALTHY_RETRY_AFTER),
             _ => None,

@@ -211,7 +211,8 @@ impl Gateway {
             self.require_all_books(request)?;
         }
         if let Some(id) = query.transfer {
-            query.stored_transfer = self.stored_transfer(request, TransferId(id)).await?;
+            let stored = self.stored_transfer(request, TransferId(id)).await?;
+            query.stored_transfer = stored.filter(|_| self.node.owns_all([id].into_iter()));
         }
         let page = self
             .with_trail(request, move |trail| trail.search(&query))

@@ -52,6 +52,12 @@ pub fn verify_with_shards(
                 .iter()
                 .map(|problem| format!("shard {shard}: {problem}")),
         );
+        if let Some(state) = report.shards.as_ref().filter(|it| it.shard().0 != *shard) {
+            problems.push(format!(
+                "the directory of shard {shard} holds shard {}",
+                state.shard()
+            ));
+        }
         reports.push(report);
     }
     let states: Vec<_> = reports

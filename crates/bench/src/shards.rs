@@ -44,6 +44,13 @@ struct ShardedLedger {
     bases: Vec<u64>,
 }
 
+impl Drop for ShardedLedger {
+    /// Shard 0 goes last, because its directory holds the key file of the others.
+    fn drop(&mut self) {
+        self.servers.reverse();
+    }
+}
+
 impl ShardedLedger {
     /// Starts the shards, and creates the accounts of each.
     async fn start(args: &BenchArgs, count: usize) -> Result<Self> {
@@ -182,7 +189,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         has_defaults && args.monitoring.is_none() && args.limits.is_none() && args.privacy.is_none(),
         "--workload shards: starts its own servers, and takes no options for them"
     );
-    let per_shard = args.transfers.unwrap_or(600_000);
+    let per_shard = args.transfers.unwrap_or(200_000);
     ensure!(
         (10..=TRANSFERS_PER_SHARD_MAX).contains(&per_shard),
         "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number for each shard"

@@ -232,6 +232,9 @@ pub enum ReadError {
     /// The node is stopping or overloaded.
     #[error("reads are temporarily unavailable")]
     Unavailable,
+    /// The read needs another shard, whose writer does not answer.
+    #[error("shard {0} is unavailable")]
+    ShardUnavailable(shards::ShardId),
     /// The node cannot read its own files.
     #[error("the node cannot read its history")]
     HistoryUnreadable,

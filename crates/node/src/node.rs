@@ -322,7 +322,7 @@ impl Node {
         request: Request,
         preconditions: Option<Preconditions>,
     ) -> Result<PendingReply, SubmitError> {
-        if self.inner.shared.journal_is_unresponsive() {
+        if self.inner.shared.journal_is_unresponsive() || self.was_rolled_back() {
             return Err(SubmitError::Unavailable {
                 retry_after: UNRESPONSIVE_JOURNAL_RETRY_DELAY,
             });

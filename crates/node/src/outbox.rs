@@ -19,6 +19,8 @@ struct Queue {
     unconfirmed: VecDeque<Envelope>,
     last_receipt: Option<Receipt>,
     fault: Option<ChannelFault>,
+    /// Whether the last comparison with the peer showed that one of the two has lost messages.
+    has_diverged: bool,
 }
 
 impl Outbox {
@@ -110,11 +112,21 @@ impl Outbox {
         })
     }
 
+    /// Records the result of a comparison with the peer. Returns whether that is a change.
+    pub(crate) fn set_diverged(&self, peer: ShardId, has_diverged: bool) -> bool {
+        self.0.send_if_modified(|queues| {
+            std::mem::replace(&mut queues.entry(peer).or_default().has_diverged, has_diverged) != has_diverged
+        })
+    }
+
     /// Each peer with the number of messages that it has not journaled yet, and the fault of its channel.
     pub(crate) fn channels(&self) -> Vec<(ShardId, usize, Option<ChannelFault>)> {
         let queues = self.0.borrow();
         (queues.iter())
-            .map(|(peer, queue)| (*peer, queue.unconfirmed.len(), queue.fault))
+            .map(|(peer, queue)| {
+                let divergence = queue.has_diverged.then_some(ChannelFault::Diverged(*peer));
+                (*peer, queue.unconfirmed.len(), queue.fault.or(divergence))
+            })
             .collect()
     }
 }

@@ -129,6 +129,7 @@ impl From<ReadError> for ApiError {
             ReadError::Unavailable => Self::Unavailable {
                 retry_after: READ_RETRY_AFTER,
             },
+            ReadError::ShardUnavailable(shard) => Self::ShardUnavailable(shard.0),
             ReadError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
             ReadError::HistoryUnreadable => Self::Internal,
             ReadError::AccountKeysUnavailable => Self::AccountKeysUnavailable,

@@ -107,7 +107,7 @@ impl ApiState {
                 response.extensions_mut().insert(ForwardedTo(name));
                 Ok(response)
             }
-            Err(TransportError::NotDelivered) => Err(no_writer_error()),
+            Err(TransportError::NotDelivered) => Err(ApiError::ShardUnavailable(shard.0)),
             Err(TransportError::ResponseLost) => Err(ApiError::ResponseLost),
         }
     }

@@ -245,7 +245,7 @@ pub(super) async fn add(
         && !nodes.iter().any(|it| it.shard == shard.0 && it.is_writer)
     {
         return refuse(format!(
-            "shard {shard} has no running writer; start its nodes first"
+            "shard {shard} has no writer that reports to shard 0; start its nodes, and check their shard.first and key file"
         ));
     }
     state

@@ -250,6 +250,12 @@ impl ApiState {
             } else if own.shard > 0 || self.gateway.placement().is_some() {
                 let report = tokio::time::timeout(REPORT_TIMEOUT, self.report(network, &own)).await;
                 let was_connected = std::mem::replace(&mut is_connected, report == Ok(Some(())));
+                if !is_connected {
+                    drop(
+                        tokio::time::timeout(REPORT_TIMEOUT, self.report_to_added_shards(network, &own))
+                            .await,
+                    );
+                }
                 if own.shard > 0 && was_connected && !is_connected {
                     tracing::warn!(
                         "the writer of shard 0 does not answer; check shard.first and node.key_file if this lasts"
@@ -259,6 +265,21 @@ impl ApiState {
             tokio::time::sleep(REPORT_INTERVAL).await;
         }
         std::future::pending().await
+    }
+
+    /// Lets a node that has started while shard 0 is down find this one.
+    async fn report_to_added_shards(&self, network: &ShardNetwork, own: &ShardNode) {
+        let body = Bytes::from(serde_json::to_vec(own).unwrap_or_default());
+        let shards = self
+            .gateway
+            .placement()
+            .into_iter()
+            .flat_map(|it| Vec::from_iter(it.shards()));
+        let others = shards.filter(|it| it.0 != 0 && it.0 != own.shard);
+        let reports: Vec<_> = others
+            .map(|shard| network.post(shard, REPORT_PATH, body.clone(), true))
+            .collect();
+        futures::future::join_all(reports).await;
     }
 
     async fn report(&self, network: &ShardNetwork, own: &ShardNode) -> Option<()> {

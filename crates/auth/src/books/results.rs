@@ -30,19 +30,29 @@ pub struct TransferResults {
     pub(super) replies: Vec<TransferReply>,
     /// Empty if no result has any.
     notes: Vec<ResultNotes>,
+    /// A retry is then answered without the totals of another shard's account, which are zero in its reply.
+    is_sharded: bool,
 }
 
 impl TransferResults {
-    pub(super) fn unrestricted(replies: Vec<TransferReply>) -> Self {
+    pub(super) fn unrestricted(replies: Vec<TransferReply>, is_sharded: bool) -> Self {
         Self {
             replies,
+            is_sharded,
             notes: Vec::new(),
         }
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&TransferReply, ResultNotes)> {
         let replies = self.replies.iter().enumerate();
-        replies.map(|(index, reply)| (reply, self.notes.get(index).copied().unwrap_or_default()))
+        replies.map(|(index, reply)| {
+            let mut notes = self.notes.get(index).copied().unwrap_or_default();
+            if self.is_sharded && reply.result == CreateTransferResult::Exists {
+                notes.hides_debit |= reply.debit == Balances::default();
+                notes.hides_credit |= reply.credit == Balances::default();
+            }
+            (reply, notes)
+        })
     }
 }
 
@@ -95,7 +105,7 @@ impl Gateway {
             }
         }
         if filter.shows_all_totals() {
-            return TransferResults::unrestricted(replies);
+            return TransferResults::unrestricted(replies, self.node.shard_count() > 1);
         }
         let transfer_accounts = match filter.shows_no_totals() {
             true => Default::default(),
@@ -124,7 +134,11 @@ impl Gateway {
                 }
             });
         let notes = hidden.collect();
-        TransferResults { replies, notes }
+        TransferResults {
+            replies,
+            notes,
+            is_sharded: self.node.shard_count() > 1,
+        }
     }
 
     /// Adds which control refused each transfer. The history index knows that, also for an earlier attempt.

@@ -336,7 +336,10 @@ impl Gateway {
         replies: Vec<TransferReply>,
     ) -> Filtered<TransferResults> {
         let Some(restriction) = restriction else {
-            return Filtered(TransferResults::unrestricted(replies));
+            return Filtered(TransferResults::unrestricted(
+                replies,
+                self.node.shard_count() > 1,
+            ));
         };
         let ResultRestriction {
             filter,
@@ -345,7 +348,7 @@ impl Gateway {
             ..
         } = *restriction;
         let mut results = match transfers.is_empty() {
-            true => TransferResults::unrestricted(replies),
+            true => TransferResults::unrestricted(replies, self.node.shard_count() > 1),
             false => Box::pin(self.filter_transfer_results(deadline, &filter, transfers, replies)).await,
         };
         Box::pin(self.add_refusing_controls(deadline, &transfer_ids, &mut results)).await;

@@ -11,10 +11,11 @@ use backup::archive_timeline::{TimelineArgs, non_empty_timelines};
 use backup::archiving::{base_backups, require_no_test_restore};
 use backup::data_directory::{embedded_shards, require_ledger, shard_of};
 use backup::restore_target::{lock_directory, open_local, read_keys};
+use backup::shard_set::ShardHistory;
 use backup::timestamp::format_timestamp;
 use clap::{Args, Subcommand};
 use journal::{BlockReader, Journal};
-use ledger::Height;
+use ledger::{Height, TimestampNs};
 use node::{DataLayout, NodeOptions, SystemClock};
 use serde_json::{Value, json};
 use std::ops::ControlFlow;
@@ -90,6 +91,7 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
             // The lock of shard 0 keeps the node from starting until every shard is archived.
             require_ledger(dir)?;
             let _lock = lock_directory(dir)?;
+            require_all_shards(dir, &key_file)?;
             let mut summaries = vec![create(args, dir, &key_file, to)?];
             for (shard, directory) in embedded_shards(dir) {
                 let summary =
@@ -110,6 +112,28 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
             let store = args.store.open(from)?;
             backup_verify::run(&store, &line.find(&store)?, &read_keys(key_file)?, args.json)
         }
+    }
+}
+
+/// A directory that holds any added shard must hold all of them.
+fn require_all_shards(directory: &Path, key_file: &Path) -> Result<()> {
+    if !DataLayout::shard_directory(directory, 1)
+        .parent()
+        .is_some_and(Path::exists)
+    {
+        return Ok(());
+    }
+    let (journal, mut history) = (
+        open_local(directory, &read_keys(key_file)?)?,
+        ShardHistory::default(),
+    );
+    for block in journal.reader().scan(Height(1)) {
+        history.add(&block?);
+    }
+    let mut shards = history.added_by(TimestampNs::MAX);
+    match shards.find(|shard| shard_of(&DataLayout::shard_directory(directory, *shard)) != *shard) {
+        Some(shard) => bail!("--dir: the journal of shard {shard} is missing"),
+        None => Ok(()),
     }
 }
 

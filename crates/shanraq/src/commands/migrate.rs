@@ -9,6 +9,7 @@ use backup::restore_target::{
     DurabilityArgs, JournalLocation, RestoreTarget, append_blocks, for_shard, lock_directory, open_local,
     random_writer_id, read_keys, require_same_hash,
 };
+use backup::shard_set::ShardHistory;
 use clap::Args;
 use indicatif::ProgressBar;
 use journal::{BlockReader, Head, Journal, ShardId};
@@ -50,8 +51,8 @@ pub struct MigrateArgs {
     /// `--to`. With a PostgreSQL target there is no default, and every node needs the file.
     #[arg(long)]
     to_key_file: Option<PathBuf>,
-    /// With a PostgreSQL source: the shard to copy, if it runs in a process of its own. Default: shard 0, together with
-    /// the shards that are stored beside it.
+    /// Copy only this shard, which runs in a process of its own. Default: the source's shard, and with shard 0 all the
+    /// others, which must be stored beside it.
     #[arg(long)]
     shard: Option<u8>,
     #[command(flatten)]
@@ -81,6 +82,9 @@ pub fn run(args: &MigrateArgs) -> Result<()> {
         JournalLocation::Directory(directory) => shard_of(directory),
         JournalLocation::Postgres(_) => args.shard.unwrap_or(0).into(),
     };
+    if args.shard.is_some_and(|shard| u32::from(shard) != own_shard) {
+        bail!("--shard: the directory holds shard {own_shard}");
+    }
     let copy = |from: &JournalLocation, to: &JournalLocation, shard: u32| -> Result<_> {
         let source = SourceLedger::open(from, shard, &keys).context("--from")?;
         let to_key_file = args.to_key_file.as_deref().filter(|_| shard == own_shard);
@@ -88,16 +92,21 @@ pub fn run(args: &MigrateArgs) -> Result<()> {
         let bar = progress_bar("copying", source.head.height);
         copy_missing_blocks(&source, &mut target, &bar)?;
         bar.set_message("comparing");
-        compare_chains(&source, &*target.reader(), &bar)?;
+        let history = compare_chains(&source, &*target.reader(), &bar)?;
         bar.finish_and_clear();
-        Ok((source, target))
+        Ok((source, target, history))
     };
-    let (source, target) = copy(&source_location, &target_location, own_shard)?;
+    let (source, target, history) = copy(&source_location, &target_location, own_shard)?;
     let mut added = Vec::new();
-    for shard in (1..).take_while(|_| own_shard == 0) {
+    for shard in history
+        .added_by(TimestampNs::MAX)
+        .filter(|_| args.shard.is_none())
+    {
         let from = source_location.of_embedded_shard(shard);
         if !holds_journal(&from, shard, &keys)? {
-            break;
+            bail!(
+                "--from: the journal of shard {shard} is missing. If each shard has its own process, copy each with --shard"
+            );
         }
         added.push(
             copy(&from, &target_location.of_embedded_shard(shard), shard)
@@ -105,7 +114,7 @@ pub fn run(args: &MigrateArgs) -> Result<()> {
         );
     }
     // Shard 0 is finished last, so that no node starts on an incomplete ledger.
-    for target in added.into_iter().map(|(_, target)| target).chain([target]) {
+    for target in added.into_iter().map(|(_, target, _)| target).chain([target]) {
         drop(target.finish(&keys)?);
     }
     print_report(args, &source, started_at);
@@ -220,19 +229,24 @@ fn copy_missing_blocks(source: &SourceLedger, target: &mut RestoreTarget, bar: &
     append_blocks(&mut *target.journal, "--to", blocks, bar)
 }
 
-/// Rereads both chains from the first block to the last and compares their hashes.
-fn compare_chains(source: &SourceLedger, target: &dyn BlockReader, bar: &ProgressBar) -> Result<()> {
-    let mut target_blocks = target.scan(Height(1));
+/// Rereads both chains from the first block to the last and compares their hashes. Returns the shards that they add.
+fn compare_chains(
+    source: &SourceLedger,
+    target: &dyn BlockReader,
+    bar: &ProgressBar,
+) -> Result<ShardHistory> {
+    let (mut target_blocks, mut history) = (target.scan(Height(1)), ShardHistory::default());
     for block in source.reader.scan(Height(1)) {
         let block = block.context("--from")?;
         let Some(target_block) = target_blocks.next() else {
             bail!("--to: block {} is missing", block.height);
         };
         require_same_hash(block.hash, target_block.context("--to")?.hash, block.height)?;
+        history.add(&block);
         bar.set_position(block.height.0);
     }
     if target_blocks.next().is_some() || target.head() != source.head.height {
         bail!("--to: holds more blocks than --from");
     }
-    Ok(())
+    Ok(history)
 }

@@ -126,7 +126,10 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     let store = args.store.open(&args.from).context("--from")?;
     let timeline = args.line.find(&store)?;
     let first = Chain::open(store, keys.clone(), &timeline).context("--from")?;
-    let parts = args.until.plan(first, &keys)?;
+    let parts = args.until.plan(first, &keys, args.to.is_none() && !args.serve)?;
+    if parts.len() > 1 && args.until.is_default() {
+        warn_of_later_writes(&parts)?;
+    }
     if args.serve {
         return server::point_in_time::serve(
             parts,
@@ -292,6 +295,25 @@ fn entries_after<'a>(
             Ok(block) => cut.entries_after(&block).iter().cloned().map(Ok).collect(),
             Err(error) => vec![Err(error)],
         })
+}
+
+/// The shard whose archive ends first limits the restore of all others.
+fn warn_of_later_writes(parts: &[(Chain, Cut)]) -> Result<()> {
+    for (shard, (chain, cut)) in parts.iter().enumerate() {
+        let is_write = |entry: &Result<Entry, _>| {
+            entry
+                .as_ref()
+                .map_or(true, |it| it.command.ledger_body().is_some())
+        };
+        if let Some(entry) = entries_after(chain, cut).find(is_write) {
+            eprintln!(
+                "warning: the writes of shard {shard} from {} on are not restored, because the archive of another shard \
+                 ends earlier; --discarded lists them",
+                format_timestamp(entry.with_context(|| format!("shard {shard}"))?.timestamp)
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Atomically writes everything after the cuts to `file`, in the order of time. Returns the number of transfers in it.

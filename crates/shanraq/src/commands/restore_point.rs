@@ -35,8 +35,13 @@ pub fn parse_zoned_timestamp(text: &str) -> Result<jiff::Timestamp, String> {
 
 impl RestorePointArgs {
     /// Finds each shard's chain and its last entry to restore. Runs before anything is written.
-    pub fn plan(&self, first: Chain, keys: &KeyRing) -> Result<Vec<(Chain, Cut)>> {
-        if let Some(block) = first.block(Height(1)).ok().filter(|block| block.shard.0 > 0) {
+    /// Only a list of what came after the cut can be made from an added shard alone.
+    pub fn plan(&self, first: Chain, keys: &KeyRing, is_list_only: bool) -> Result<Vec<(Chain, Cut)>> {
+        if let Some(block) = first
+            .block(Height(1))
+            .ok()
+            .filter(|block| block.shard.0 > 0 && !is_list_only)
+        {
             bail!(
                 "--from: this is the archive of shard {} alone. Shards are restored together, so name the whole archive",
                 block.shard.0
@@ -67,6 +72,11 @@ impl RestorePointArgs {
             Ok((chain, cut))
         };
         (0..).zip(chains).map(with_cut).collect()
+    }
+
+    /// Whether the target is the end of the archive.
+    pub fn is_default(&self) -> bool {
+        self.at.is_none() && self.height.is_none() && self.after_transfer.is_none()
     }
 
     fn requested_time(&self) -> Result<Option<TimestampNs>> {

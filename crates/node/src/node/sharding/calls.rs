@@ -86,6 +86,7 @@ impl Target<'_> {
                 Err(ReadError::Unavailable) if may_be_joining && Instant::now() < give_up_at => {
                     tokio::time::sleep(JOIN_POLL_INTERVAL).await;
                 }
+                Err(ReadError::Unavailable) => return Err(ReadError::ShardUnavailable(self.shard)),
                 result => return result,
             }
         }
@@ -221,4 +222,5 @@ reads! {
     25 => rows_until(cut: TimestampNs, query: Query) -> Page<(ledger::Row, bool)>;
     26 => all_open_holds() -> Vec<Transfer>;
     27 => text_census(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextCensus;
+    28 => channel_end(peer: ShardId) -> super::rollback::ChannelEnd;
 }

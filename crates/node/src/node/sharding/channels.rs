@@ -58,6 +58,7 @@ impl Node {
                     .filter(|it| *it != self.shard())
                 {
                     tasks.spawn(self.clone().transmit(peer));
+                    tasks.spawn(self.clone().watch_for_rollback(peer));
                 }
                 known_shards = placement.shard_count();
                 if ticked_at.is_none_or(|at| at.elapsed() >= TICK_INTERVAL) {

@@ -348,7 +348,7 @@ codec_via! {
         Self::HistoryUnreadable => EncodedReadError::HistoryUnreadable,
         Self::AccountKeysUnavailable => EncodedReadError::AccountKeysUnavailable,
         Self::NotAcrossShards(reason) => EncodedReadError::NotAcrossShards(reason),
-        Self::Unavailable | Self::Filter(_) | Self::InvalidIdCount => EncodedReadError::Unavailable,
+        Self::Unavailable | Self::ShardUnavailable(_) | Self::Filter(_) | Self::InvalidIdCount => EncodedReadError::Unavailable,
     },
     |encoded| Some(match encoded {
         EncodedReadError::Unavailable => Self::Unavailable,

@@ -9,6 +9,7 @@ mod encoding;
 mod growth;
 mod own_shard;
 mod reads;
+mod rollback;
 mod surveys;
 mod writes;
 
@@ -32,6 +33,7 @@ pub(super) struct Sharding {
     growth_lock: tokio::sync::Mutex<()>,
     /// As of this writer's last tick.
     status: Mutex<ShardStatus>,
+    was_rolled_back: std::sync::atomic::AtomicBool,
 }
 
 struct Link {

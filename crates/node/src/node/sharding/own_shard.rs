@@ -111,6 +111,10 @@ impl OwnShard<'_> {
 
     /// Waits until every entry up to `cut` is final, and no further one can get such a timestamp.
     async fn reach(self, cut: TimestampNs) -> Result<(), ReadError> {
+        // The other shards' rows do not add up with this one's.
+        if self.node.was_rolled_back() {
+            return Err(ReadError::Unavailable);
+        }
         let ahead = Duration::from_nanos((cut.0.saturating_add(1)).saturating_sub(self.node.clock().now().0));
         if ahead > CLOCK_WAIT_MAX {
             return Err(ReadError::Unavailable);
@@ -445,6 +449,10 @@ impl OwnShard<'_> {
         (self.node)
             .inspect(move |state, _| state.shards().is_some_and(|it| it.has_prepared_leg(account)))
             .await
+    }
+
+    pub(super) async fn channel_end(self, peer: ShardId) -> Result<super::rollback::ChannelEnd, ReadError> {
+        self.node.channel_end(peer).await
     }
 
     pub(super) async fn status(self) -> Result<ShardStatus, ReadError> {

@@ -226,6 +226,8 @@ impl AllShards {
         Ok(trial_balance::from_lines(&view, ledger, lines))
     }
 
+    /// Statements and the command line need the descriptions, so a shard that is down is skipped. Only a ledger that has
+    /// no description and no account elsewhere is then missing.
     pub(in crate::node) async fn list_ledgers(
         &self,
         include: Option<AccountFilter>,
@@ -233,18 +235,16 @@ impl AllShards {
         let view = self.node.ledger_view().await?;
         let mut ledgers: BTreeSet<_> = view.snapshot.descriptions().map(|it| it.ledger).collect();
         match include {
-            None => ledgers.extend(self.on_each(Target::ledgers).await?.into_iter().flatten()),
+            None => {
+                let lists = self.on_each(|shard| empty_if_down(shard.ledgers())).await?;
+                ledgers.extend(lists.into_iter().flatten());
+            }
             Some(include) => {
-                let cut = self.cut().await?;
-                let accounts = self.on_each(|shard| shard.accounts_at(cut, None)).await?;
-                let selected = move || {
-                    Ok(accounts
-                        .into_iter()
-                        .flatten()
-                        .filter(include)
-                        .map(|it| it.ledger)
-                        .collect())
-                };
+                let accounts = self.on_each(|shard| {
+                    empty_if_down(async move { shard.accounts_at(shard.last_timestamp().await?, None).await })
+                });
+                let accounts = accounts.await?.into_iter().flatten();
+                let selected = move || Ok(accounts.filter(include).map(|it| it.ledger).collect());
                 ledgers.extend(run_query::<BTreeSet<_>>(selected).await?);
             }
         }
@@ -358,6 +358,13 @@ impl AllShards {
         let accounts: Vec<_> = accounts.collect();
         let usage = self.one_each(&accounts, |id| id.0, Target::limit_usage).await?;
         Ok(usage.into_iter().map(|it| it.map(|usage| usage.0)).collect())
+    }
+}
+
+async fn empty_if_down<T>(read: impl Future<Output = Read<Vec<T>>>) -> Read<Vec<T>> {
+    match read.await {
+        Err(ReadError::ShardUnavailable(_)) => Ok(Vec::new()),
+        result => result,
     }
 }
 

@@ -173,6 +173,11 @@ fn erasure_and_proofs_cover_every_shard() {
         (Some("destroyed"), [false; 2])
     );
 
+    eventually(|| {
+        node.run_ok(&format!("audit search --json --transfer {payment}"))
+            .json()
+            != json!([])
+    });
     node.run(&format!("audit export --to {}", file("export")))
         .assert_fails(1, &["--shard"]);
     fs::write(file("log.key"), node.run_ok("audit key --shard 1").stdout).unwrap();

@@ -2,9 +2,10 @@
 
 mod controls;
 mod money;
+mod outages;
 mod recovery;
 
-use crate::command_line::support::Node;
+use crate::command_line::support::{Node, eventually};
 use serde_json::{Value, json};
 
 const SHARDS: usize = 3;
@@ -16,8 +17,10 @@ struct Ids([u128; SHARDS]);
 impl Ids {
     /// Adds two shards, and account 1 of each shard.
     fn grow(node: &Node) -> Self {
-        node.run_ok("shard add 1");
-        node.run_ok("shard add 2");
+        for shard in 1..SHARDS {
+            // A shard with a process of its own must first report to shard 0.
+            eventually(|| node.run(&format!("shard add {shard}")).code == 0);
+        }
         let placement = node.get("/v1/placement");
         let ids = Self(std::array::from_fn(|shard| {
             let prefix = placement["shards"][shard]["prefix"].as_str();

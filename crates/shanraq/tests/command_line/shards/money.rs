@@ -23,6 +23,11 @@ fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
     ];
     assert_eq!(pay(&batch), ["created"; 3]);
     assert_eq!(pay(&batch), ["exists"; 3]);
+    let (_, retry) = node.request("", "POST", "/v1/transfers", &json!({ "transfers": [batch[0]] }));
+    assert_eq!(
+        ["debit_account", "credit_account"].map(|it| retry["results"][0][it].is_null()),
+        [false, true]
+    );
     assert_eq!(
         pay(&[ids.transfer(10, [1, 0], 100)]),
         ["exists_with_different_credit_account_id"]

@@ -57,9 +57,19 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     for directory in ["copy", "archive"] {
         fs::remove_dir_all(fixture.path(directory).join("shards/2")).unwrap();
     }
-    let serve = run(&format!("serve --listen 127.0.0.1:0 --dir {}", file("copy")));
+    fs::create_dir(file("second")).unwrap();
     for output in [
-        serve,
+        run(&format!("serve --listen 127.0.0.1:0 --dir {}", file("copy"))),
+        run(&format!(
+            "migrate --from {} --to {}",
+            file("copy"),
+            file("incomplete")
+        )),
+        run(&format!(
+            "backup create --dir {} --to file://{}",
+            file("copy"),
+            file("second")
+        )),
         verify("copy"),
         verify_archive(),
         fixture.restore("partial", &["--test"]),
@@ -69,4 +79,10 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
             "{output:?}"
         );
     }
+    fs::rename(file("copy/shards/1"), file("copy/shards/2")).unwrap();
+    assert!(
+        verify("copy")
+            .stdout
+            .contains("the directory of shard 2 holds shard 1")
+    );
 }

@@ -52,7 +52,7 @@ impl ApiState {
     }
 
     fn owner_in_path(&self, request: &Request) -> Option<ShardId> {
-        let id = crate::rest::params::path_id(request.uri().path().split('/').nth(3)?).ok()?;
+        let id = crate::service::number::parse_id(request.uri().path().split('/').nth(3)?).ok()?;
         Some(self.gateway.placement()?.owner(id))
     }
 

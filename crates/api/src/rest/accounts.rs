@@ -5,9 +5,9 @@
 use super::body::Path as BodyPath;
 use super::deserializer::from_body_with_nulls;
 use super::handlers::{BufferedRequest, RestResult, json_response};
+use super::params;
 use super::values::{AccountName, Alias, Id, List, ShortText};
 use super::views::{self, Decimal, NetBalance, decimal64};
-use super::{body, params};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
@@ -148,7 +148,10 @@ pub(super) async fn search_accounts(
         return Err(BodyPath::Key(&BodyPath::Root, "limit").invalid("must be from 1 to 200"));
     }
     let text = query.0.trim();
-    let mut exact: Vec<AccountId> = body::parse_id(text).map(AccountId).into_iter().collect();
+    let mut exact: Vec<AccountId> = crate::service::number::parse_id(text)
+        .map(AccountId)
+        .into_iter()
+        .collect();
     if let Ok(reference) = AccountRef::parse(text) {
         let currencies = state.gateway.currencies(call.auth_request()).await?;
         let id_in = |currency: &String| payments::account_id(AccountKind::Own, &reference, currency);

@@ -5,7 +5,7 @@
 //! recursively.
 
 use crate::error::{ApiError, ErrorLocation};
-use crate::service::number::parse_decimal;
+use crate::service::number::{parse_decimal, parse_id};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -260,17 +260,6 @@ const EXPECTED_NUMBER: &str = "must be a non-negative integer, or a string of on
 
 fn parse_number(text: &str, max: u128) -> Result<u128, String> {
     parse_decimal(text, max).map_err(|detail| detail.unwrap_or_else(|| EXPECTED_NUMBER.to_owned()))
-}
-
-/// Parses an id: a decimal number, or a UUID interpreted as 128 bits.
-pub(crate) fn parse_id(text: &str) -> Result<u128, String> {
-    const EXPECTED: &str = "must be a non-negative integer, or a UUID with its hyphens";
-    match wire::uuid(text) {
-        Some(id) => Ok(id),
-        None => {
-            parse_decimal(text, u128::MAX).map_err(|detail| detail.unwrap_or_else(|| EXPECTED.to_owned()))
-        }
-    }
 }
 
 fn parse_amount(text: &str) -> Result<u128, String> {

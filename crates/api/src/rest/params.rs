@@ -1,6 +1,5 @@
 //! Parses path, query and header parameters, and rejects unknown ones. Performs no I/O.
 
-use super::body;
 use super::requests;
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::number::parse_decimal;
@@ -39,7 +38,7 @@ pub(crate) fn path_id(text: &str) -> Result<u128, ApiError> {
 }
 
 pub(crate) fn parse_id(name: &str, text: &str) -> Result<u128, ApiError> {
-    body::parse_id(text).map_err(|detail| ApiError::invalid_parameter(name, detail))
+    crate::service::number::parse_id(text).map_err(|detail| ApiError::invalid_parameter(name, detail))
 }
 
 /// Parses a query string into the order of `known_names`. Unknown and duplicate parameters are rejected.

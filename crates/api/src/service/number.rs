@@ -12,6 +12,17 @@ impl Serialize for Uint64 {
     }
 }
 
+/// Parses an id: a decimal number, or a UUID interpreted as 128 bits.
+pub(crate) fn parse_id(text: &str) -> Result<u128, String> {
+    const EXPECTED: &str = "must be a non-negative integer, or a UUID with its hyphens";
+    match wire::uuid(text) {
+        Some(id) => Ok(id),
+        None => {
+            parse_decimal(text, u128::MAX).map_err(|detail| detail.unwrap_or_else(|| EXPECTED.to_owned()))
+        }
+    }
+}
+
 /// Parses a decimal without sign, fraction, exponent or leading zeros. The error is `None` if the text does
 /// not have that form.
 pub(crate) fn parse_decimal(text: &str, max: u128) -> Result<u128, Option<String>> {

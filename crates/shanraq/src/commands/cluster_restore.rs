@@ -117,15 +117,8 @@ fn prepare_shard(args: &ClusterRestoreArgs, shard: &Topology, secrets: &Path) ->
         .join(SETTINGS_FILE_NAME);
     if settings_file.exists() {
         let mut set_command = current_exe_command()?;
-        set_command.args([
-            "cluster",
-            "config",
-            "set",
-            "--reason",
-            "the cluster was rebuilt",
-            "--file",
-        ]);
-        set_command.args(["--shard", &shard.own_shard().to_string()]);
+        set_command.args(["cluster", "config", "set", "--reason", "the cluster was rebuilt"]);
+        set_command.args(["--shard", &shard.own_shard().to_string(), "--file"]);
         run_step(
             set_command
                 .arg(settings_file)

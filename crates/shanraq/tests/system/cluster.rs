@@ -94,6 +94,8 @@ impl Cluster {
         pages.retain(|page| !page.ends_with("rebuild.md"));
         // `cargo xtask regions` runs that one.
         pages.retain(|page| !page.ends_with("regions.md"));
+        // That one needs shards; `command_line/shards/outages.rs` runs its commands.
+        pages.retain(|page| !page.ends_with("shards.md"));
         pages.sort_unstable();
         let mut commands_run = 0;
         for page in pages {

@@ -133,7 +133,6 @@ impl OpenJournal {
         let journal_options = LocalOptions {
             shard: journal::ShardId(options.shard),
             segment_bytes: options.segment_bytes,
-            ..LocalOptions::default()
         };
         let (journal, open_report) =
             LocalJournal::open(storage.clone(), &layout.journal, keys.clone(), journal_options)?;

@@ -523,6 +523,7 @@ async fn each_role_can_call_exactly_its_rest_operations() {
 pub fn operation_id_of(method: &str) -> String {
     match method {
         "AccountBalance" => "getAccountBalance".to_owned(),
+        "Placement" => "getPlacement".to_owned(),
         method => method[..1].to_lowercase() + &method[1..],
     }
 }

@@ -584,6 +584,12 @@ impl Transcript<'_> {
             "status",
             client.status(with_key(self.key, v1::StatusRequest {})).await,
         );
+        self.record_grpc(
+            "getPlacement",
+            client
+                .placement(with_key(self.key, v1::PlacementRequest {}))
+                .await,
+        );
     }
 
     /// The operations on one account or one transfer at a time.

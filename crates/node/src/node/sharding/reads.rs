@@ -29,6 +29,7 @@ use std::sync::Arc;
 pub(super) const TIME_CURSOR: u64 = 1 << 63;
 
 type Read<T> = Result<T, ReadError>;
+type IdOf<T> = fn(&T) -> u128;
 
 impl AllShards {
     pub(super) async fn on_each<'a, T, F: Future<Output = Read<T>>>(
@@ -77,7 +78,7 @@ impl AllShards {
     async fn found<'a, I: Copy, T, F: Future<Output = Read<Vec<T>>>>(
         &'a self,
         ids: &[I],
-        (id_of, found_id): (fn(&I) -> u128, fn(&T) -> u128),
+        (id_of, found_id): (IdOf<I>, IdOf<T>),
         read: impl Fn(Target<'a>, Vec<I>) -> F,
     ) -> Read<Vec<T>> {
         check_id_count(ids.len())?;

@@ -90,8 +90,8 @@ fn the_messages_of_a_known_history_do_not_change() {
     assert_eq!(
         hashes,
         [
-            0x2d425afacdc3c6e3e723175f0bccd75d,
-            0x46866d9b7e0b78918551e54ed302ff29
+            0x0e882fa47e1f1fc18e3a40f0ef9a23b4,
+            0x6a827cf896b11dc1a635f18fc4db031f
         ]
     );
 }

@@ -132,7 +132,7 @@ pub fn run(args: &ShardArgs) -> Result<bool> {
             let issued = client.query("/v1/ids", &body)?;
             match args.remote.json {
                 true => println!("{}", issued["ids"]),
-                false => items(&issued["ids"]).iter().for_each(|id| print_line(&text(id))),
+                false => items(&issued["ids"]).iter().for_each(|id| print_line(text(id))),
             }
             return Ok(true);
         }

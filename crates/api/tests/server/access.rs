@@ -559,7 +559,8 @@ async fn each_role_can_call_exactly_its_grpc_methods() {
             let response = client.streaming(request, path, codec).await;
             // An authorized caller gets either an empty-request error or no error.
             let is_denied = response.is_err_and(|status| status.code() == Code::PermissionDenied);
-            assert_eq!(!is_denied, permissions.contains(&permission), "{role}: {method}");
+            let is_allowed = permission == "nothing" || permissions.contains(&permission);
+            assert_eq!(!is_denied, is_allowed, "{role}: {method}");
         }
     }
 }

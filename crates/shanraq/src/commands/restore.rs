@@ -4,7 +4,7 @@
 use crate::commands::restore_point::RestorePointArgs;
 use crate::commands::serve::announce;
 use anyhow::{Context, Result, anyhow, bail};
-use archive::{ArchiveError, Archiver, Chain};
+use archive::{ArchiveError, Archiver, Chain, Store};
 use backup::archive_store::StoreArgs;
 use backup::archive_timeline::TimelineArgs;
 use backup::archiving::TEST_RESTORE_MARKER;
@@ -26,7 +26,9 @@ use service::causes::format_chain;
 use service::signals::remove_on_stop_signal;
 use std::io::{BufWriter, IntoInnerError, Write as _};
 use std::net::SocketAddr;
+use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 use storage::hex;
 use storage::{FileSystem, KeyRing, Storage};
@@ -123,10 +125,10 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         .map(|to| args.parse_location(to).context("--to"));
     let destination = destination.transpose()?;
     let keys = read_keys(&args.key_file)?;
-    let store = args.store.open(&args.from).context("--from")?;
+    let store = args.open_archive().context("--from")?;
     let timeline = args.line.find(&store)?;
     let first = Chain::open(store, keys.clone(), &timeline).context("--from")?;
-    let parts = args.until.plan(first, &keys, args.to.is_none() && !args.serve)?;
+    let parts = args.until.plan(first, &keys, args.is_list_only())?;
     if parts.len() > 1 && args.until.is_default() {
         warn_of_later_writes(&parts)?;
     }
@@ -174,6 +176,23 @@ fn restore(args: &RestoreArgs) -> Result<()> {
 }
 
 impl RestoreArgs {
+    fn is_list_only(&self) -> bool {
+        self.to.is_none() && !self.serve
+    }
+
+    /// Opens the whole archive or, for a list, the folder of one added shard in it.
+    fn open_archive(&self) -> Result<Arc<Store>> {
+        let folder = self
+            .from
+            .trim_end_matches('/')
+            .rsplit_once("/shards/")
+            .filter(|_| self.is_list_only());
+        match folder.and_then(|(root, number)| Some((root, number.parse::<NonZeroU8>().ok()?))) {
+            Some((root, shard)) => Ok(Arc::new(self.store.open(root)?.for_shard(shard.get().into())?)),
+            None => self.store.open(&self.from),
+        }
+    }
+
     fn parse_location(&self, text: &str) -> Result<JournalLocation> {
         self.durability
             .parse_location(text, self.to_password_file.as_deref())

@@ -190,7 +190,7 @@ pub fn publish_durable_block(
         .written_head
         .lock()
         .expect("the head mutex is not poisoned") = Some(head);
-    // Whoever sees the height must also see its placement.
+    // A reader that sees the height must also see its placement.
     if let Some(placement) = batch.placement.take() {
         shared.placement.store(Some(Arc::new(placement)));
     }

@@ -54,7 +54,7 @@ async fn stored_transfers(api: &mut Api) -> Result<BTreeSet<u128>> {
 }
 
 /// Checks a ledger that holds the history up to `time`, and returns the number of its transfers. A chain that was
-/// under way at that time may be there or not, but never in part.
+/// in progress at that time may be present or absent, but never partial.
 pub(super) async fn check(api: &mut Api, history: &History, time: Duration) -> Result<usize> {
     let report = wait_until_settled(api).await?;
     let mut stored = stored_transfers(api).await?;

@@ -2,7 +2,7 @@
 //!
 //! Clients move money between the accounts of all shards while a ledger gains its shards and suffers each fault. After
 //! every fault, a checker compares what they were told with what the ledger holds. At the end, all shards are restored
-//! to moments at which transfers were under way, and each restored ledger is checked in the same way.
+//! to moments at which transfers were in progress, and each restored ledger is checked in the same way.
 
 mod checker;
 mod cluster;
@@ -55,7 +55,7 @@ trait Deployment {
     /// Adds the other shards.
     async fn grow(&mut self) -> Result<()>;
     fn faults(&self) -> Vec<String>;
-    /// Injects a fault while cross-shard transfers are under way, and repairs it.
+    /// Injects a fault while cross-shard transfers are in progress, and repairs it.
     async fn suffer(&mut self, fault: &str, load: &Load) -> Result<()>;
     /// Stops everything. The files of a failed campaign are kept.
     fn stop(self, has_passed: bool) -> Result<()>;

@@ -91,7 +91,7 @@ impl OwnShard<'_> {
         self.placement.is_home_of(self.node.shard(), &view.row)
     }
 
-    /// Waits until every shard has booked these transfers, so that whoever sees one also sees its effects.
+    /// Waits until every shard has booked these transfers, so that a client that sees one also sees its effects.
     async fn wait_until_finished(self, ids: Vec<TransferId>) -> Result<(), ReadError> {
         let ids: Arc<[TransferId]> = ids.into();
         while !ids.is_empty() && self.node.inner.shared.open_attempts.load(Ordering::Relaxed) > 0 {

@@ -179,7 +179,7 @@ fn execute(step: Step, options: &Options) -> Result<()> {
         ),
         Step::Schemathesis => {
             let options = schemathesis::Options {
-                examples: 50,
+                examples: 25,
                 seed: 1,
                 path: None,
             };

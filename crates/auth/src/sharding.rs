@@ -16,6 +16,9 @@ impl ShardPort<'_> {
     }
 }
 
+// `node` does not depend on `wire`, so the two periods are tied here.
+const _: () = assert!(node::CLIENT_CACHE_WAIT.as_millis() >= 2 * wire::Placement::CURRENT_FOR.as_millis());
+
 impl From<GrowthError> for AuthError {
     fn from(error: GrowthError) -> Self {
         match error {
@@ -31,6 +34,12 @@ impl Gateway {
     #[must_use]
     pub fn shard(&self) -> ShardId {
         self.node.shard()
+    }
+
+    /// The number of shards that this node knows.
+    #[must_use]
+    pub fn shard_count(&self) -> u32 {
+        self.node.shard_count()
     }
 
     /// See [`Node::placement`]. It contains no ledger data.

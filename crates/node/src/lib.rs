@@ -57,7 +57,9 @@ pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;
 pub use messages::*;
 pub use metadata::{MetadataCipher, Withheld};
-pub use node::sharding::{CallKind, GrowthError, ShardStatus, ShardTransport, TransportError, page_end};
+pub use node::sharding::{
+    CLIENT_CACHE_WAIT, CallKind, GrowthError, ShardStatus, ShardTransport, TransportError, page_end,
+};
 pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus, run_query};
 pub use options::NodeOptions;
 pub use preconditions::{Preconditions, Proposer, Screened};

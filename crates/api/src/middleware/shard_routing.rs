@@ -36,13 +36,13 @@ impl ApiState {
         let Some(value) = headers.get(SHARD) else {
             return Ok(None);
         };
-        let count = self.gateway.placement().map_or(1, |it| it.shard_count());
+        let count = self.gateway.shard_count();
         let number = value
             .to_str()
             .ok()
             .and_then(|it| it.trim().parse().ok())
             .map(ShardId);
-        let shard = number.filter(|it| (it.0 as usize) < count || *it == self.gateway.shard());
+        let shard = number.filter(|it| it.0 < count || *it == self.gateway.shard());
         shard.map(Some).ok_or_else(|| {
             ApiError::invalid_field(
                 ErrorLocation::Header(SHARD),

@@ -139,7 +139,12 @@ fn placements(state: &ApiState) -> Vec<ShardPlacement> {
         .collect()
 }
 
-pub(super) async fn placement(State(state): State<ApiState>, RawQuery(query): RawQuery) -> RestResult {
+/// Extracting the [`Call`] validates the headers that every operation accepts.
+pub(super) async fn placement(
+    State(state): State<ApiState>,
+    RawQuery(query): RawQuery,
+    _: Call,
+) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
     json_response(&Placement {
         shards: placements(&state),
@@ -238,7 +243,7 @@ pub(super) async fn add(
     let Some(network) = state.shards.as_ref().filter(|_| call.caller.durability.is_none()) else {
         return refuse("a cluster with regions cannot have shards".to_owned());
     };
-    let is_next = shard.0 as usize == state.gateway.placement().map_or(1, |it| it.shard_count());
+    let is_next = shard.0 == state.gateway.shard_count();
     // A shard can never be removed, and every revocation would wait for it.
     if is_next
         && let Some(nodes) = network.running_nodes()

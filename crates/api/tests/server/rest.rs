@@ -478,10 +478,12 @@ async fn every_invalid_request_gets_a_problem_document_with_its_location() {
     assert_eq!(problem["parameter"], "id");
     let problem = server.get("/v1/accounts/1?verbose=1").await.problem(400);
     assert_eq!(problem["parameter"], "verbose");
-    let invalid_timeout = server
-        .send("GET", "/v1/accounts/1", &[("request-timeout", "soon")], b"")
-        .await;
-    assert_eq!(invalid_timeout.problem(400)["header"], "Request-Timeout");
+    for path in ["/v1/accounts/1", "/v1/placement"] {
+        let invalid_timeout = server
+            .send("GET", path, &[("request-timeout", "soon")], b"")
+            .await;
+        assert_eq!(invalid_timeout.problem(400)["header"], "Request-Timeout");
+    }
     server.stop().await;
 }
 

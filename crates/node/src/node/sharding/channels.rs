@@ -173,7 +173,7 @@ impl Node {
         let age_ns = (status.in_doubt_since).map_or(0, |since| self.clock().now().0.saturating_sub(since.0));
         exposition
             .gauge("shanraq_shards", "The number of shards that this node knows.")
-            .value(self.placement().map_or(1, |it| it.shard_count()));
+            .value(self.shard_count());
         exposition
             .gauge(
                 "shanraq_shard_in_doubt_transfers",

@@ -6,7 +6,7 @@ use crate::{ReadError, SubmitError};
 use shards::{Command, Prefix, Refusal, ShardId};
 
 /// Clients may use a cached placement for half this time, and must know a prefix before any id has it.
-const CLIENT_CACHE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+pub const CLIENT_CACHE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Why the placement was not changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,7 +15,7 @@ mod writes;
 
 pub use calls::{CallKind, ShardTransport, TransportError};
 pub use channels::ShardStatus;
-pub use growth::GrowthError;
+pub use growth::{CLIENT_CACHE_WAIT, GrowthError};
 pub use reads::page_end;
 
 use super::Node;

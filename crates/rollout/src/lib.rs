@@ -14,6 +14,7 @@ pub mod etcd_leader;
 mod firewall;
 mod handover;
 mod health_check;
+pub mod helm;
 pub mod host_manager;
 pub mod http;
 mod pods;

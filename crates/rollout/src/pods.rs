@@ -7,8 +7,8 @@
 //! longer rolled back. See docs/adr/0023-roll-out-pods-from-the-cli.md.
 
 mod kubectl;
-mod objects;
-mod sets;
+pub(crate) mod objects;
+pub(crate) mod sets;
 
 use crate::ClusterError;
 use crate::Systemd;
@@ -299,7 +299,7 @@ impl PodRollout<'_> {
 
 /// Retries until `attempt` yields a value instead of a reason to wait. Errors are retried too, because
 /// Kubernetes may be briefly unavailable.
-fn poll_until<T>(
+pub(crate) fn poll_until<T>(
     timeout: Duration,
     attempt: impl Fn() -> Result<Result<T, String>, ClusterError>,
 ) -> Result<T, ClusterError> {

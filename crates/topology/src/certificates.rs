@@ -130,7 +130,7 @@ fn load_public_pair(directory: &Path) -> Result<Option<CertificateAndKey>, Topol
     }))
 }
 
-/// The identity of the reader autoscaler in Kubernetes. It reads metrics, so it has the monitor role.
+/// The identity with which the platform's autoscaler and Prometheus read the metrics of pods.
 pub(crate) fn scaler_identity() -> Identity {
     Identity::new(pki::Role::Monitor, "scaler").expect("the identity name is valid")
 }
@@ -163,7 +163,7 @@ pub(crate) fn certificate_roles(topology: &Topology, host: &Host) -> Vec<pki::Ro
 
 fn all_subjects(topology: &Topology, has_public: bool) -> Result<Vec<Subject>, TopologyError> {
     let mut subjects = vec![Subject::new(Identity::new(pki::Role::Client, OPERATOR)?, &[])];
-    if topology.kubernetes.is_some() && topology.fixed_readers().is_some() {
+    if topology.kubernetes.is_some() && (topology.fixed_readers().is_some() || topology.has_monitors()) {
         subjects.push(Subject::new(scaler_identity(), &[]));
     }
     for host in &topology.whole().hosts {
@@ -209,6 +209,12 @@ fn service_subject(topology: &Topology, host: &Host, identity: Identity) -> Subj
             // The Kubernetes Service that clients connect to.
             let is_behind_service = topology.kubernetes.is_some() && identity.role() == pki::Role::Node;
             names.extend(is_behind_service.then(|| SubjectAltName::Dns(topology.name.clone())));
+            let kubernetes = topology.kubernetes.iter().filter(|_| is_behind_service);
+            names.extend(
+                kubernetes
+                    .flat_map(|it| it.dns_names.clone())
+                    .map(SubjectAltName::Dns),
+            );
         }
         pki::Role::Balancer | pki::Role::Pooler => names.extend(virtual_ip),
         _ => {}

@@ -2,7 +2,7 @@
 //!
 //! This module must not depend on the manifests rendered from it (`render/kubernetes`).
 
-use crate::{AddressRange, Host, Role, Topology, TopologyError};
+use crate::{AddressRange, Host, HostAddress, Role, Topology, TopologyError};
 use serde::{Deserialize, Serialize};
 
 /// Images, storage, scaling and network access of the pods.
@@ -58,6 +58,15 @@ pub struct Kubernetes {
     /// The addresses from which `shanraq cluster` commands reach the pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operators: Vec<AddressRange>,
+    /// Further DNS names under which clients reach the API, for the nodes' certificates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dns_names: Vec<String>,
+    /// The URL of the Prometheus that evaluates the cluster's alerts. Pods with the role `monitor` read them there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prometheus: Option<String>,
+    /// The URLs of the Alertmanagers to which those pods send escalations. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alertmanagers: Vec<String>,
 }
 
 impl Kubernetes {
@@ -67,12 +76,13 @@ impl Kubernetes {
 }
 
 /// The roles that a pod can have, in dependency order.
-pub(crate) const POD_ROLES: [Role; 5] = [
+pub(crate) const POD_ROLES: [Role; 6] = [
     Role::Etcd,
     Role::Postgres,
     Role::Node,
     Role::Reader,
     Role::Projection,
+    Role::Monitor,
 ];
 
 impl Topology {
@@ -137,6 +147,14 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     check_machines(topology, kubernetes)?;
     check_namespaces(kubernetes)?;
     check_archive(topology, kubernetes)?;
+    check_monitors(topology, kubernetes)?;
+    let is_dns_name = |name: &&String| matches!(name.parse(), Ok(HostAddress::Name(_)));
+    if let Some(name) = kubernetes.dns_names.iter().find(|name| !is_dns_name(name)) {
+        return reject(
+            "kubernetes.dns_names",
+            &format!("{name:?} is not a lower-case DNS name"),
+        );
+    }
     if topology.is_loopback() {
         return reject(
             "kubernetes",
@@ -229,6 +247,37 @@ fn check_archive(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), Top
     }
 }
 
+/// Monitor pods run the probe and keep incidents. Prometheus and Alertmanager belong to the platform.
+fn check_monitors(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
+    let reject = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
+    if topology.has_monitors() != kubernetes.prometheus.is_some() {
+        return reject(
+            "kubernetes.prometheus",
+            "must be set if, and only if, a pod has the role monitor",
+        );
+    }
+    let is_origin = |url: &&String| {
+        let authority = url.strip_prefix("http://").or(url.strip_prefix("https://"));
+        authority.is_some_and(|it| it.contains(':') && crate::monitor::is_host_and_port(it))
+    };
+    for (field, urls) in [
+        ("kubernetes.prometheus", kubernetes.prometheus.as_slice()),
+        ("kubernetes.alertmanagers", &kubernetes.alertmanagers),
+    ] {
+        if !urls.iter().all(|url| is_origin(&url)) {
+            return reject(field, "must have the form http://host:port or https://host:port");
+        }
+    }
+    let monitor = topology.monitor();
+    match monitor.receivers.is_empty() && monitor.remote_write.is_empty() {
+        true => Ok(()),
+        false => reject(
+            "monitor",
+            "receivers and remote_write belong in your own Alertmanager and Prometheus",
+        ),
+    }
+}
+
 fn check_readers(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
     let readers = topology.hosts_with(Role::Reader).count();
     let (field, problem) = match kubernetes.reads_per_node {
@@ -290,7 +339,7 @@ fn check_pod(field: &str, host: &Host) -> Result<(), TopologyError> {
         _ => {
             return reject(
                 "roles",
-                "a pod has one role: etcd, postgres, node, reader or projection. Services replace load balancers",
+                "a pod has one role: etcd, postgres, node, reader, projection or monitor. Services replace load balancers",
             );
         }
     }

@@ -216,8 +216,13 @@ impl MonitorPorts {
 }
 
 impl Topology {
-    /// Whether any host has the monitor role. If so, every host exports metrics.
+    /// Whether the cluster runs its own Prometheus, to which every host exports metrics. On Kubernetes it never does.
     pub fn is_monitored(&self) -> bool {
+        self.has_monitors() && self.kubernetes.is_none()
+    }
+
+    /// Whether a host or a pod has the role `monitor`.
+    pub fn has_monitors(&self) -> bool {
         self.hosts_with(Role::Monitor).next().is_some()
     }
 
@@ -266,7 +271,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     let Some(monitor) = &topology.monitor else {
         return Ok(());
     };
-    if !topology.is_monitored() {
+    if !topology.has_monitors() {
         return Err(TopologyError::field("monitor", "no host has the role monitor"));
     }
     let retention_limits = [
@@ -391,7 +396,7 @@ fn is_email_address(address: &str) -> bool {
     is_yaml_safe(address) && parts.is_some_and(|(name, domain)| !name.is_empty() && !domain.is_empty())
 }
 
-fn is_host_and_port(authority: &str) -> bool {
+pub(crate) fn is_host_and_port(authority: &str) -> bool {
     let (host, port) = authority
         .rsplit_once(':')
         .filter(|_| !authority.ends_with(']'))

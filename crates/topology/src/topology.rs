@@ -494,6 +494,15 @@ impl Default for Programs {
 }
 
 impl VirtualIp {
+    /// A virtual IP with the default router id.
+    #[must_use]
+    pub fn at(address: IpAddr) -> Self {
+        Self {
+            address,
+            router: Self::default_router(),
+        }
+    }
+
     fn default_router() -> u8 {
         71
     }
@@ -711,9 +720,9 @@ impl Topology {
                 is_monitored && host.has(Role::Pooler),
             ),
             (ProcessKind::Probe, is_monitor && self.nodes),
-            (ProcessKind::Alertmanager, is_monitor),
-            (ProcessKind::PrometheusHistory, is_monitor),
-            (ProcessKind::Prometheus, is_monitor),
+            (ProcessKind::Alertmanager, is_monitor && is_monitored),
+            (ProcessKind::PrometheusHistory, is_monitor && is_monitored),
+            (ProcessKind::Prometheus, is_monitor && is_monitored),
             (ProcessKind::Shipper, self.logs.is_some()),
         ];
         candidates

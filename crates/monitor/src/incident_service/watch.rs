@@ -16,7 +16,8 @@ use topology::IncidentTimes;
 
 const STEP_S: i64 = 5;
 const BACKFILL_MAX_S: i64 = 6 * 3_600;
-const FIRING: &str = "ALERTS{alertstate=\"firing\", severity!=\"heartbeat\"}";
+/// On Kubernetes, Prometheus also evaluates other applications' alerts, which have other severities.
+const FIRING: &str = "ALERTS{alertstate=\"firing\", severity=~\"page|ticket|notice\"}";
 const FAILOVERS: &str = "max by (term, writer, reason, checks) (shanraq_failover_timestamp_seconds)";
 /// An outage begins up to this long before its first alert fires.
 const DOWNTIME_BEFORE: SignedDuration = SignedDuration::from_secs(90);

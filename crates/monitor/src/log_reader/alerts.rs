@@ -20,7 +20,7 @@ const LINK_TIME_SLACK: SignedDuration = SignedDuration::from_secs(2);
 /// The maximum number of slow request groups shown, slowest first.
 const SLOW_REQUEST_GROUPS_MAX: usize = 10;
 /// Excludes the heartbeat alert, which is not an incident.
-const FIRING_SELECTOR: &str = "alertstate=\"firing\", severity!=\"heartbeat\"";
+const FIRING_SELECTOR: &str = "alertstate=\"firing\", severity=~\"page|ticket|notice\"";
 /// Name fragments of alerts that report symptoms, which a cluster event may have caused.
 const SYMPTOM_NAME_FRAGMENTS: [&str; 15] = [
     "Changed",

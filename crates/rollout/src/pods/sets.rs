@@ -2,11 +2,12 @@
 //! Performs no I/O.
 
 use serde_json::Value;
+use std::collections::BTreeMap;
 use topology::HostName;
 
-/// The replacement order. Readers go first, because losing one costs least. PostgreSQL follows all its
+/// The replacement order. Monitors and readers go first, because losing one costs least. PostgreSQL follows all its
 /// clients: replacing a server ends their sessions, and with an old password they could not reconnect.
-const REPLACEMENT_ORDER: [&str; 5] = ["reader", "node", "projection", "postgres", "etcd"];
+const REPLACEMENT_ORDER: [&str; 6] = ["monitor", "reader", "node", "projection", "postgres", "etcd"];
 
 pub struct StatefulSets(Vec<StatefulSet>);
 
@@ -20,7 +21,10 @@ struct StatefulSet {
 
 pub struct Pod {
     pub name: String,
+    pub uid: String,
     pub is_ready: bool,
+    /// What the container that installs the pod's files reported, once it has run: their digest, or an error.
+    installed_files: Option<String>,
     /// Whether the pod matches its set's current revision.
     is_current: bool,
     /// The reason that Kubernetes gives for the pod not being ready.
@@ -43,6 +47,15 @@ impl StatefulSets {
             }
         };
         Self(sets.into_iter().map(parse_set).collect())
+    }
+
+    /// Also treats a pod as outdated if it has installed other files than those with the digest for its name.
+    pub fn expecting_files(mut self, digests: &BTreeMap<String, String>) -> Self {
+        for pod in self.0.iter_mut().flat_map(|set| &mut set.pods) {
+            let digests = pod.installed_files.as_ref().zip(digests.get(&pod.name));
+            pod.is_current &= digests.is_none_or(|(installed, expected)| installed == expected);
+        }
+        self
     }
 
     pub fn is_empty(&self) -> bool {
@@ -113,8 +126,14 @@ impl Pod {
         let waiting_reason = containers.find_map(|it| it["state"]["waiting"]["reason"].as_str());
         let reason =
             waiting_reason.or_else(|| status_items("conditions").find_map(|it| it["reason"].as_str()));
+        let installer = status_items("initContainerStatuses").find(|it| it["name"] == "place");
+        let exit = ["state", "lastState"]
+            .into_iter()
+            .find_map(|it| installer?[it].get("terminated"));
         Self {
             name: object_name(pod),
+            uid: metadata["uid"].as_str().unwrap_or_default().to_owned(),
+            installed_files: exit.map(|it| it["message"].as_str().unwrap_or_default().to_owned()),
             // A terminating pod still reports that it is ready.
             is_ready: is_ready && metadata["deletionTimestamp"].is_null(),
             is_current: metadata["labels"]["controller-revision-hash"] == set["status"]["updateRevision"],
@@ -174,6 +193,25 @@ mod tests {
             order.join(" "),
             "reader-0 node-1 node-2 node-0 postgres-1 postgres-0 etcd-0"
         );
+    }
+
+    #[test]
+    fn pod_that_installed_other_files_or_failed_to_is_outdated() {
+        let mut objects = set_with_outdated_pods("node", 4);
+        objects[4]["status"]["updateRevision"] = "before".into();
+        let installers = [
+            json!({ "state": { "terminated": { "message": "new" } } }),
+            json!({ "state": { "terminated": { "message": "old" } } }),
+            json!({ "state": { "waiting": {} }, "lastState": { "terminated": { "exitCode": 1 } } }),
+            json!({ "state": { "waiting": {} } }),
+        ];
+        for (pod, installer) in objects.iter_mut().zip(installers) {
+            pod["status"]["initContainerStatuses"] = json!([installer]);
+            pod["status"]["initContainerStatuses"][0]["name"] = "place".into();
+        }
+        let digests = (0..4).map(|number| (format!("node-{number}"), "new".to_owned()));
+        let sets = StatefulSets::parse(&objects).expecting_files(&digests.collect());
+        assert!(sets.outdated().map(|pod| &pod.name).eq(["node-1", "node-2"]));
     }
 
     #[test]

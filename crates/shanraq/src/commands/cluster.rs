@@ -5,6 +5,7 @@ use crate::commands::cluster_activate::{self, ActivateArgs};
 use crate::commands::cluster_apply::{self, ApplyArgs};
 use crate::commands::cluster_bundle::{self, ClusterBundleArgs};
 use crate::commands::cluster_config::{self, ClusterConfigArgs};
+use crate::commands::cluster_helm::{self, HelmArgs};
 use crate::commands::cluster_install::{self, InstallArgs};
 use crate::commands::cluster_location::{self, PlaceArgs};
 use crate::commands::cluster_nodes::{self, NodesArgs};
@@ -97,6 +98,7 @@ enum Action {
     Upgrade(UpgradeArgs),
     /// Activate the latest rules version, once every node and projection supports it.
     Activate(ActivateArgs),
+    Helm(HelmArgs),
     /// Export PgBouncer metrics. Runs on pooler hosts of a monitored cluster.
     #[command(hide = true)]
     PoolerMetrics(PoolerMetricsArgs),
@@ -283,6 +285,7 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
         Action::Apply(args) => cluster_apply::run(args)?,
         Action::Upgrade(args) => cluster_upgrade::run(args)?,
         Action::Activate(args) => cluster_activate::run(args)?,
+        Action::Helm(args) => cluster_helm::run(args)?,
         Action::PoolerMetrics(args) => pooler_metrics::run(args)?,
         Action::Place(args) => cluster_location::run(args)?,
         Action::Supervise(folder) => cluster_up::supervise_until_stopped(&folder.dir)?,

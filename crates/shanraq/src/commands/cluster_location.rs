@@ -14,6 +14,9 @@ pub struct PlaceArgs {
     /// The pod's name.
     #[arg(long, env = "POD_NAME")]
     pod: String,
+    /// Write the digest of the installed files here.
+    #[arg(long)]
+    digest_file: Option<PathBuf>,
 }
 
 /// Runs the command.
@@ -23,6 +26,10 @@ pub fn run(args: &PlaceArgs) -> Result<()> {
     let files: PodFiles =
         serde_json::from_slice(&text).with_context(|| format!("{} is damaged", path.display()))?;
     files.install()?;
+    if let Some(file) = &args.digest_file {
+        fs::write(file, PodFiles::digest(&text))
+            .with_context(|| format!("cannot write {}", file.display()))?;
+    }
     println!(
         "{}: {} files for {}",
         args.pod,

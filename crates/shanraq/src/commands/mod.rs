@@ -18,6 +18,7 @@ pub mod cluster_activate;
 pub mod cluster_apply;
 pub mod cluster_bundle;
 pub mod cluster_config;
+pub mod cluster_helm;
 pub mod cluster_install;
 pub mod cluster_location;
 pub mod cluster_nodes;

@@ -64,6 +64,11 @@ fn alert(
 
 /// The Prometheus alert rules file. Alerts for components that the topology lacks are omitted.
 pub fn rules(topology: &Topology, host: &Host) -> String {
+    rule_file::render(groups(topology, host))
+}
+
+/// The groups of [`rules`].
+pub fn groups(topology: &Topology, host: &Host) -> Vec<rule_file::Group> {
     let runbooks = topology.monitor().runbooks;
     let runbooks = runbooks.trim_end_matches('/');
     let cause_pages_url = log_reader::alert_pages_url(topology, host);
@@ -83,7 +88,7 @@ pub fn rules(topology: &Topology, host: &Host) -> String {
         ("operations", "15s", operations::alerts(topology)),
         ("outlook", "1m", forecast_alerts(topology)),
     ];
-    rule_file::render(groups.map(|(name, interval, alerts)| {
+    Vec::from(groups.map(|(name, interval, alerts)| {
         let rules = alerts
             .iter()
             .map(|alert| rule(alert, topology.has_regions(), runbooks, &cause_pages_url));

@@ -30,14 +30,17 @@ listen = \"{listen}\"
         text += &monitor_settings(topology, host);
     }
     if host.has(Role::Monitor) {
-        let scheme = scheme(topology);
         let _ = writeln!(
             text,
-            "\n[alerts]\nprometheus = \"{scheme}://{}\"",
-            host_port(host, ports.prometheus)
+            "\n[alerts]\nprometheus = \"{}\"",
+            prometheus_url(topology, host)
         );
         text += "\n[alerts.hosts]\n";
-        for other in &topology.hosts {
+        for other in topology
+            .hosts
+            .iter()
+            .filter(|it| topology.is_monitored() || it.has(Role::Monitor))
+        {
             let _ = writeln!(text, "\"{}\" = \"{}\"", other.name, host_port(other, ports.logs));
         }
     }
@@ -46,6 +49,12 @@ listen = \"{listen}\"
 
 fn url(topology: &Topology, host: &Host, port: u16) -> String {
     format!("{}://{}", scheme(topology), host_port(host, port))
+}
+
+/// The URL of the Prometheus that a monitor queries: its own, or on Kubernetes the platform's.
+pub fn prometheus_url(topology: &Topology, monitor: &Host) -> String {
+    let external = topology.kubernetes.as_ref().and_then(|it| it.prometheus.clone());
+    external.unwrap_or_else(|| url(topology, monitor, topology.monitor().ports.prometheus))
 }
 
 /// The URL of the log reader that runs the planner.
@@ -84,10 +93,16 @@ fn incidents_table(topology: &Topology, host: &Host) -> Value {
     status_page
         .directory
         .get_or_insert(host.directories.status_page());
+    let alertmanagers = match &topology.kubernetes {
+        Some(kubernetes) => kubernetes.alertmanagers.clone(),
+        None => monitors()
+            .map(|it| url(topology, it, monitor.ports.alertmanager))
+            .collect(),
+    };
     json!({
         "cluster": topology.name,
         "runbooks": monitor.runbooks,
-        "alertmanagers": monitors().map(|it| url(topology, it, monitor.ports.alertmanager)).collect::<Value>(),
+        "alertmanagers": alertmanagers,
         "peers": peers.collect::<Map<_, _>>(),
         "times": monitor.incidents.unwrap_or_default(),
         "status_page": status_page,

@@ -53,7 +53,7 @@ use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 
 pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
 pub(crate) use dns::DIRECTORY as DNS_DIRECTORY;
-pub use kubernetes::{KubernetesObjects, PodFiles, manifests, objects, quorum_loss};
+pub use kubernetes::{KubernetesObjects, PodFiles, chart, manifests, objects, quorum_loss};
 pub(crate) use link_cap::FILE as LINK_CAP_FILE;
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub use nftables::firewall_rules;
@@ -180,8 +180,8 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
             ProcessKind::Probe => files.push(root_file(probe::FILE, probe::config(topology, host))),
             ProcessKind::LogReader => {
                 files.push(root_file(log_reader::FILE, log_reader::config(topology, host)));
-                // On a monitor, Prometheus has the key already.
-                if topology.has_monitor_service(host) && !host.has(Role::Monitor) {
+                // Where Prometheus runs, it has the key already.
+                if topology.has_monitor_service(host) && !topology.is_monitored() {
                     files.extend(prometheus::ledger_key_file(topology, secrets));
                 }
             }

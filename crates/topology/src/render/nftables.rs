@@ -159,7 +159,7 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
         (
             runs(ProcessKind::Probe),
             Some(monitor_ports.probe),
-            Some(Role::Monitor),
+            topology.is_monitored().then_some(Role::Monitor),
             prometheus,
         ),
         (

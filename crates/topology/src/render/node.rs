@@ -120,7 +120,7 @@ fn public_url_line(topology: &Topology) -> String {
 
 /// The log readers that the node asks for alerts and logs, its own host's first.
 fn monitors_line(topology: &Topology, host: &Host) -> String {
-    if !topology.is_monitored() {
+    if !topology.has_monitors() {
         let planner = super::log_reader::planner_url(topology);
         return planner.map_or_else(String::new, |url| format!("monitors = [\"{url}\"]\n"));
     }

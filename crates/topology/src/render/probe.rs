@@ -2,10 +2,11 @@
 //! balancer.
 
 use super::HEADER;
+use super::log_reader::prometheus_url;
 use super::node::plain_network_line;
 use super::prometheus::LEDGER_KEY_FILE;
 use super::tls::{ServiceTls, scheme};
-use crate::address::{host_port, hosts_local_first};
+use crate::address::{host_port, hosts_local_first, listen_address};
 use crate::{Host, Role, Topology};
 
 pub const FILE: &str = "monitor/probe.toml";
@@ -18,14 +19,14 @@ name = \"{name}\"
 ledger = \"{scheme}://{ledger}\"
 key_file = \"{key}\"
 listen = \"{listen}\"
-monitor = \"{scheme}://{monitor}\"
+monitor = \"{monitor}\"
 {plain}{tls}",
         name = host.name,
         scheme = scheme(topology),
         ledger = ledger_address(topology, host),
         key = host.directories.config.join(LEDGER_KEY_FILE).display(),
-        listen = host_port(host, topology.monitor().ports.probe),
-        monitor = host_port(host, topology.monitor().ports.prometheus),
+        listen = listen_address(topology, host, topology.monitor().ports.probe),
+        monitor = prometheus_url(topology, host),
         plain = plain_network_line(topology, host),
         tls = tls.map_or(String::new(), |tls| tls.config_table()),
     )

@@ -218,17 +218,22 @@ fn operations_regex(operations: &[&str]) -> String {
 
 /// The Prometheus recording rules file.
 pub fn rules(topology: &Topology) -> String {
+    rule_file::render(groups(topology))
+}
+
+/// The groups of [`rules`].
+pub fn groups(topology: &Topology) -> [super::rule_file::Group; 4] {
     let startup = record(
         "shanraq:starting_since",
         None,
         &starting_since_expression(topology),
     );
-    rule_file::render([
+    [
         group("startup", "5s", vec![startup]),
         group("requests", &format!("{INTERVAL_S}s"), request_rates(topology)),
         group("hours", "2m", aggregate_rules(topology)),
         group("capacity", "2m", capacity::rules(topology)),
-    ])
+    ]
 }
 
 fn request_rates(topology: &Topology) -> Vec<Value> {

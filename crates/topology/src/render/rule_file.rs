@@ -32,9 +32,14 @@ pub fn record(name: &str, label: Option<(&str, &str)>, expression: &str) -> Valu
 
 /// The text of a rule file. Groups without rules are omitted.
 pub fn render(groups: impl IntoIterator<Item = Group>) -> String {
+    yaml::file(&document(groups))
+}
+
+/// The contents of a rule file.
+pub fn document(groups: impl IntoIterator<Item = Group>) -> Value {
     let groups: Vec<Group> = groups
         .into_iter()
         .filter(|group| !group.rules.is_empty())
         .collect();
-    yaml::file(&json!({ "groups": groups }))
+    json!({ "groups": groups })
 }

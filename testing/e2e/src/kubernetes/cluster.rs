@@ -16,7 +16,7 @@ use tooling::process::{capture, run};
 /// The clients' address: the topology's `virtual_ip` and the client port.
 const SERVICE_ADDRESS: &str = "10.96.0.100:7410";
 /// The user id in the image.
-const IMAGE_UID: u32 = 65_532;
+pub const IMAGE_UID: u32 = 65_532;
 /// A busy machine is slow to start nine pods.
 const TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -6,6 +6,7 @@ mod backups;
 mod changes;
 mod cluster;
 mod external_databases;
+mod helm;
 mod image;
 mod machine;
 mod object_store;
@@ -20,6 +21,7 @@ use autoscalers::Autoscalers;
 use cluster::{Cluster, LeaderRole, Termination};
 use machine::Machine;
 use programs::KubernetesBinaries;
+pub use programs::helm_binary;
 use std::time::Duration;
 use tooling::process::{capture, target_folder};
 
@@ -45,6 +47,9 @@ pub struct Options {
     /// Only check that KEDA follows the planner through a load ramp.
     #[arg(long, conflicts_with_all = ["machines", "backups"])]
     planner: bool,
+    /// Install, upgrade, roll back and reinstall the Helm chart instead. This part needs no autoscalers.
+    #[arg(long, conflicts_with_all = ["machines", "backups", "planner"])]
+    helm: bool,
 }
 
 /// Runs the test. Fails if a step fails or data is lost.
@@ -52,7 +57,7 @@ pub fn run(options: &Options) -> Result<()> {
     let folder = target_folder().join("kubernetes");
     let binaries = options.trial.copy_binaries(&folder)?;
     let programs = KubernetesBinaries::install()?;
-    let autoscalers = (!options.machines && !options.backups)
+    let autoscalers = (!options.machines && !options.backups && !options.helm)
         .then(Autoscalers::install)
         .transpose()?;
     let image = match &options.image {
@@ -79,6 +84,11 @@ pub fn run(options: &Options) -> Result<()> {
     }
     let machine = start_machine()?;
     capture(machine.ctr().args(["images", "tag", image, changes::NEXT_IMAGE]))?;
+    if options.helm {
+        let result = helm::run(&machine, &binaries, image);
+        options.trial.pause_if_requested(&result, &machine.kubectl())?;
+        return result;
+    }
     let Some(autoscalers) = autoscalers else {
         let cluster = Cluster::new(
             &machine,

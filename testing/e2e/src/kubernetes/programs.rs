@@ -17,6 +17,10 @@ const CLIENT: Package = Package {
     folder: "kubernetes/client",
     spec: "kubernetes-client=1.34.3",
 };
+const HELM: Package = Package {
+    folder: "kubernetes/helm",
+    spec: "kubernetes-helm=4.2.0",
+};
 const GO: Package = Package {
     folder: "kubernetes/go",
     spec: "go=1.26",
@@ -64,6 +68,14 @@ impl KubernetesBinaries {
             node: install_package(&NODE)?,
             client: install_package(&CLIENT)?,
         })
+    }
+}
+
+/// Installs Helm, and returns its path. Returns `None` if the machine has neither Helm nor `micromamba`.
+pub fn helm_binary() -> Result<Option<PathBuf>> {
+    match find_program("helm") {
+        Some(helm) => Ok(Some(helm)),
+        None => Ok(HELM.bin_directory()?.map(|directory| directory.join("helm"))),
     }
 }
 

@@ -5,7 +5,7 @@
 use super::{Component, etcd, readiness_probe};
 use crate::files::{RenderedFile, write_host};
 use crate::processes::required_directories;
-use crate::{Host, Secrets, Topology, TopologyError};
+use crate::{Host, Machine, Secrets, Topology, TopologyError};
 use aws_lc_rs::digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -35,7 +35,13 @@ pub struct PodFiles {
 }
 
 impl PodFiles {
-    pub(super) fn for_host(topology: &Topology, host: &Host, rendered: Vec<RenderedFile>) -> Self {
+    pub(super) fn render(topology: &Topology, host: &Host, secrets: &Secrets) -> Self {
+        // Validation requires memory and disk sizes for every pod, so the measured values are unused.
+        let measured = Machine {
+            memory_bytes: 0,
+            disk_bytes: 0,
+        };
+        let rendered = crate::render(topology, host, measured, secrets);
         let is_for_pods =
             |file: &RenderedFile| !MACHINE_ONLY.iter().any(|prefix| file.path.starts_with(prefix));
         let mut files: Vec<_> = rendered.into_iter().filter(is_for_pods).collect();
@@ -53,6 +59,12 @@ impl PodFiles {
     pub fn from_secret(secret: &Value, pod: &str) -> Option<Self> {
         let text = STANDARD.decode(secret["data"][pod].as_str()?).ok()?;
         serde_json::from_slice(&text).ok()
+    }
+
+    /// A short digest of a pod's entry in a Secret, by which a rollout recognizes the files that a pod has installed.
+    #[must_use]
+    pub fn digest(entry: &[u8]) -> String {
+        short_digest(entry)
     }
 
     /// Creates the directories and writes the files, replacing existing ones.
@@ -123,7 +135,11 @@ pub(super) fn schema_secret(topology: &Topology, labels: &Value, secrets: &Secre
 
 /// A short digest for detecting changes.
 pub(super) fn short_hash(object: &Value) -> String {
-    let hash = digest::digest(&digest::SHA256, object.to_string().as_bytes());
+    short_digest(object.to_string().as_bytes())
+}
+
+fn short_digest(bytes: &[u8]) -> String {
+    let hash = digest::digest(&digest::SHA256, bytes);
     hash.as_ref()[..6]
         .iter()
         .map(|byte| format!("{byte:02x}"))

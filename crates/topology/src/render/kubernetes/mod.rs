@@ -6,19 +6,21 @@
 //! started.
 
 mod archive;
+pub mod chart;
 mod etcd;
 mod files;
 mod policy;
 mod readiness_probe;
+mod rules;
 mod scaling;
 mod workload;
 
 pub use files::PodFiles;
 
-use super::{render, yaml};
+use super::yaml;
 use crate::files::{FileOwner, RenderedFile};
 use crate::kubernetes::POD_ROLES;
-use crate::{Directories, Host, Kubernetes, Machine, Role, Secrets, Topology};
+use crate::{Directories, Host, Kubernetes, Role, Secrets, Topology};
 use serde_json::{Value, json};
 
 /// The UID of all containers. The image names it `postgres`, which PostgreSQL recognizes as its superuser.
@@ -72,17 +74,26 @@ pub fn quorum_loss(topology: &Topology, earlier_workloads: &str) -> Option<Strin
             .parse()
             .ok()?;
         let new_replicas = hosts.len();
-        // Any of the servers may be the primary or a synchronous standby.
-        let quorum = if role == Role::Etcd {
-            old_replicas / 2 + 1
-        } else {
-            old_replicas.saturating_sub(1)
-        };
-        (new_replicas < quorum).then(|| {
-            format!(
-                "{set_name} would shrink from {old_replicas} pods to {new_replicas}, but its quorum needs at least {quorum}"
-            )
-        })
+        shrinks_below_quorum(role, set_name, old_replicas, new_replicas)
+    })
+}
+
+fn shrinks_below_quorum(
+    role: Role,
+    set_name: &str,
+    old_replicas: usize,
+    new_replicas: usize,
+) -> Option<String> {
+    // Any of the servers may be the primary or a synchronous standby.
+    let quorum = if role == Role::Etcd {
+        old_replicas / 2 + 1
+    } else {
+        old_replicas.saturating_sub(1)
+    };
+    (new_replicas < quorum).then(|| {
+        format!(
+            "{set_name} would shrink from {old_replicas} pods to {new_replicas}, but its quorum needs at least {quorum}"
+        )
     })
 }
 
@@ -93,22 +104,13 @@ pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<KubernetesObjec
     let mut secret_objects = Vec::new();
     let mut workload_objects = vec![client_service(topology)];
     for role in POD_ROLES {
-        let topology = &Topology {
-            archive: archive::for_role(topology, kubernetes, role),
-            ..topology.clone()
-        };
+        let topology = &seen_by_role(topology, kubernetes, role);
         let Some((set_name, hosts)) = topology.stateful_set(role) else {
             continue;
         };
-        // Validation requires memory and disk sizes for every pod, so the measured values are unused.
-        let measured = Machine {
-            memory_bytes: 0,
-            disk_bytes: 0,
-        };
-        let files = hosts.iter().map(|host| {
-            let rendered = render(topology, host, measured, secrets);
-            (host.name.0.as_str(), PodFiles::for_host(topology, host, rendered))
-        });
+        let files = hosts
+            .iter()
+            .map(|host| (host.name.0.as_str(), PodFiles::render(topology, host, secrets)));
         let secret = files::secret(&labels(topology, role.into()), set_name, files);
         workload_objects.push(headless_service(topology, set_name, role));
         workload_objects.extend(hosts.iter().map(|host| pod_service(topology, host, role)));
@@ -151,6 +153,14 @@ pub fn objects(topology: &Topology, secrets: &Secrets) -> Option<KubernetesObjec
     })
 }
 
+/// The topology from which the pods of a role are rendered.
+fn seen_by_role(topology: &Topology, kubernetes: &Kubernetes, role: Role) -> Topology {
+    Topology {
+        archive: archive::for_role(topology, kubernetes, role),
+        ..topology.clone()
+    }
+}
+
 /// The component that a pod belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Component {
@@ -172,6 +182,7 @@ impl Component {
             Self::Host(Role::Postgres) => "postgres",
             Self::Host(Role::Reader) => "reader",
             Self::Host(Role::Projection) => "projection",
+            Self::Host(Role::Monitor) => "monitor",
             Self::Host(_) => "node",
             Self::Schema => "schema",
         }

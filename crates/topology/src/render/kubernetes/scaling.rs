@@ -150,7 +150,7 @@ fn metrics_address(topology: &Topology) -> Option<String> {
 }
 
 /// Credentials under KEDA's parameter names. KEDA uses a custom CA only together with a client certificate.
-fn credentials(topology: &Topology, secrets: &Secrets) -> Map<String, Value> {
+pub fn credentials(topology: &Topology, secrets: &Secrets) -> Map<String, Value> {
     let mut parameters = Map::from_iter([("token".to_owned(), monitor_key(secrets).into())]);
     let certificates = secrets
         .certificates

@@ -27,6 +27,10 @@ pub fn ports(topology: &Topology, host: &Host, role: Role) -> Vec<(&'static str,
         Role::Etcd => vec![("client", ports.etcd_client), ("peer", ports.etcd_peer)],
         Role::Postgres => vec![("postgres", ports.postgres), ("patroni", ports.patroni)],
         Role::Projection => vec![("projection", ports.projection)],
+        Role::Monitor => {
+            let ports = topology.monitor().ports;
+            vec![("probe", ports.probe), ("incidents", ports.logs)]
+        }
         _ => {
             let members = ports.members.map(|port| ("members", port));
             let projection = topology
@@ -290,6 +294,15 @@ fn install_container(
     })
 }
 
+/// The command line of a container.
+pub fn command(host: &Host, process: &ProcessSpec) -> Vec<String> {
+    let path = process.program.to_string_lossy();
+    match process.kind {
+        ProcessKind::Etcd => etcd::start_command(host, &path),
+        _ => [&[path.into_owned()], &process.arguments[..]].concat(),
+    }
+}
+
 fn container(
     topology: &Topology,
     host: &Host,
@@ -297,23 +310,18 @@ fn container(
     process: &ProcessSpec,
     mounts: &[Value],
 ) -> Value {
-    let path = process.program.to_string_lossy();
-    let command = match process.kind {
-        ProcessKind::Etcd => etcd::start_command(host, &path),
-        _ => [&[path.into_owned()], &process.arguments[..]].concat(),
-    };
     let is_main = matches!(
         process.kind,
         ProcessKind::Etcd | ProcessKind::Patroni | ProcessKind::Node
     );
-    let resources = match is_main || host.has(Role::Projection) {
+    let resources = match is_main || host.has(Role::Projection) || host.has(Role::Monitor) {
         true => resources(host.memory_mb.unwrap_or(SIDECAR_MEMORY_MB), cpu_m),
         false => resources(SIDECAR_MEMORY_MB, SIDECAR_CPU_M),
     };
     let mut container = json!({
         "name": process.kind.as_str(),
         "image": image,
-        "command": command,
+        "command": command(host, process),
         "securityContext": security_context(),
         "resources": resources,
         "volumeMounts": mounts,

@@ -1,0 +1,258 @@
+//! Creates and updates the Kubernetes objects that belong to the setup job instead of Helm.
+
+use super::api::{Api, CLAIMS, CONFIG_MAPS, LEASES, PODS, PROMETHEUS_RULES, Resource, SECRETS, SERVICES};
+use super::keys::Entries;
+use crate::ClusterError;
+use crate::pods::objects::Objects;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use topology::{Host, KubernetesObjects, PodFiles, Secrets, Topology, chart};
+
+/// The Secret that stores the secrets directory and the record.
+pub const KEYS: &str = "shanraq-keys";
+/// Marks a volume claim whose data depends on those keys.
+const HAS_KEYS_ANNOTATION: &str = "shanraq/has-keys";
+
+/// Takes the lock of the setup jobs, or returns the pod that holds it. A pod holds it until it stops running.
+pub fn try_lock(api: &Api, own_pod: &str) -> Result<Result<(), String>, ClusterError> {
+    let name = "shanraq-setup";
+    let lease = api.modify(LEASES, name, |lease| {
+        if let Some(holder) = lease["spec"]["holderIdentity"].as_str()
+            && api.get(PODS, holder)?.is_some_and(|pod| {
+                !["Succeeded", "Failed"]
+                    .map(Value::from)
+                    .contains(&pod["status"]["phase"])
+            })
+        {
+            return Ok(());
+        }
+        lease["metadata"]["name"] = name.into();
+        lease["spec"]["holderIdentity"] = own_pod.into();
+        Ok(())
+    })?;
+    let holder = &lease["spec"]["holderIdentity"];
+    Ok((holder == own_pod)
+        .then_some(())
+        .ok_or_else(|| format!("the pod {holder} is still changing the cluster")))
+}
+
+/// Creates a pod's Service, and returns its address. A Service that was deleted gets its `previous` address again.
+pub fn ensure_service(
+    api: &Api,
+    topology: &Topology,
+    host: &Host,
+    previous: Option<IpAddr>,
+) -> Result<IpAddr, ClusterError> {
+    let desired = chart::service(topology, host);
+    let service = api.modify(SERVICES, &host.name.0, |service| {
+        if service.is_null() {
+            *service = json!({ "metadata": metadata(&host.name.0, None), "spec": desired["spec"] });
+            service["spec"]["clusterIP"] = json!(previous);
+        }
+        service["spec"]["ports"] = desired["spec"]["ports"].clone();
+        Ok(())
+    })?;
+    match service_address(&service)? {
+        address if previous.is_none_or(|previous| previous == address) => Ok(address),
+        _ => Err(ClusterError::Refused(format!(
+            "the Service {} has a new address; delete it, and upgrade again",
+            host.name
+        ))),
+    }
+}
+
+pub fn service_address(service: &Value) -> Result<IpAddr, ClusterError> {
+    let address = service["spec"]["clusterIP"]
+        .as_str()
+        .and_then(|it| it.parse().ok());
+    address.ok_or_else(|| {
+        ClusterError::Refused(format!(
+            "the Service {} has no address",
+            service["metadata"]["name"]
+        ))
+    })
+}
+
+/// Fails if a volume was written with keys, which new ones would not match.
+pub fn require_no_volumes(api: &Api) -> Result<(), ClusterError> {
+    let claims = api.list(CLAIMS)?;
+    match claims
+        .iter()
+        .find(|it| it["metadata"]["annotations"][HAS_KEYS_ANNOTATION].is_string())
+    {
+        None => Ok(()),
+        Some(claim) => Err(ClusterError::Refused(format!(
+            "the Secret {KEYS} is missing, but the volume claim {} belongs to an existing cluster. Restore the Secret \
+             from your copy; new keys could not read the ledger",
+            claim["metadata"]["name"]
+        ))),
+    }
+}
+
+/// Marks the pods' volume claims, and expands those that are smaller than the topology says.
+pub fn update_claims(api: &Api, topology: &Topology) -> Result<(), ClusterError> {
+    for (host, disk_gb) in topology
+        .hosts
+        .iter()
+        .filter_map(|host| Some((host, host.disk_gb?)))
+    {
+        api.modify(CLAIMS, &format!("data-{}", host.name), |claim| {
+            // A reader that has never run has no claim.
+            if claim.is_null() {
+                return Ok(());
+            }
+            claim["metadata"]["annotations"][HAS_KEYS_ANNOTATION] = "true".into();
+            let is_bound = claim["status"]["phase"] == "Bound";
+            let size = &mut claim["spec"]["resources"]["requests"]["storage"];
+            let size_gb = size
+                .as_str()
+                .and_then(|it| it.strip_suffix("Gi")?.parse::<u64>().ok());
+            if is_bound && size_gb.is_some_and(|size_gb| size_gb < disk_gb) {
+                *size = format!("{disk_gb}Gi").into();
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Stores the keys. The Secret has no owner, so that it outlives the release.
+pub fn store_keys(api: &Api, entries: &Entries) -> Result<(), ClusterError> {
+    put(api, SECRETS, metadata(KEYS, None), "data", &entries.to_data())
+}
+
+/// Fails if new Secrets would take a data key from a pod, or give it a password that PostgreSQL does not know.
+pub fn require_compatible_secrets(api: &Api, desired: &[Value]) -> Result<(), ClusterError> {
+    let deployed = desired.iter().map(|secret| api.get(SECRETS, name_of(secret)));
+    let deployed = deployed.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+    let [deployed, desired] = [deployed, desired.to_vec()].map(|secrets| {
+        Objects::from(KubernetesObjects {
+            secrets,
+            workloads: Vec::new(),
+        })
+    });
+    deployed.require_data_keys_kept(&desired)?;
+    match deployed.has_same_passwords(&desired) {
+        true => Ok(()),
+        false => Err(ClusterError::Refused(format!(
+            "a password in the Secret {KEYS} has changed, which the chart does not support; restore it"
+        ))),
+    }
+}
+
+/// Stores the pods' files, and returns their digest for each pod. Each Secret is deleted with its StatefulSet.
+pub fn store_pod_files(
+    api: &Api,
+    secrets: &[Value],
+    sets: &[Value],
+) -> Result<BTreeMap<String, String>, ClusterError> {
+    let mut digests = BTreeMap::new();
+    for secret in secrets {
+        let name = name_of(secret);
+        put(
+            api,
+            SECRETS,
+            metadata(name, find(sets, name)),
+            "data",
+            &secret["data"],
+        )?;
+        let pods = Entries::from_secret(secret).0.into_iter();
+        digests.extend(pods.map(|(pod, files)| (pod, PodFiles::digest(&files))));
+    }
+    Ok(digests)
+}
+
+/// Publishes the CA for clients, and the credentials for reading metrics.
+pub fn publish_credentials(
+    api: &Api,
+    topology: &Topology,
+    secrets: &Secrets,
+    sets: &[Value],
+) -> Result<(), ClusterError> {
+    let owner = find(sets, "node");
+    let ca_bundle = secrets.certificates.as_ref().map(|it| &it.ca_bundle);
+    put(
+        api,
+        CONFIG_MAPS,
+        metadata("shanraq-ca", owner),
+        "data",
+        &json!({ "ca.crt": ca_bundle }),
+    )?;
+    let credentials = chart::metrics_credentials(topology, secrets);
+    put(
+        api,
+        SECRETS,
+        metadata("shanraq-metrics", owner),
+        "stringData",
+        &credentials,
+    )
+}
+
+/// Publishes the rules for the Prometheus Operator. They are deleted with the monitors.
+pub fn publish_rules(
+    api: &Api,
+    topology: &Topology,
+    sets: &[Value],
+    labels: &Map<String, Value>,
+) -> Result<(), ClusterError> {
+    let Some(mut rule) = chart::prometheus_rule(topology) else {
+        return Ok(());
+    };
+    rule["metadata"] = metadata(&topology.name, find(sets, "monitor"));
+    rule["metadata"]["labels"]
+        .as_object_mut()
+        .expect("there are labels")
+        .extend(labels.clone());
+    api.modify(PROMETHEUS_RULES, &topology.name, |stored| {
+        let version = stored["metadata"]["resourceVersion"].clone();
+        *stored = rule.clone();
+        stored["metadata"]["resourceVersion"] = version;
+        Ok(())
+    })
+    .map(drop)
+}
+
+/// Sets one field of an object, and keeps the labels and annotations that others have added.
+fn put(
+    api: &Api,
+    resource: Resource,
+    metadata: Value,
+    field: &str,
+    value: &Value,
+) -> Result<(), ClusterError> {
+    let name = metadata["name"].as_str().unwrap_or_default();
+    let stored = api.modify(resource, name, |object| {
+        if object.is_null() {
+            object["metadata"] = metadata.clone();
+        } else if object["metadata"]["labels"]["app.kubernetes.io/name"] != "shanraq" {
+            return Err(ClusterError::Refused(format!(
+                "{name} exists, and lacks the label app.kubernetes.io/name=shanraq"
+            )));
+        } else if let Some(owners) = metadata.get("ownerReferences") {
+            object["metadata"]["ownerReferences"] = owners.clone();
+        }
+        object[field] = value.clone();
+        Ok(())
+    });
+    stored.map(drop)
+}
+
+/// There is no `app.kubernetes.io/instance` label, by which Argo CD would find and prune the object.
+fn metadata(name: &str, owner: Option<&Value>) -> Value {
+    let mut metadata = json!({ "name": name, "labels": { "app.kubernetes.io/name": "shanraq" } });
+    if let Some(set) = owner {
+        let uid = &set["metadata"]["uid"];
+        metadata["ownerReferences"] =
+            json!([{ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": name_of(set), "uid": uid }]);
+    }
+    metadata
+}
+
+fn find<'a>(objects: &'a [Value], name: &str) -> Option<&'a Value> {
+    objects.iter().find(|object| name_of(object) == name)
+}
+
+pub fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}

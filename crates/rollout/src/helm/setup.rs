@@ -1,0 +1,325 @@
+//! The setup job: brings a cluster to the state of one Helm release. Every step may be interrupted and repeated.
+
+use super::api::{Api, PODS, SECRETS, SERVICES, STATEFUL_SETS};
+use super::keys::Entries;
+use super::objects::{self, KEYS};
+use super::record::Record;
+use super::{Release, active_rules_version};
+use crate::announcement::Announcement;
+use crate::apply::ProgressCallback;
+use crate::etcd_access::EtcdAccess;
+use crate::host_manager::run_to_completion;
+use crate::pods::poll_until;
+use crate::pods::sets::StatefulSets;
+use crate::remote_status::wait_until_healthy;
+use crate::request_stats::RequestStats;
+use crate::schema::{SetupKind, migration_args};
+use crate::{ClusterError, enable_etcd_auth, observe_remote};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use topology::{Secrets, Topology, VirtualIp, chart};
+
+/// The annotation with which the chart tells which release a StatefulSet belongs to.
+const REVISION_ANNOTATION: &str = "shanraq/revision";
+/// A new pod may get its files from the kubelet's cache once more, but not forever.
+const REPLACEMENTS_PER_POD_MAX: u32 = 3;
+
+/// The settings of a setup job.
+pub struct Setup {
+    pub release: Release,
+    /// Identifies the release's values.
+    pub revision: String,
+    /// Whether the job only renews certificates, and must not continue a rollout that has stopped.
+    pub is_renewal: bool,
+    /// The name of the job's pod.
+    pub pod: String,
+    /// An empty directory in memory.
+    pub work_directory: PathBuf,
+    /// Secrets that a new cluster uses instead of generated ones. The directory may be missing.
+    pub initial_secrets: PathBuf,
+    /// The certificate for the public name, as `certificate.pem` and `key.pem`. The directory may be missing.
+    pub public_certificate: PathBuf,
+    /// The labels by which Prometheus selects the rules.
+    pub rule_labels: Map<String, Value>,
+    /// How long requests are observed before the first pod is replaced, and after each one.
+    pub watch_duration: Duration,
+    /// How long each step may take.
+    pub timeout: Duration,
+}
+
+/// A running job.
+struct Job<'a> {
+    setup: &'a Setup,
+    api: Api,
+    /// The release's topology, with the addresses of the Services.
+    topology: Topology,
+    secrets_dir: PathBuf,
+    record: Record,
+    /// The digest of each pod's current files.
+    digests: BTreeMap<String, String>,
+}
+
+impl Setup {
+    /// Runs the job, and reports each action to `progress`.
+    ///
+    /// # Errors
+    /// The release cannot run the cluster, a step does not finish in time, or requests degrade. No further pod is
+    /// replaced then.
+    pub fn run(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let api = Api::from_pod()?;
+        poll_until(self.timeout, || objects::try_lock(&api, &self.pod))?;
+        let mut job = Job {
+            setup: self,
+            api,
+            topology: self.release.topology.clone(),
+            secrets_dir: self.work_directory.join("secrets"),
+            record: Record::default(),
+            digests: BTreeMap::new(),
+        };
+        let sets = poll_until(self.timeout, || job.own_sets())?;
+        job.load_keys()?;
+        job.assign_addresses()?;
+        let secrets = job.publish_files(&sets)?;
+        progress("the keys and the pods' files are stored");
+        // New nodes need their etcd users to become ready.
+        if let Ok(etcd) = EtcdAccess::open(&job.topology, &job.secrets_dir, secrets.etcd.as_ref())
+            && etcd.is_auth_enabled()
+        {
+            etcd.sync_users()?;
+        }
+        job.replace_unready_pods(progress)?;
+        // This comes before any wait, because a full volume may be why the cluster is unhealthy.
+        objects::update_claims(&job.api, &job.topology)?;
+        job.migrate(progress)?;
+        job.wait_until_healthy()?;
+        objects::update_claims(&job.api, &job.topology)?;
+        job.replace_outdated_pods(progress)?;
+        enable_etcd_auth(&job.topology, &job.secrets_dir)?;
+        job.activate_rules(progress)?;
+        objects::publish_rules(&job.api, &job.topology, &sets, &self.rule_labels)?;
+        job.wait_until_healthy()?;
+        job.record.completed_revision.clone_from(&self.revision);
+        job.record.completed_image = self.release.image().to_owned();
+        job.store()
+    }
+}
+
+impl Job<'_> {
+    /// The StatefulSets, once all of them are those of this job's release.
+    fn own_sets(&self) -> Result<Result<Vec<Value>, String>, ClusterError> {
+        let sets = self.api.list(STATEFUL_SETS)?;
+        let is_own =
+            |set: &&Value| set["metadata"]["annotations"][REVISION_ANNOTATION] == self.setup.revision;
+        let sets: Vec<Value> = sets.iter().filter(is_own).cloned().collect();
+        let mut names = self
+            .topology
+            .hosts
+            .iter()
+            .filter_map(|host| host.name.0.strip_suffix("-0"));
+        Ok(
+            match names.find(|name| !sets.iter().any(|set| objects::name_of(set) == *name)) {
+                Some(name) => Err(format!(
+                    "the StatefulSet {name} is missing, or belongs to another release"
+                )),
+                None => Ok(sets),
+            },
+        )
+    }
+
+    fn load_keys(&mut self) -> Result<(), ClusterError> {
+        let mut entries = match self.api.get(SECRETS, KEYS)? {
+            Some(secret) => Entries::from_secret(&secret),
+            None => {
+                objects::require_no_volumes(&self.api)?;
+                Entries::read(&self.setup.initial_secrets)?
+            }
+        };
+        self.record = Record::take(&mut entries)?;
+        self.record.admit(&self.setup.release)?;
+        if self.setup.is_renewal && self.record.completed_revision != self.setup.revision {
+            let problem = "certificates are not renewed while a release is unfinished; upgrade or roll back";
+            return Err(ClusterError::Refused(problem.to_owned()));
+        }
+        entries.write(&self.secrets_dir)?;
+        Entries::read(&self.setup.public_certificate)?.write(&self.secrets_dir.join("public"))
+    }
+
+    fn assign_addresses(&mut self) -> Result<(), ClusterError> {
+        let desired = &self.setup.release.topology;
+        for host in &mut self.topology.hosts {
+            let previous = self.record.addresses.get(&host.name.0).copied();
+            let address = objects::ensure_service(&self.api, desired, host, previous)?;
+            self.record.addresses.insert(host.name.0.clone(), address);
+            host.address = address.into();
+        }
+        let clients = self.api.get(SERVICES, &self.topology.name)?.unwrap_or_default();
+        self.topology.shared_address = Some(VirtualIp::at(objects::service_address(&clients)?));
+        Ok(self.topology.check()?)
+    }
+
+    /// Generates missing secrets and certificates. They are stored before any pod gets them.
+    fn publish_files(&mut self, sets: &[Value]) -> Result<Secrets, ClusterError> {
+        let (secrets, created) = Secrets::open_for(&mut self.topology, &self.secrets_dir, SystemTime::now())?;
+        if !self.record.topology_file.is_empty() && !created.is_empty() {
+            let missing = created.join(", ");
+            return Err(ClusterError::Refused(format!(
+                "the Secret {KEYS} lacks {missing}; restore it from your copy"
+            )));
+        }
+        let pod_secrets = chart::pod_secrets(&self.topology, &secrets);
+        objects::require_compatible_secrets(&self.api, &pod_secrets)?;
+        self.record.note_sizes(&self.setup.release);
+        self.record.topology_file = chart::topology_file(&self.topology);
+        self.store()?;
+        self.digests = objects::store_pod_files(&self.api, &pod_secrets, sets)?;
+        objects::publish_credentials(&self.api, &self.topology, &secrets, sets)?;
+        Ok(secrets)
+    }
+
+    fn store(&self) -> Result<(), ClusterError> {
+        let mut entries = Entries::read(&self.secrets_dir)?;
+        // That certificate stays in its own Secret.
+        entries.0.retain(|name, _| !name.starts_with("public"));
+        self.record.put(&mut entries);
+        objects::store_keys(&self.api, &entries)
+    }
+
+    /// Polls the pods until `find_problems` returns none.
+    fn wait_for_pods(
+        &self,
+        find_problems: fn(&StatefulSets) -> Vec<String>,
+    ) -> Result<StatefulSets, ClusterError> {
+        poll_until(self.setup.timeout, || {
+            let pods = self.api.list(PODS)?;
+            Ok(self.own_sets()?.and_then(|sets| {
+                let sets = StatefulSets::parse(&[sets, pods].concat()).expecting_files(&self.digests);
+                let problems = find_problems(&sets);
+                problems
+                    .is_empty()
+                    .then_some(sets)
+                    .ok_or_else(|| problems.join("; "))
+            }))
+        })
+    }
+
+    fn wait_until_healthy(&self) -> Result<StatefulSets, ClusterError> {
+        self.wait_for_pods(StatefulSets::problems)?;
+        wait_until_healthy(&self.topology, &self.secrets_dir, self.setup.timeout)?;
+        self.wait_for_pods(StatefulSets::problems)
+    }
+
+    /// Such pods serve nothing, and this release may be what repairs them.
+    fn replace_unready_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let sets = self.wait_for_pods(StatefulSets::unobserved_changes)?;
+        for pod in sets.outdated().filter(|pod| !pod.is_ready) {
+            progress(&format!("replacing {}, which is not ready", pod.name));
+            self.api.evict(&pod.name, &pod.uid)?;
+        }
+        Ok(())
+    }
+
+    fn migrate(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let has_projection = self.topology.projection;
+        for kind in [SetupKind::Journal]
+            .into_iter()
+            .chain(has_projection.then_some(SetupKind::Projection))
+        {
+            let output = poll_until(self.setup.timeout, || {
+                let Some(primary) = observe_remote(&self.topology, &self.secrets_dir)?.primary else {
+                    let problems = self.wait_for_pods(StatefulSets::unobserved_changes)?.problems();
+                    return Ok(Err(format!("PostgreSQL has no primary; {}", problems.join("; "))));
+                };
+                let args = migration_args(
+                    &self.topology,
+                    self.topology.host(&primary)?,
+                    &self.secrets_dir,
+                    kind,
+                );
+                run_own_binary(&args).map(Ok)
+            })?;
+            output.lines().for_each(&mut *progress);
+            let (reached, supported) = (&mut self.record.versions, self.setup.release.supported);
+            match kind {
+                SetupKind::Projection => reached.projection_schema = supported.projection_schema,
+                _ => reached.journal_schema = supported.journal_schema,
+            }
+            self.store()?;
+        }
+        Ok(())
+    }
+
+    fn replace_outdated_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let mut sets = self.wait_for_pods(StatefulSets::problems)?;
+        if sets.outdated().next().is_none() {
+            return Ok(());
+        }
+        let (topology, secrets_dir) = (&self.topology, self.secrets_dir.as_path());
+        let mut announcement = Announcement::prepare(topology, secrets_dir, "A Helm release", progress);
+        announcement.begin();
+        let measure = || RequestStats::measure(topology, secrets_dir, self.setup.watch_duration);
+        let (baseline, mut replacements) = (measure()?, BTreeMap::<String, u32>::new());
+        loop {
+            let status = observe_remote(topology, secrets_dir)?;
+            let Some(pod) = sets.next_to_replace(&[status.writer, status.primary]) else {
+                return Ok(());
+            };
+            let (name, count) = (&pod.name, replacements.entry(pod.name.clone()).or_default());
+            *count += 1;
+            if *count > REPLACEMENTS_PER_POD_MAX {
+                return Err(ClusterError::Refused(format!(
+                    "{name} keeps starting with outdated files"
+                )));
+            }
+            progress(&format!("replacing {name}"));
+            self.api.evict(name, &pod.uid)?;
+            self.wait_until_healthy()?;
+            if let Some(degradation) = measure()?.degradation_from(&baseline) {
+                return Err(ClusterError::Refused(format!(
+                    "after replacing {name}, {degradation}"
+                )));
+            }
+            sets = self.wait_until_healthy()?;
+        }
+    }
+
+    fn activate_rules(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let mut version = poll_until(self.setup.timeout, || {
+            let version = active_rules_version(&self.topology, &self.secrets_dir)?;
+            Ok(version.ok_or_else(|| "no node reports the rules version".to_owned()))
+        })?;
+        if let Some(wanted) = self
+            .setup
+            .release
+            .rules_version
+            .filter(|wanted| *wanted > version)
+        {
+            let file = self.setup.work_directory.join("cluster.toml");
+            write_file(&file, &self.record.topology_file)?;
+            let args = ["cluster", "activate", "--topology", &file.to_string_lossy()].map(str::to_owned);
+            run_own_binary(&args)?;
+            version = wanted;
+        }
+        let supported = self.setup.release.supported.rules;
+        progress(&format!(
+            "rules version {version} is active, and this image supports {supported}"
+        ));
+        self.record.versions.rules = version;
+        self.store()
+    }
+}
+
+pub(super) fn write_file(path: &Path, text: &str) -> Result<(), ClusterError> {
+    std::fs::write(path, text).map_err(|error| ClusterError::io("write", path, error))
+}
+
+/// This crate knows neither the schemas nor the rules, so it leaves them to the commands that do.
+fn run_own_binary(args: &[String]) -> Result<String, ClusterError> {
+    run_to_completion(
+        Command::new("/proc/self/exe").args(args),
+        &format!("shanraq {} {}", args[0], args[1]),
+        &[],
+    )
+}

@@ -1,0 +1,131 @@
+//! `shanraq cluster helm`: the commands that the Helm chart's pods run, and the one that unpacks its keys. The work
+//! is done in the `rollout` crate.
+
+use anyhow::{Context, Result};
+use clap::{Args, Subcommand};
+use rollout::helm::{self, Release, Setup, Versions};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+/// Work with a cluster that the Helm chart installed.
+#[derive(Debug, Args)]
+pub struct HelmArgs {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Write `cluster.toml` and `secrets/` for the other commands. Reads the output of `kubectl get secret
+    /// shanraq-keys --output json` from standard input.
+    Unpack {
+        /// The directory to create.
+        #[arg(long)]
+        out: PathBuf,
+    },
+    /// Check that a release can run the existing cluster.
+    #[command(hide = true)]
+    Check {
+        #[command(flatten)]
+        release: ReleaseArgs,
+        #[arg(long)]
+        keys: PathBuf,
+    },
+    /// Roll out a release.
+    #[command(hide = true)]
+    Setup(SetupArgs),
+    /// Become the process whose command line is in a file of the pod.
+    #[command(hide = true)]
+    Start { file: PathBuf },
+}
+
+#[derive(Debug, Args)]
+struct ReleaseArgs {
+    /// The topology as JSON, without addresses.
+    #[arg(long, env = "TOPOLOGY")]
+    topology: String,
+    #[arg(long)]
+    rules_version: Option<u32>,
+    #[arg(long)]
+    work_directory: PathBuf,
+}
+
+#[derive(Debug, Args)]
+struct SetupArgs {
+    #[command(flatten)]
+    release: ReleaseArgs,
+    #[arg(long)]
+    revision: String,
+    #[arg(long)]
+    renewal: bool,
+    #[arg(long, env = "POD_NAME")]
+    pod: String,
+    #[arg(long)]
+    initial_secrets: PathBuf,
+    #[arg(long)]
+    public_certificate: PathBuf,
+    /// A JSON object.
+    #[arg(long)]
+    rule_labels: String,
+    #[arg(long)]
+    watch_seconds: u64,
+    #[arg(long)]
+    timeout_seconds: u64,
+}
+
+impl ReleaseArgs {
+    fn parse(&self) -> Result<Release> {
+        Ok(Release {
+            topology: topology::chart::parse(&self.topology)?,
+            supported: Versions {
+                rules: ledger::RULES_VERSION,
+                journal_schema: journal_postgres::SCHEMA_VERSION.unsigned_abs(),
+                projection_schema: projection::SCHEMA_VERSION.unsigned_abs(),
+            },
+            rules_version: self.rules_version,
+        })
+    }
+}
+
+/// Runs the command.
+pub fn run(args: &HelmArgs) -> Result<()> {
+    match &args.action {
+        Action::Unpack { out } => {
+            let secret = serde_json::from_reader(std::io::stdin()).context("standard input is not JSON")?;
+            helm::unpack(&secret, out)?;
+            println!("{}", out.join("cluster.toml").display());
+        }
+        Action::Check { release, keys } => {
+            release.parse()?.check(keys, &release.work_directory)?;
+            println!("the release can be applied");
+        }
+        Action::Setup(args) => {
+            let setup = Setup {
+                release: args.release.parse()?,
+                revision: args.revision.clone(),
+                is_renewal: args.renewal,
+                pod: args.pod.clone(),
+                work_directory: args.release.work_directory.clone(),
+                initial_secrets: args.initial_secrets.clone(),
+                public_certificate: args.public_certificate.clone(),
+                rule_labels: serde_json::from_str(&args.rule_labels).context("--rule-labels")?,
+                watch_duration: Duration::from_secs(args.watch_seconds),
+                timeout: Duration::from_secs(args.timeout_seconds),
+            };
+            setup.run(&mut |step| println!("{step}"))?;
+            println!("the cluster is healthy");
+        }
+        Action::Start { file } => {
+            let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+            let command: Vec<String> = serde_json::from_slice(&text).unwrap_or_default();
+            let (program, arguments) = command
+                .split_first()
+                .with_context(|| format!("{} is damaged", file.display()))?;
+            return Err(Command::new(program).args(arguments).exec())
+                .with_context(|| format!("cannot run {program}"));
+        }
+    }
+    Ok(())
+}

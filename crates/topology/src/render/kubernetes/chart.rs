@@ -1,0 +1,105 @@
+//! Renders what the Helm chart cannot: the objects that depend on secrets, or on the addresses that Kubernetes
+//! assigns. Performs no I/O. See docs/adr/0041-a-helm-chart-with-a-setup-job.md.
+
+use super::{
+    PodFiles, files, pod_service, scaling, seen_by_role, shrinks_below_quorum, with_pod_directories, workload,
+};
+use crate::kubernetes::POD_ROLES;
+use crate::processes::{ServiceManager, process_spec};
+use crate::render::root_file;
+use crate::{Host, RenderedFile, Role, Secrets, TlsMode, Topology, TopologyError};
+use serde_json::{Value, json};
+use std::net::Ipv4Addr;
+
+pub use super::rules::prometheus_rule;
+
+/// The first of the addresses that stand in for those of the Services. Nothing connects to them.
+const FIRST_PLACEHOLDER: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+
+/// Parses and validates the chart's topology, which is JSON without addresses. The result has placeholders instead.
+///
+/// # Errors
+/// A field is invalid.
+pub fn parse(text: &str) -> Result<Topology, TopologyError> {
+    let invalid = |error: serde_json::Error| TopologyError::field("topology", error.to_string());
+    let mut fields: Value = serde_json::from_str(text).map_err(invalid)?;
+    let hosts = fields
+        .get_mut("hosts")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten();
+    for (address, host) in (FIRST_PLACEHOLDER.to_bits()..).zip(hosts.filter_map(Value::as_object_mut)) {
+        host.insert("address".to_owned(), json!(Ipv4Addr::from_bits(address)));
+    }
+    let mut topology: Topology = serde_json::from_value(fields).map_err(invalid)?;
+    topology.tls = Some(TlsMode::On);
+    topology.check()?;
+    match &topology.kubernetes {
+        Some(kubernetes) if kubernetes.machines.is_empty() && topology.autoscale.is_none() => Ok(topology),
+        _ => Err(TopologyError::field(
+            "topology",
+            "the chart runs only pods, and no planner",
+        )),
+    }
+}
+
+/// The text of the `cluster.toml` that operators' commands read.
+#[must_use]
+pub fn topology_file(topology: &Topology) -> String {
+    toml::to_string(topology).expect("a topology is a TOML table")
+}
+
+/// Explains why a running cluster with this many etcd and PostgreSQL pods cannot change to `topology`.
+#[must_use]
+pub fn resize_refusal(topology: &Topology, etcd_pods: usize, postgres_pods: usize) -> Option<String> {
+    let count = |role| topology.hosts_with(role).count();
+    if count(Role::Etcd) != etcd_pods {
+        return Some(format!(
+            "etcd has {etcd_pods} members, and their number cannot change"
+        ));
+    }
+    shrinks_below_quorum(Role::Postgres, "postgres", postgres_pods, count(Role::Postgres))
+}
+
+/// The Service of a pod, without an address.
+#[must_use]
+pub fn service(topology: &Topology, host: &Host) -> Value {
+    let mut service = pod_service(topology, host, host.roles[0]);
+    service["spec"]["clusterIP"].take();
+    service
+}
+
+/// The Secret of each StatefulSet, with the files and start commands of its pods.
+#[must_use]
+pub fn pod_secrets(topology: &Topology, secrets: &Secrets) -> Vec<Value> {
+    let topology = &with_pod_directories(topology);
+    let secret = |role| {
+        let topology = &seen_by_role(topology, topology.kubernetes.as_ref()?, role);
+        let (set_name, hosts) = topology.stateful_set(role)?;
+        let pods = hosts.iter().map(|host| {
+            let mut pod = PodFiles::render(topology, host, secrets);
+            pod.files.extend(start_commands(topology, host));
+            (host.name.0.as_str(), pod)
+        });
+        Some(files::secret(&json!({}), set_name, pods))
+    };
+    POD_ROLES.into_iter().filter_map(secret).collect()
+}
+
+/// The credentials with which Prometheus and KEDA read metrics: `token`, `ca`, `cert` and `key`.
+#[must_use]
+pub fn metrics_credentials(topology: &Topology, secrets: &Secrets) -> Value {
+    scaling::credentials(topology, secrets).into()
+}
+
+/// One file per container, from which `shanraq cluster helm start` reads its command. The templates therefore need
+/// no paths or flags.
+fn start_commands(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
+    let kinds = topology.processes(host).into_iter();
+    let processes = kinds.filter_map(|kind| process_spec(topology, host, kind, ServiceManager::Kubelet));
+    let file = |process| {
+        let command = json!(workload::command(host, &process));
+        root_file(&format!("start/{}", process.kind), command.to_string())
+    };
+    processes.map(file).collect()
+}

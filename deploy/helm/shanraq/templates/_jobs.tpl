@@ -1,0 +1,73 @@
+{{/* The spec of a job. Takes the root context and the job's kind: check, setup or renewal. */}}
+{{- define "shanraq.job" -}}
+{{- $root := index . 0 }}
+{{- $kind := index . 1 }}
+{{- $values := $root.Values -}}
+# A job that stopped a rollout must not continue it. One whose machine was drained does.
+backoffLimit: 0
+podFailurePolicy:
+  rules:
+    - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+template:
+  metadata:
+    labels: {{ merge (include "shanraq.selector" $kind | fromYaml) $values.pods.labels | toJson }}
+    {{- with $values.pods.annotations }}
+    annotations: {{ toJson . }}
+    {{- end }}
+  spec:
+    {{- include "shanraq.podSettings" (list $root $values.pods) | nindent 4 }}
+    restartPolicy: Never
+    terminationGracePeriodSeconds: 1
+    {{- if eq $kind "check" }}
+    automountServiceAccountToken: false
+    {{- else }}
+    serviceAccountName: shanraq-setup
+    {{- end }}
+    containers:
+      - name: {{ $kind }}
+        {{- include "shanraq.containerSettings" (list $root nil 50 256) | nindent 8 }}
+        terminationMessagePolicy: FallbackToLogsOnError
+        command: [/usr/bin/shanraq, cluster, helm, {{ eq $kind "check" | ternary "check" "setup" }}]
+        args:
+          - --work-directory=/work
+          {{- with $values.rulesVersion }}
+          - --rules-version={{ int . }}
+          {{- end }}
+          {{- if eq $kind "check" }}
+          - --keys=/keys
+          {{- else }}
+          - --revision={{ include "shanraq.revision" $root }}
+          - --initial-secrets=/initial
+          - --public-certificate=/public
+          - {{ printf "--rule-labels=%s" (toJson $values.monitoring.labels) | quote }}
+          - --watch-seconds={{ int $values.rollout.watchSeconds }}
+          - --timeout-seconds={{ int $values.rollout.timeoutSeconds }}
+          {{- end }}
+          {{- if eq $kind "renewal" }}
+          - --renewal
+          {{- end }}
+        env:
+          - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          - name: TOPOLOGY
+            value: {{ include "shanraq.topology" $root | quote }}
+        {{- $secrets := dict }}
+        {{- if eq $kind "check" }}
+        {{- $_ := set $secrets "keys" (dict "secretName" "shanraq-keys" "optional" true) }}
+        {{- else }}
+        {{- with $values.secrets.initial }}{{ $_ := set $secrets "initial" (dict "secretName" .) }}{{ end }}
+        {{- with $values.api.certificateSecret }}
+        {{- $items := list (dict "key" "tls.crt" "path" "certificate.pem") (dict "key" "tls.key" "path" "key.pem") }}
+        {{- $_ := set $secrets "public" (dict "secretName" . "items" $items) }}
+        {{- end }}
+        {{- end }}
+        volumeMounts:
+          - { name: work, mountPath: /work }
+          {{- range $name, $_ := $secrets }}
+          - { name: {{ $name }}, mountPath: /{{ $name }}, readOnly: true }
+          {{- end }}
+    volumes:
+      - { name: work, emptyDir: { medium: Memory } }
+      {{- range $name, $secret := $secrets }}
+      - { name: {{ $name }}, secret: {{ set $secret "defaultMode" 288 | toJson }} }
+      {{- end }}
+{{- end }}

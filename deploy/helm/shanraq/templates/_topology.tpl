@@ -1,0 +1,39 @@
+{{/* The cluster's description, as cluster.toml has it, but in JSON and without addresses. The jobs validate it. */}}
+{{- define "shanraq.topology" -}}
+{{- $hosts := list }}
+{{- range $role := include "shanraq.roles" . | fromJsonArray }}
+{{- $values := index $.Values $role }}
+{{- range until (int $values.replicas) }}
+{{- $host := dict "name" (printf "%s-%d" $role .) "roles" (list $role) "memory_mb" (int $values.memoryMi) }}
+{{- with $values.storage }}{{ $_ := set $host "disk_gb" (max (int .sizeGi) (int .expandToGi)) }}{{ end }}
+{{- $hosts = append $hosts $host }}
+{{- end }}
+{{- end }}
+
+{{- $service := printf "shanraq.%s" .Release.Namespace }}
+{{- $names := list $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.api.clusterDomain) }}
+{{- $kubernetes := dict "image" (include "shanraq.image" (list . nil)) "dns_names" (concat $names .Values.api.dnsNames) }}
+{{- $topology := dict "name" "shanraq" "ports" (dict "members" 7401) "hosts" $hosts "kubernetes" $kubernetes }}
+{{- $_ := set $topology "projection" (gt (int .Values.projection.replicas) 0) }}
+{{- with .Values.api.publicUrl }}{{ $_ := set $topology "public_url" . }}{{ end }}
+
+{{- with .Values.archive }}
+{{- if .settings }}
+{{- $_ := set $topology "archive" (deepCopy .settings) }}
+{{- if .privateCa }}{{ $_ := set $topology.archive "ca_file" "/archive-credentials/authorities.pem" }}{{ end }}
+{{- end }}
+{{- with .secret }}{{ $_ := set $kubernetes "archive_secret" . }}{{ end }}
+{{- with .roleArn }}{{ $_ := merge $kubernetes (dict "archive_role_arn" . "service_account" $.Values.serviceAccount.name) }}{{ end }}
+{{- end }}
+
+{{- if .Values.autoscaling.enabled }}
+{{- $_ := set $kubernetes "reads_per_node" (int .Values.autoscaling.readsPerNode) }}
+{{- $_ := set $kubernetes "readers_min" (int .Values.autoscaling.minReaders) }}
+{{- end }}
+
+{{- if .Values.monitoring.enabled }}
+{{- $_ := set $kubernetes "prometheus" (required "monitoring.prometheus is required with monitoring.enabled" .Values.monitoring.prometheus) }}
+{{- $_ := set $kubernetes "alertmanagers" .Values.monitoring.alertmanagers }}
+{{- end }}
+{{- merge $topology (deepCopy .Values.topology) | toJson }}
+{{- end }}

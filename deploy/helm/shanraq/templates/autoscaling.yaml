@@ -1,0 +1,50 @@
+{{- with .Values.autoscaling }}
+{{- if .enabled }}
+{{- if lt (int $.Values.reader.replicas) 1 }}{{ fail "reader.replicas is the maximum for autoscaling, and must be at least 1" }}{{ end -}}
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: reader
+  labels:
+    {{- include "shanraq.labels" $ | nindent 4 }}
+spec:
+  secretTargetRef:
+    {{- range list "token" "ca" "cert" "key" }}
+    - { parameter: {{ . }}, name: shanraq-metrics, key: {{ . }} }
+    {{- end }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: reader
+  labels:
+    {{- include "shanraq.labels" $ | nindent 4 }}
+spec:
+  scaleTargetRef: { kind: StatefulSet, name: reader }
+  minReplicaCount: {{ int .minReaders }}
+  maxReplicaCount: {{ int $.Values.reader.replicas }}
+  pollingInterval: 10
+  # A reader replays the whole journal before it serves, so it is kept for a while.
+  cooldownPeriod: 600
+  triggers:
+    - name: reads
+      type: metrics-api
+      authenticationRef: { name: reader }
+      metadata:
+        url: https://shanraq.{{ $.Release.Namespace }}.svc:7410/metrics
+        format: prometheus
+        valueLocation: shanraq_cluster_reads_per_second
+        authMode: bearer,tls
+  advanced:
+    scalingModifiers:
+      formula: max(reads - {{ mul .readsPerNode $.Values.node.replicas }}.0, 0.0)
+      metricType: AverageValue
+      target: {{ int .readsPerNode | quote }}
+    horizontalPodAutoscalerConfig:
+      name: reader
+      behavior:
+        scaleDown:
+          stabilizationWindowSeconds: 600
+          policies: [{ type: Pods, value: 1, periodSeconds: 300 }]
+{{- end }}
+{{- end }}

@@ -1,0 +1,37 @@
+{{- with .Values.networkPolicy }}
+{{- if .enabled }}
+{{- $name := dict "app.kubernetes.io/name" "shanraq" }}
+{{- $cluster := list (dict "podSelector" (dict "matchLabels" $name)) }}
+{{- $etcd := list (dict "podSelector" (dict "matchLabels" (include "shanraq.selector" "etcd" | fromYaml))) }}
+{{- $nodes := list (dict "podSelector" (dict "matchLabels" (merge (dict "shanraq/serves" "ledger") $name))) }}
+{{- $observers := concat $cluster .monitoring .operators }}
+{{- $api := dict "7400" (concat $observers .clients) "7401" $nodes }}
+{{- /* No list of peers is empty, which would admit everybody. */}}
+{{- $access := dict
+  "etcd" (dict "2379" $observers "2380" $etcd)
+  "postgres" (dict "5432" (concat $cluster .operators) "8008" $observers)
+  "node" $api
+  "reader" $api
+  "projection" (dict "7480" $observers)
+  "monitor" (dict "7481" $observers "7482" $observers) }}
+{{- range $role := include "shanraq.roles" $ | fromJsonArray }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $role }}
+  labels:
+    {{- include "shanraq.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "shanraq.selector" $role | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- range $port, $peers := index $access $role }}
+    - ports: [{ port: {{ $port }}, protocol: TCP }]
+      from: {{ toJson $peers }}
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,203 @@
+{{- /* Each container reads its command from the pod's files, which the setup job renders from the topology. */}}
+{{- $containers := dict
+  "etcd" (list "etcd")
+  "postgres" (list "patroni" "maintenance")
+  "node" (list "node")
+  "reader" (list "node")
+  "projection" (list "projection")
+  "monitor" (list "probe" "log-reader") }}
+{{- $ports := dict
+  "etcd" (dict "client" 2379 "peer" 2380)
+  "patroni" (dict "postgres" 5432 "patroni" 8008)
+  "node" (dict "api" 7400 "members" 7401)
+  "projection" (dict "projection" 7480)
+  "probe" (dict "probe" 7481)
+  "log-reader" (dict "incidents" 7482) }}
+
+{{- define "shanraq.mounts" -}}
+- { name: data, mountPath: /var/lib/shanraq/data }
+- { name: config, mountPath: /etc/shanraq }
+- { name: run, mountPath: /run/shanraq }
+- { name: shared-memory, mountPath: /dev/shm }
+- { name: tmp, mountPath: /tmp }
+{{- end }}
+
+{{- range $role := include "shanraq.roles" . | fromJsonArray }}
+{{- $values := index $.Values $role }}
+{{- $pods := merge (deepCopy ($values.pods | default dict)) (deepCopy $.Values.pods) }}
+{{- $small := include "shanraq.containerSettings" (list $ $values.image 10 128) }}
+{{- $archive := and (eq $role "node") $.Values.archive.settings }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $role }}
+  labels:
+    {{- include "shanraq.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: {{ $role }}
+  annotations:
+    shanraq/revision: {{ include "shanraq.revision" $ | quote }}
+spec:
+  serviceName: {{ $role }}
+  {{- if not (and (eq $role "reader") $.Values.autoscaling.enabled) }}
+  replicas: {{ int $values.replicas }}
+  {{- end }}
+  podManagementPolicy: Parallel
+  # The setup job replaces the pods, one at a time and only while the whole cluster is healthy.
+  updateStrategy: { type: OnDelete }
+  selector:
+    matchLabels:
+      {{- include "shanraq.selector" $role | nindent 6 }}
+  template:
+    metadata:
+      {{- $labels := include "shanraq.selector" $role | fromYaml }}
+      {{- if has $role (list "node" "reader") }}{{ $_ := set $labels "shanraq/serves" "ledger" }}{{ end }}
+      labels: {{ merge $labels $pods.labels | toJson }}
+      {{- with $pods.annotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "shanraq.podSettings" (list $ $pods) | nindent 6 }}
+      automountServiceAccountToken: false
+      {{- if eq $role "node" }}
+      serviceAccountName: {{ quote $.Values.serviceAccount.name }}
+      {{- end }}
+      terminationGracePeriodSeconds: {{ eq $role "postgres" | ternary 120 60 }}
+      topologySpreadConstraints:
+        {{- $zones := eq $pods.zoneSpread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+        {{- range $key, $action := dict "kubernetes.io/hostname" "DoNotSchedule" "topology.kubernetes.io/zone" $zones }}
+        - maxSkew: 1
+          topologyKey: {{ $key }}
+          whenUnsatisfiable: {{ $action }}
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              {{- include "shanraq.selector" $role | nindent 14 }}
+        {{- end }}
+      initContainers:
+        - name: place
+          {{- $small | nindent 10 }}
+          # The setup job reads the digest in the pod's status.
+          command: [/usr/bin/shanraq, cluster, place, /files, --digest-file, /dev/termination-log]
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          volumeMounts:
+            {{- include "shanraq.mounts" . | nindent 12 }}
+            - { name: files, mountPath: /files, readOnly: true }
+        {{- if eq $role "postgres" }}
+        # Patroni reaches its peers through this relay, also while it shuts down.
+        - name: haproxy
+          {{- $small | nindent 10 }}
+          restartPolicy: Always
+          command: [/usr/bin/shanraq, cluster, helm, start, /etc/shanraq/start/haproxy]
+          volumeMounts:
+            - { name: config, mountPath: /etc/shanraq, readOnly: true }
+        {{- end }}
+      containers:
+        {{- range index $containers $role }}
+        - name: {{ . }}
+          {{- if eq . "maintenance" }}
+          {{- $small | nindent 10 }}
+          {{- else }}
+          {{- include "shanraq.containerSettings" (list $ $values.image $values.cpuMillicores $values.memoryMi) | nindent 10 }}
+          {{- end }}
+          command: [/usr/bin/shanraq, cluster, helm, start, /etc/shanraq/start/{{ . }}]
+          {{- with index $ports . }}
+          ports:
+            {{- range $name, $port := . }}
+            - { name: {{ $name }}, containerPort: {{ $port }} }
+            {{- end }}
+          {{- end }}
+          {{- /* There is no liveness probe: killing a slow service would move its load to the others. */}}
+          {{- if has . (list "etcd" "patroni" "node") }}
+          readinessProbe:
+            {{- if eq . "node" }}
+            httpGet: { path: "/readyz?role=reader", port: 7400, scheme: HTTPS }
+            {{- else }}
+            exec: { command: [/usr/bin/curl, --config, /etc/shanraq/question.curl] }
+            {{- end }}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 2
+          {{- end }}
+          {{- if eq . "etcd" }}
+          lifecycle: { preStop: { exec: { command: [/bin/sh, /etc/shanraq/leave.sh] } } }
+          {{- else if eq . "node" }}
+          # A terminating pod still receives requests for a moment.
+          lifecycle: { preStop: { sleep: { seconds: 2 } } }
+          {{- end }}
+          volumeMounts:
+            {{- include "shanraq.mounts" . | nindent 12 }}
+            {{- if $archive }}
+            - { name: archive, mountPath: /archive-credentials, readOnly: true }
+            {{- end }}
+        {{- end }}
+      volumes:
+        - { name: files, secret: { secretName: {{ $role }}, defaultMode: 288 } }
+        - { name: config, emptyDir: { medium: Memory } }
+        - { name: run, emptyDir: { medium: Memory } }
+        - { name: shared-memory, emptyDir: { medium: Memory } }
+        - { name: tmp, emptyDir: {} }
+        {{- if not $values.storage }}
+        - { name: data, emptyDir: {} }
+        {{- end }}
+        {{- if $archive }}
+        {{- with $.Values.archive }}
+        - name: archive
+          projected:
+            defaultMode: 288
+            sources:
+              {{- if .roleArn }}
+              - serviceAccountToken: { audience: sts.amazonaws.com, path: token }
+              {{- end }}
+              {{- if or .privateCa (not .roleArn) }}
+              - secret:
+                  name: {{ required "archive.secret is required, unless archive.roleArn is set and the CA is public" .secret | quote }}
+                  items:
+                    {{- if not .roleArn }}
+                    - { key: credentials, path: credentials }
+                    {{- end }}
+                    {{- if .privateCa }}
+                    - { key: authorities.pem, path: authorities.pem }
+                    {{- end }}
+              {{- end }}
+        {{- end }}
+        {{- end }}
+  {{- with $values.storage }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: {{ int .sizeGi }}Gi } }
+        {{- with $pods.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+  {{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $role }}
+  labels:
+    {{- include "shanraq.labels" $ | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      {{- include "shanraq.selector" $role | nindent 6 }}
+{{- end }}
+{{- if .Values.serviceAccount.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ quote .Values.serviceAccount.name }}
+  labels:
+    {{- include "shanraq.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.serviceAccount.annotations }}
+automountServiceAccountToken: false
+{{- end }}

@@ -77,6 +77,8 @@ enum Task {
     Kubernetes(kubernetes::Options),
     /// Deploy on three dedicated hosts by the manual, then upgrade and lose hosts under load. Requires root.
     Hosts(suite::Options),
+    /// Deploy on simulated hosts with Ansible, and change them under load. Requires root.
+    Ansible(suite::Options),
     /// Fuzz every parser of untrusted input.
     Fuzz(campaigns::FuzzOptions),
     /// Send requests generated from the OpenAPI specification to a node.
@@ -113,6 +115,7 @@ fn main() -> ExitCode {
         Task::CatchUp => measure::catch_up(),
         Task::Logs(options) => log_shipping::run_test(&options),
         Task::Kubernetes(options) => kubernetes::run(&options),
+        Task::Ansible(options) => hosts::ansible::run(&options),
         Task::Hosts(options) => hosts::run(&options),
         Task::Fuzz(options) => campaigns::fuzz(&options, BuildScope::Package),
         Task::Schemathesis(options) => schemathesis::run(&options, BuildScope::Package),

@@ -1,21 +1,99 @@
-//! Validates the rendered Kubernetes manifests against the published schemas.
+//! Lints the Helm chart and the Ansible playbook, and validates Kubernetes objects against the published schemas.
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use std::path::Path;
 use std::process::Command;
-use tooling::process::{run, workspace_root};
+use tooling::binary::{self, BuildScope};
+use tooling::process::{capture, run, workspace_root};
 use tooling::python;
 
 /// The output of `shanraq cluster render`. It excludes the KEDA and vertical autoscaler objects, which the
 /// end-to-end test checks against the real controllers.
 const MANIFEST_FILE: &str = "deploy/kubernetes/workloads.yaml";
+const CHART: &str = "deploy/helm/shanraq";
+/// The default values, and values that turn every feature on.
+const VALUES_FILES: [&str; 2] = [
+    "deploy/helm/shanraq/values.yaml",
+    "deploy/helm/example-values.yaml",
+];
+/// The API groups of other projects, whose schemas the validator lacks.
+const CUSTOM_GROUPS: [&str; 2] = ["apiVersion: keda.sh/", "apiVersion: monitoring.coreos.com/"];
 /// The oldest version that the manual supports, and the version of the end-to-end test.
 const KUBERNETES_VERSIONS: [&str; 2] = ["1.30", "1.34"];
 
 pub fn check() -> Result<()> {
+    validate(&workspace_root().join(MANIFEST_FILE))?;
+    lint_playbook()?;
+    let Some(helm) = e2e::kubernetes::helm_binary()? else {
+        println!("skipped the chart: Helm comes from conda-forge, and micromamba is not installed");
+        return Ok(());
+    };
+    VALUES_FILES
+        .into_iter()
+        .try_for_each(|values| check_chart(&helm, values))
+}
+
+fn validate(file: &Path) -> Result<()> {
     let tool = python::MANIFESTS.tool_path("kubernetes-validate")?;
     KUBERNETES_VERSIONS.into_iter().try_for_each(|version| {
         let mut validate = Command::new(&tool);
         validate.args(["--strict", "--quiet", "--kubernetes-version", version]);
-        run(validate.arg(workspace_root().join(MANIFEST_FILE)))
+        run(validate.arg(file))
     })
+}
+
+fn lint_playbook() -> Result<()> {
+    let programs = python::MANIFESTS.ensure_installed()?.join("bin");
+    let home = tempfile::tempdir()?;
+    let mut lint = Command::new(programs.join("ansible-lint"));
+    lint.args(["--offline", "--strict", "--profile=production", "site.yml"]);
+    lint.env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+    lint.env("ANSIBLE_HOME", home.path()).env("LC_ALL", "C.UTF-8");
+    // Ansible refuses to write to a non-blocking pipe, which the output of CI may be.
+    let output = lint
+        .current_dir(workspace_root().join("deploy/ansible"))
+        .output()?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(output.status.success(), "ansible-lint failed:\n{stdout}{stderr}");
+    Ok(())
+}
+
+fn check_chart(helm: &Path, values: &str) -> Result<()> {
+    let helm = |args: &[&str]| {
+        let mut command = Command::new(helm);
+        capture(
+            command
+                .args(args)
+                .args([CHART, "--values", values])
+                .current_dir(workspace_root()),
+        )
+    };
+    helm(&["lint", "--strict"])?;
+    let rendered = helm(&["template", "shanraq"])?;
+    ensure!(
+        helm(&["template", "shanraq"])? == rendered,
+        "{values}: two renderings of the chart differ"
+    );
+    ensure!(
+        !rendered.contains("\nkind: Secret\n"),
+        "{values}: the chart renders a Secret"
+    );
+
+    let folder = tempfile::tempdir()?;
+    let objects = rendered
+        .split("\n---")
+        .filter(|object| !CUSTOM_GROUPS.iter().any(|group| object.contains(group)));
+    let file = folder.path().join("objects.yaml");
+    std::fs::write(&file, objects.collect::<Vec<_>>().join("\n---"))?;
+    validate(&file)?;
+
+    // The jobs get the topology as a quoted string.
+    let mut lines = rendered
+        .lines()
+        .skip_while(|line| !line.ends_with("name: TOPOLOGY"));
+    let quoted = lines.nth(1).and_then(|line| line.trim().strip_prefix("value: "));
+    let topology: String = serde_json::from_str(quoted.context("the chart's jobs have no topology")?)?;
+    let mut check = Command::new(binary::build_debug("shanraq", BuildScope::Workspace)?);
+    check.args(["cluster", "helm", "check", "--keys=none", "--work-directory=."]);
+    run(check.env("TOPOLOGY", topology).current_dir(folder.path()))
 }

@@ -24,8 +24,12 @@ enum Suite {
     Upgrade,
     /// Deploy on three dedicated hosts by the manual.
     Hosts,
+    /// Deploy on hosts with Ansible.
+    Ansible,
     /// Deploy on Kubernetes.
     Kubernetes,
+    /// Install, upgrade and roll back the Helm chart.
+    Helm,
     /// Inject every fault into a cluster under load.
     Campaign,
     /// Inject every fault into two regions under load.
@@ -58,6 +62,8 @@ impl Suite {
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],
             Self::Hosts => &["hosts"],
+            Self::Ansible => &["ansible"],
+            Self::Helm => &["kubernetes", "--helm"],
             Self::Kubernetes => &["kubernetes"],
             Self::Campaign => &["campaign", "--release"],
             Self::Regions => &["regions", "--release", "--targets"],

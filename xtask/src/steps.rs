@@ -71,7 +71,7 @@ enum Step {
     Fuzz,
     /// Validate the dashboards against Grafana's types.
     Dashboards,
-    /// Validate the Kubernetes manifests against the published schemas.
+    /// Lint the Helm chart and the Ansible playbook, and validate the Kubernetes objects.
     Manifests,
     /// Run the examples of the manual.
     Guide,

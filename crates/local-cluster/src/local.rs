@@ -520,6 +520,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
     let machine = Machine::measure(directory)?;
     let mut topology = Topology {
         name: "shanraq".to_owned(),
+        isolate_nodes: false,
         nodes: true,
         projection: true,
         sentinel: true,

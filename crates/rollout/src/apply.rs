@@ -153,7 +153,7 @@ pub fn roll_out_with(
 
 /// Locks the secrets directory, so that only one rollout runs at a time. Fails if the directory has no
 /// secrets.
-fn lock_secrets_dir(secrets_dir: &Path) -> Result<File, ClusterError> {
+pub(crate) fn lock_secrets_dir(secrets_dir: &Path) -> Result<File, ClusterError> {
     if !secrets_dir.join("superuser").exists() {
         let problem = format!(
             "{} has no secrets for this cluster, and newly generated ones would not match it",

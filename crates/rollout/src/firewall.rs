@@ -5,7 +5,7 @@
 //! kernel's table.
 
 use crate::Systemd;
-use crate::host_manager::run_locally;
+use crate::host_manager::{run_locally, sha256_hex};
 use crate::{ClusterError, HostManager, RemoteStatus};
 use serde::Serialize;
 use std::fmt;
@@ -142,6 +142,17 @@ pub(crate) fn apply(
     reconcile(&shell, &host.name.0, topology.network.is_some(), unit_changed)
 }
 
+/// Compares a host's firewall with the topology's rules, and changes nothing.
+pub(crate) fn check(
+    host_manager: &dyn HostManager,
+    topology: &Topology,
+    host: &Host,
+) -> Result<FirewallState, ClusterError> {
+    let rules = topology::firewall_rules(topology, host).unwrap_or_default();
+    let ([directory], hash) = (config_directory_arg(host), sha256_hex(rules.as_bytes()));
+    check_state(&|script| host_manager.run(host, script, &[directory.clone(), hash.clone()], &[]))
+}
+
 /// Adds each host's firewall state to the status, if the topology has `[network]`. Like `cluster apply`, this
 /// needs root on each host. A host that cannot be checked produces only a warning, because the rest of the
 /// status needs no login.
@@ -149,13 +160,7 @@ pub fn check_firewalls(topology: &Topology, status: &mut RemoteStatus) {
     if topology.network.is_none() {
         return;
     }
-    let check_host = |host: &Host| {
-        let rules = topology::firewall_rules(topology, host).unwrap_or_default();
-        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, rules.as_bytes());
-        let hash: Vec<String> = hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-        let ([directory], hash) = (config_directory_arg(host), hash.concat());
-        check_state(&|script| Systemd.run(host, script, &[directory.clone(), hash.clone()], &[]))
-    };
+    let check_host = |host| check(&Systemd, topology, host);
     let results: Vec<_> = std::thread::scope(|scope| {
         let threads = topology
             .machines()

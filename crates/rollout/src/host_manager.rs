@@ -11,15 +11,19 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use topology::{
-    Host, KEYS_FILE, PASSWORDS_FILE, ProcessKind, RenderedFile, TlsMode, Topology, require_data_keys_kept,
-    write_host,
+    FileOwner, Host, KEYS_FILE, PASSWORDS_FILE, ProcessKind, RenderedFile, TlsMode, Topology,
+    require_data_keys_kept, write_host,
 };
+
+/// Precedes a remote command, and expands to nothing for root.
+const AS_ROOT: &str = r#"$([ "$(id -u)" = 0 ] || echo sudo -n)"#;
 
 /// Prints the file `$1` if it exists.
 const READ_FILE: &str = r#"[ ! -e "$1" ] || cat "$1""#;
 
 /// Stages files next to those in use, and prints those that are new or belong to an interrupted change. `$1`
-/// is the configuration directory and `$2` the target TLS mode.
+/// is the configuration directory and `$2` the target TLS mode. The rest are `OWNER:FILE` for the files that root
+/// does not own.
 const STAGE_FILES: &str = r#"set -eu
 refuse() { echo "$1" >&2; exit 1; }
 umask 077
@@ -36,10 +40,17 @@ if [ -f etcd.yml ]; then
 fi
 [ -f next/.tls ] || rm -rf next
 rm -rf new && mkdir -p new next
-tar -x -C new
+tar -x --no-same-owner --preserve-permissions --no-overwrite-dir -C new
 cd new
+shift 2
+[ "$(id -u)" != 0 ] || for entry; do chown "${entry%%:*}:" "${entry#*:}"; done
+unit=systemd/shanraq-node.service
+if [ -f $unit ] && [ -f ../$unit ] && [ "$(grep ^User= $unit)" != "$(grep ^User= ../$unit)" ]; then
+    cd .. && rm -rf new
+    refuse "isolate_nodes: the node runs as another user; see \"Isolate the nodes\" in docs/how-to/deploy-hosts.md"
+fi
 find . -type f | while read -r file; do
-    if [ -f "../next/$file" ] || ! cmp -s "$file" "../$file"; then
+    if [ -f "../next/$file" ] || ! cmp -s "$file" "../$file" || [ "$(stat -c %U:%a "$file")" != "$(stat -c %U:%a "../$file")" ]; then
         mkdir -p "../next/$(dirname "$file")"
         mv "$file" "../next/$file"
         echo "${file#./}"
@@ -156,7 +167,12 @@ pub struct Systemd;
 impl HostManager for Systemd {
     fn run(&self, host: &Host, script: &str, args: &[String], input: &[u8]) -> Result<String, ClusterError> {
         match is_this_machine(host) {
-            true => run_locally(host, script, args, input),
+            true if topology::host::is_root() => run_locally(host, script, args, input),
+            true => {
+                let mut command = Command::new("sudo");
+                command.args(["-n", "sh", "-c", script, "sh"]).args(args);
+                run_to_completion(&mut command, &host.name.0, input)
+            }
             false => run_to_completion(
                 &mut ssh_command(host, &[quote_script(script, args)]),
                 &host.name.0,
@@ -216,20 +232,36 @@ impl dyn HostManager + '_ {
         tls: TlsMode,
         private_dir: &Path,
     ) -> Result<Vec<PathBuf>, ClusterError> {
-        let key_file = host.directories.config.join(KEYS_FILE).display().to_string();
-        let location = format!("{}:{key_file}", host.name);
-        require_data_keys_kept(&self.run(host, READ_FILE, &[key_file], &[])?, &location, files)?;
+        self.require_data_keys_kept(host, files)?;
         let directory = private_dir.join(format!("{}.part", host.name));
-        write_host(&directory, files)?;
+        // The owners may not exist on this machine, so the host assigns them.
+        let unowned = files.iter().map(|file| RenderedFile {
+            owner: FileOwner::Root,
+            ..file.clone()
+        });
+        write_host(&directory, &unowned.collect::<Vec<_>>())?;
         let tarball = tar_directory(&directory);
         std::fs::remove_dir_all(&directory).map_err(|e| ClusterError::io("remove", &directory, e))?;
-        let output = self.run(
-            host,
-            STAGE_FILES,
-            &[config_dir_arg(host), tls_mode_arg(tls)],
-            &tarball?,
-        )?;
+        let mut args = vec![config_dir_arg(host), tls_mode_arg(tls)];
+        let owned = files.iter().filter(|file| file.owner != FileOwner::Root);
+        args.extend(owned.map(|file| format!("{}:{}", file.owner.as_str(), file.path.display())));
+        let output = self.run(host, STAGE_FILES, &args, &tarball?)?;
         Ok(output.lines().map(PathBuf::from).collect())
+    }
+
+    /// Fails if the host has a data key that `files` lack.
+    pub(crate) fn require_data_keys_kept(
+        &self,
+        host: &Host,
+        files: &[RenderedFile],
+    ) -> Result<(), ClusterError> {
+        let key_file = host.directories.config.join(KEYS_FILE).display().to_string();
+        let location = format!("{}:{key_file}", host.name);
+        Ok(require_data_keys_kept(
+            &self.run(host, READ_FILE, &[key_file], &[])?,
+            &location,
+            files,
+        )?)
     }
 
     pub(crate) fn install(&self, host: &Host, files: &[&PathBuf], tls: TlsMode) -> Result<(), ClusterError> {
@@ -289,6 +321,11 @@ fn quote_script(script: &str, args: &[String]) -> String {
     format!("sh -c '{script}' sh{args}")
 }
 
+/// A digest as `sha256sum` prints it on a host.
+pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
+    storage::hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
+}
+
 fn tls_mode_arg(tls: TlsMode) -> String {
     let tls_mode_name = match tls {
         TlsMode::Off => "off",
@@ -306,15 +343,15 @@ fn unit_name(kind: ProcessKind) -> String {
     format!("shanraq-{kind}.service")
 }
 
-/// A command that runs as root on a host over `ssh`, the same way that files are deployed. Arguments must
-/// contain only plain characters.
+/// A command that runs as root on a host over `ssh`, the same way that files are deployed. Any other login user
+/// needs `sudo` without a password. Arguments must contain only plain characters.
 pub fn ssh_command(host: &Host, args: &[String]) -> Command {
     let mut command = Command::new("ssh");
     // Fail instead of hanging if the host is down or stops responding.
     for option in ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=20"] {
         command.args(["-o", option]);
     }
-    command.arg(&host.name.0).args(args);
+    command.arg(&host.name.0).arg(AS_ROOT).args(args);
     command
 }
 
@@ -323,7 +360,6 @@ pub fn is_this_machine(host: &Host) -> bool {
     TcpListener::bind(host.address.with_port(0)).is_ok()
 }
 
-/// Creates a tar archive. It records owners by name, since user ids differ between hosts.
 fn tar_directory(directory: &Path) -> Result<Vec<u8>, ClusterError> {
     let mut command = Command::new("tar");
     command.arg("-C").arg(directory).args(["-c", "."]);

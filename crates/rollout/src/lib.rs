@@ -18,6 +18,7 @@ pub mod helm;
 pub mod host_manager;
 pub mod http;
 mod pods;
+pub mod preview;
 mod regions;
 mod rejoin;
 pub mod remote_status;
@@ -42,5 +43,5 @@ pub use regions::{
 pub use rejoin::rejoin;
 pub use remote_status::{RemoteHostStatus, RemoteProcessStatus, RemoteStatus, observe_remote};
 pub use renew::restart_replaced_services;
-pub use setup::{install, install_all, install_host};
+pub use setup::{install, install_all, install_host, missing_software};
 pub use upgrade::Upgrade;

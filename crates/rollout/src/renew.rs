@@ -36,6 +36,18 @@ const THIRD_PARTY_SERVICES: [ProcessKind; 13] = [
     ProcessKind::Shipper,
 ];
 
+/// A host's third-party services whose binary was replaced, in restart order.
+pub(crate) fn replaced_services(
+    topology: &Topology,
+    host: &Host,
+    host_manager: &dyn HostManager,
+) -> Result<Vec<ProcessKind>, ClusterError> {
+    let host_services = topology.processes(host);
+    let mut candidates = [&THIRD_PARTY_SERVICES[..], &[ProcessKind::Postgres]].concat();
+    candidates.retain(|kind| host_services.contains(kind));
+    host_manager.services_with_replaced_binary(host, &candidates)
+}
+
 /// Restarts the replaced services host by host, and reports each step to `progress`. The primary's host goes
 /// last, with a switchover. Returns false if no binary was replaced.
 ///
@@ -62,13 +74,7 @@ pub fn restart_replaced_services(
     let wait_for_health = || wait_until_healthy(topology, secrets_dir, HEALTH_TIMEOUT);
     let mut is_changed = false;
     for host in hosts {
-        let host_services = topology.processes(host);
-        let candidates = [&THIRD_PARTY_SERVICES[..], &[ProcessKind::Postgres]].concat();
-        let candidates: Vec<_> = candidates
-            .into_iter()
-            .filter(|kind| host_services.contains(kind))
-            .collect();
-        for kind in host_manager.services_with_replaced_binary(host, &candidates)? {
+        for kind in replaced_services(topology, host, host_manager)? {
             match kind {
                 ProcessKind::Postgres => {
                     PatroniClient::open(topology, secrets_dir, &loaded_secrets.patroni_rest)?

@@ -180,7 +180,28 @@ pub fn install_host(
     host: &Host,
     progress: &mut dyn FnMut(&str),
 ) -> Result<(), ClusterError> {
-    Dependencies::for_hosts(topology, [host]).install(progress)
+    Dependencies::for_hosts(topology, [host]).install(progress)?;
+    let user = topology.node_user().as_str();
+    if host::lookup_user(user).is_err() {
+        require_root("creates a user")?;
+        let options = [
+            "--system",
+            "--user-group",
+            "--home-dir=/var/lib/shanraq",
+            "--shell=/usr/sbin/nologin",
+        ];
+        crate::system::run("/usr/sbin/useradd", &[&options[..], &[user]].concat())?;
+    }
+    Ok(())
+}
+
+/// The packages that [`install_host`] would install.
+#[must_use]
+pub fn missing_software(topology: &Topology, host: &Host) -> Vec<&'static str> {
+    let dependencies = Dependencies::for_hosts(topology, [host]);
+    let mut missing = dependencies.missing_packages();
+    missing.extend(dependencies.lacks_patroni().then_some("patroni"));
+    missing
 }
 
 /// Installs packages without starting their services.

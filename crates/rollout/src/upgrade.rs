@@ -19,7 +19,7 @@ use topology::{Host, ProcessKind, Topology};
 /// Generous, so that a rollback does not give up early.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(300);
 /// The services that run the Shanraq binary, in restart order.
-const SHANRAQ_SERVICES: [ProcessKind; 6] = [
+pub(crate) const SHANRAQ_SERVICES: [ProcessKind; 6] = [
     ProcessKind::Node,
     ProcessKind::Projection,
     ProcessKind::Maintenance,

@@ -29,6 +29,8 @@ pub enum FileOwner {
     Etcd,
     /// The user that runs Prometheus, Alertmanager and the exporters.
     Prometheus,
+    /// The user that runs isolated nodes and projections.
+    Shanraq,
 }
 
 impl FileOwner {
@@ -39,6 +41,7 @@ impl FileOwner {
             Self::Postgres => "postgres",
             Self::Etcd => "etcd",
             Self::Prometheus => "prometheus",
+            Self::Shanraq => "shanraq",
         }
     }
 }

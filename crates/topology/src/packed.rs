@@ -97,6 +97,12 @@ impl HostBundle {
         Ok((topology, self.host.clone()))
     }
 
+    /// The host's files.
+    #[must_use]
+    pub fn files(&self) -> &[RenderedFile] {
+        &self.files
+    }
+
     /// Writes the files to the host's configuration directory.
     ///
     /// # Errors

@@ -121,12 +121,12 @@ pub fn process_spec(
                 .into_iter()
                 .chain([config_path(crate::render::NODE_FILE)])
                 .collect();
-            (&programs.shanraq, arguments, "postgres")
+            (&programs.shanraq, arguments, topology.node_user().as_str())
         }
         ProcessKind::Projection => {
             let mut arguments = ["projection", "run", "--config"].map(str::to_owned).to_vec();
             arguments.push(config_path(crate::render::PROJECTION_FILE));
-            (&programs.shanraq, arguments, "postgres")
+            (&programs.shanraq, arguments, topology.node_user().as_str())
         }
         ProcessKind::Maintenance => {
             let mut arguments = ["journal", "maintain", "--socket"].map(str::to_owned).to_vec();
@@ -375,7 +375,7 @@ pub fn required_directories(topology: &Topology, host: &Host) -> Vec<RequiredDir
                         .map(|wal| directory(wal.clone(), 0o700, "postgres")),
                 );
             }
-            ProcessKind::Node => required.push(directory(dirs.node(), 0o700, "postgres")),
+            ProcessKind::Node => required.push(directory(dirs.node(), 0o700, topology.node_user().as_str())),
             ProcessKind::Prometheus | ProcessKind::PrometheusHistory | ProcessKind::Alertmanager => {
                 required.push(directory(dirs.monitoring_data(kind), 0o700, "prometheus"));
             }

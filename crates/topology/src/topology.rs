@@ -56,6 +56,10 @@ pub struct Topology {
     /// cluster's secrets include certificates, as they do for a new cluster that is not on loopback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsMode>,
+    /// Whether nodes and projections on dedicated hosts run as the user `shanraq` in a sandbox, instead of as
+    /// `postgres`. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub isolate_nodes: bool,
     /// How many copies a commit waits for.
     #[serde(default)]
     pub durability: Durability,

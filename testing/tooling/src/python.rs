@@ -43,7 +43,7 @@ pub const DASHBOARDS: Tools = Tools {
     folder: "python-dashboards",
     requirements: "testing/tooling/python/dashboards.txt",
 };
-/// Validates objects against the published Kubernetes schemas.
+/// Validates objects against the published Kubernetes schemas, and lints the Ansible playbook.
 pub const MANIFESTS: Tools = Tools {
     folder: "python-manifests",
     requirements: "testing/tooling/python/manifests.txt",

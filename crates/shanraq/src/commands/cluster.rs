@@ -2,7 +2,7 @@
 //! and `local-cluster` crates.
 
 use crate::commands::cluster_activate::{self, ActivateArgs};
-use crate::commands::cluster_apply::{self, ApplyArgs};
+use crate::commands::cluster_apply::{self, ApplyArgs, ClusterSelection};
 use crate::commands::cluster_bundle::{self, ClusterBundleArgs};
 use crate::commands::cluster_config::{self, ClusterConfigArgs};
 use crate::commands::cluster_helm::{self, HelmArgs};
@@ -34,6 +34,12 @@ enum Action {
     /// Render a topology's configuration: one directory per host, or Kubernetes manifests for `kubectl
     /// apply`.
     Render(RenderArgs),
+    /// Print a topology's hosts as an Ansible inventory.
+    Inventory {
+        /// The topology file.
+        #[arg(long, default_value = "cluster.toml")]
+        topology: PathBuf,
+    },
     Install(InstallArgs),
     #[command(alias = "keep")]
     Bundle(ClusterBundleArgs),
@@ -94,6 +100,9 @@ enum Action {
     Nodes(NodesArgs),
     /// Show reports on recent writer changes. Exits with 2 if the newest report found a problem.
     Report(ReportArgs),
+    /// Show how the hosts differ from the topology, and what would restart. Changes nothing. Exits with 2 if they
+    /// differ.
+    Diff(ClusterSelection),
     Apply(ApplyArgs),
     Upgrade(UpgradeArgs),
     /// Activate the latest rules version, once every node and projection supports it.
@@ -282,6 +291,10 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
         Action::Config(args) => return cluster_config::run(args),
         Action::Nodes(args) => cluster_nodes::run(args)?,
         Action::Report(args) => return cluster_report::run(args),
+        Action::Inventory { topology } => {
+            println!("{:#}", topology::ansible_inventory(&Topology::read(topology)?)?)
+        }
+        Action::Diff(cluster) => return cluster_apply::diff(cluster),
         Action::Apply(args) => cluster_apply::run(args)?,
         Action::Upgrade(args) => cluster_upgrade::run(args)?,
         Action::Activate(args) => cluster_activate::run(args)?,

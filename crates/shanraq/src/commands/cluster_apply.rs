@@ -1,10 +1,10 @@
-//! `shanraq cluster apply`: argument parsing and output for a rolling configuration change. The work is done
+//! `shanraq cluster apply` and `diff`: argument parsing and output for a rolling configuration change. The work is done
 //! in the `rollout` crate.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use local_cluster::{LocalCluster, SupervisedHosts};
-use rollout::{HostManager, PodRollout, Systemd};
+use rollout::{HostManager, PodRollout, Systemd, preview};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use topology::{Secrets, Topology};
@@ -18,15 +18,52 @@ use topology::{Secrets, Topology};
 /// fail or slow down, all pods are rolled back to their previous images, files and passwords.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
+    #[command(flatten)]
+    cluster: ClusterSelection,
+    #[command(flatten)]
+    care: RolloutArgs,
+    /// Print what would change and restart, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Selects a cluster whose hosts a command logs in to.
+#[derive(Debug, Args)]
+pub struct ClusterSelection {
     /// The directory of a local cluster started with `up`.
     #[arg(long, default_value = "/var/lib/shanraq/cluster")]
     dir: PathBuf,
-    /// The `cluster.toml` of a cluster on dedicated hosts, instead of --dir. Connects to each host over `ssh`
-    /// as root.
+    /// The `cluster.toml` of a cluster on dedicated hosts, instead of --dir. Connects to each host over `ssh`,
+    /// as root or as a user with `sudo`.
     #[arg(long, conflicts_with = "dir")]
     topology: Option<PathBuf>,
-    #[command(flatten)]
-    care: RolloutArgs,
+}
+
+impl ClusterSelection {
+    /// The cluster's topology, its secrets directory, and the way to its hosts.
+    pub fn open(&self) -> Result<(Topology, PathBuf, Box<dyn HostManager>)> {
+        if let Some(file) = &self.topology {
+            return Ok((
+                Topology::read(file)?,
+                Secrets::directory_for(file),
+                Box::new(Systemd),
+            ));
+        }
+        let cluster = LocalCluster::open(&self.dir)?;
+        let manager = SupervisedHosts(cluster.directory().to_owned());
+        Ok((
+            cluster.topology().clone(),
+            cluster.secrets_dir(),
+            Box::new(manager),
+        ))
+    }
+
+    /// The option that selects the same cluster in another command.
+    pub fn as_option(&self) -> (&'static str, &PathBuf) {
+        self.topology
+            .as_ref()
+            .map_or(("--dir", &self.dir), |file| ("--topology", file))
+    }
 }
 
 /// Health checks during a rollout.
@@ -65,16 +102,36 @@ impl RolloutArgs {
 
 /// Runs the command.
 pub fn run(args: &ApplyArgs) -> Result<()> {
-    match &args.topology {
-        Some(path) => {
-            let secrets = Secrets::directory_for(path);
-            apply(&Topology::read(path)?, &secrets, &Systemd, &args.care)
-        }
-        None => {
-            let cluster = LocalCluster::open(&args.dir)?;
-            let manager = SupervisedHosts(cluster.directory().to_owned());
-            apply(cluster.topology(), &cluster.secrets_dir(), &manager, &args.care)
-        }
+    let (topology, secrets, manager) = args.cluster.open()?;
+    if !args.dry_run {
+        return apply(&topology, &secrets, &*manager, &args.care);
+    }
+    require_no_pods(&topology)?;
+    print_preview(&preview::apply(&topology, &secrets, &*manager)?);
+    Ok(())
+}
+
+/// Runs `cluster diff`. Returns false if the hosts differ from the topology.
+pub fn diff(cluster: &ClusterSelection) -> Result<bool> {
+    let (topology, secrets, manager) = cluster.open()?;
+    require_no_pods(&topology)?;
+    let lines = preview::drift(&topology, &secrets, &*manager)?;
+    print_preview(&lines);
+    Ok(lines.is_empty())
+}
+
+pub fn require_no_pods(topology: &Topology) -> Result<()> {
+    ensure!(
+        topology.kubernetes.is_none(),
+        "kubernetes: changes to pods cannot be previewed here; render the manifests and use `kubectl diff`"
+    );
+    Ok(())
+}
+
+pub fn print_preview(lines: &[String]) {
+    match lines {
+        [] => println!("nothing would change"),
+        _ => println!("{}", lines.join("\n")),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use rollout::preview;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,6 +33,9 @@ pub struct InstallArgs {
     /// next.
     #[arg(long, requires = "start", conflicts_with = "replace")]
     for_restore: bool,
+    /// Print what would be installed, written and started, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// The services that nodes and readers depend on.
@@ -54,6 +58,9 @@ pub fn run(args: &InstallArgs) -> Result<()> {
         "--start: {} has no secrets for this cluster; run `shanraq cluster render` once to generate them for all hosts",
         secrets_directory.display()
     );
+    if args.dry_run {
+        return preview_install(args, topology, &name, packed);
+    }
     rollout::install_host(&topology, topology.host(&name)?, &mut |step| println!("{step}"))?;
     println!("{name}: all software required by its roles is installed");
     if !args.start {
@@ -72,14 +79,13 @@ pub fn run(args: &InstallArgs) -> Result<()> {
     let archive = topology.archive.as_ref();
     if let Some(file) = archive.and_then(|archive| archive.credentials_file.as_ref()) {
         // Nodes read this file to authenticate to the object store.
-        host::set_owner(file, &host::lookup_user("postgres")?)?;
+        host::set_owner(file, &host::lookup_user(topology.node_user().as_str())?)?;
     }
     // The firewall must be active before any service listens.
     if let Some(change) = rollout::install_firewall(&topology, host)? {
         println!("{change}");
     }
-    let mut services = topology.processes(host);
-    services.retain(|kind| !args.for_restore || RESTORE_SERVICES.contains(kind));
+    let services = args.services(&topology, host);
     if args.replace {
         rollout::rejoin(&topology, &secrets_directory, host, || {
             start_services(&topology, host, &services)
@@ -89,6 +95,42 @@ pub fn run(args: &InstallArgs) -> Result<()> {
     }
     start_services(&topology, host, &services)?;
     println!("{name}: services are starting and will wait for the other hosts");
+    Ok(())
+}
+
+impl InstallArgs {
+    fn services(&self, topology: &Topology, host: &Host) -> Vec<ProcessKind> {
+        let mut services = topology.processes(host);
+        services.retain(|kind| !self.for_restore || RESTORE_SERVICES.contains(kind));
+        services
+    }
+}
+
+fn preview_install(
+    args: &InstallArgs,
+    mut topology: Topology,
+    name: &HostName,
+    packed: Option<HostBundle>,
+) -> Result<()> {
+    let host = topology.host(name)?.clone();
+    let software = rollout::missing_software(&topology, &host).into_iter();
+    let mut lines: Vec<String> = software
+        .map(|package| format!("{name}: {package} would be installed"))
+        .collect();
+    if args.start {
+        let packed = match packed {
+            Some(packed) => packed,
+            None => {
+                let directory = Secrets::directory_for(&args.topology);
+                let secrets = preview::read_secrets(&mut topology, &directory)?;
+                HostBundle::create(&args.topology, &topology, &host, &secrets, &directory)?
+            }
+        };
+        lines.extend(preview::install(&host, packed.files())?);
+        let services = args.services(&topology, &host).into_iter();
+        lines.extend(services.map(|kind| format!("{name}/{kind} would start, unless it is running")));
+    }
+    super::cluster_apply::print_preview(&lines);
     Ok(())
 }
 

@@ -138,7 +138,7 @@ fn chown_archive_for_nodes(topology: &Topology) -> Result<()> {
     if !host::is_root() {
         return Ok(());
     }
-    let user = host::lookup_user("postgres")?;
+    let user = host::lookup_user(topology.node_user().as_str())?;
     chown_directories(Path::new(directory), &user)
 }
 

@@ -1,14 +1,12 @@
 //! `shanraq cluster upgrade`: argument parsing and output for a rolling upgrade. The work is done in the
 //! `rollout` crate.
 
-use super::cluster_apply::{RolloutArgs, apply};
+use super::cluster_apply::{ClusterSelection, RolloutArgs, apply, print_preview, require_no_pods};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use local_cluster::{LocalCluster, SupervisedHosts};
-use rollout::{HostManager, Systemd, Upgrade};
+use rollout::{Upgrade, preview};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use topology::{Secrets, Topology};
 
 /// Upgrade a running cluster to a new shanraq binary, host by host, without downtime.
 ///
@@ -28,18 +26,16 @@ pub struct UpgradeArgs {
     /// both are given. Run this command with the same shanraq version as the images.
     #[arg(long, requires = "topology")]
     pods: bool,
-    /// The directory of a local cluster started with `up`.
-    #[arg(long, default_value = "/var/lib/shanraq/cluster")]
-    dir: PathBuf,
-    /// The `cluster.toml` of a cluster on dedicated hosts, instead of --dir. Connects to each host over `ssh`
-    /// as root.
-    #[arg(long, conflicts_with = "dir")]
-    topology: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterSelection,
     #[command(flatten)]
     care: RolloutArgs,
     /// Keep the current rules version. Run `cluster activate` later to activate the new one.
     #[arg(long)]
     keep_rules: bool,
+    /// Print what would change and restart, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// Runs the command.
@@ -49,27 +45,7 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         resolved.with_context(|| format!("--program: cannot find {}", program.display()))
     });
     let program = resolved.transpose()?;
-    let (topology, secrets, manager, cluster_option): (_, _, Box<dyn HostManager>, _) = match &args.topology {
-        Some(file) => {
-            let secrets = Secrets::directory_for(file);
-            (
-                Topology::read(file)?,
-                secrets,
-                Box::new(Systemd),
-                ("--topology", file),
-            )
-        }
-        None => {
-            let cluster = LocalCluster::open(&args.dir)?;
-            let manager = Box::new(SupervisedHosts(cluster.directory().to_owned()));
-            (
-                cluster.topology().clone(),
-                cluster.secrets_dir(),
-                manager,
-                ("--dir", &args.dir),
-            )
-        }
-    };
+    let ((topology, secrets, manager), cluster_option) = (args.cluster.open()?, args.cluster.as_option());
     ensure!(
         !args.pods || topology.kubernetes.is_some(),
         "--pods: the topology has no [kubernetes]"
@@ -78,6 +54,24 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         topology.machines().next().is_some() || program.is_none() && !args.packages,
         "all hosts are pods, which get their software from images; set the new images in the topology and use --pods"
     );
+    if args.dry_run {
+        require_no_pods(&topology)?;
+        let mut lines = Vec::new();
+        for topology in topology.shards().into_iter().rev() {
+            if args.packages {
+                lines.extend(preview::package_restarts(&topology, &*manager)?);
+            }
+            if let Some(program) = &program {
+                lines.extend(preview::upgrade(&topology, &secrets, &*manager, program)?);
+            }
+        }
+        let activates = program.is_some() && !args.keep_rules;
+        lines.extend(
+            activates.then(|| "the new binary's rules would be activated, which cannot be undone".to_owned()),
+        );
+        print_preview(&lines);
+        return Ok(());
+    }
     // Shard 0 goes last, so that a failure leaves the original ledger as it was.
     for topology in topology.shards().into_iter().rev() {
         if args.packages

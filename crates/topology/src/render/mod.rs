@@ -217,6 +217,7 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     if host.has(Role::Postgres) || host.has(Role::Etcd) || host.has(Role::GlobalEtcd) {
         files.push(sysctl::file(topology, Machine::for_host(host, measured)));
     }
+    crate::isolation::assign_owner(topology, &mut files);
     files.sort_by(|a, b| a.path.cmp(&b.path));
     files
 }

@@ -25,7 +25,7 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
         .map(|spec| {
             root_file(
                 &format!("systemd/shanraq-{}.service", spec.kind),
-                unit_text(&spec, &host.directories),
+                unit_text(topology, host, &spec),
             )
         })
         .collect();
@@ -129,9 +129,10 @@ fn unit_metadata(kind: ProcessKind) -> (&'static str, &'static str, &'static str
     }
 }
 
-fn unit_text(spec: &ProcessSpec, directories: &Directories) -> String {
+fn unit_text(topology: &Topology, host: &Host, spec: &ProcessSpec) -> String {
     let (description, kind, after) = unit_metadata(spec.kind);
-    let mounts = mount_dependencies(spec.kind, directories);
+    let mounts = mount_dependencies(spec.kind, &host.directories);
+    let sandbox = crate::isolation::unit_settings(topology, host, spec.kind);
     let environment = spec.environment.iter();
     let environment: String = environment
         .map(|(name, value)| format!("Environment=\"{name}={value}\"\n"))
@@ -196,7 +197,7 @@ LimitCORE=0
 NoNewPrivileges=yes
 ProtectHome=yes
 PrivateTmp=yes
-
+{sandbox}
 [Install]
 WantedBy=multi-user.target
 "

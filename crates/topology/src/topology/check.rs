@@ -48,6 +48,7 @@ impl Topology {
         self.traces.iter().try_for_each(Traces::check)?;
         crate::autoscale::check(self)?;
         crate::network::check(self)?;
+        crate::isolation::check(self)?;
         crate::kubernetes::check(self)
     }
 

@@ -12,7 +12,8 @@ use std::process::Command;
 use tooling::process::{capture, run};
 use tooling::{chroot, conda, installed};
 
-const PACKAGES: [&str; 8] = [
+const PACKAGES: [&str; 10] = [
+    "ansible-core",
     "ca-certificates",
     "curl",
     "iproute2",
@@ -20,6 +21,7 @@ const PACKAGES: [&str; 8] = [
     "openssh-server",
     "procps",
     "python3-venv",
+    "sudo",
     "systemd",
 ];
 /// This machine's pip configuration and CA bundle. The bundle goes to a path that no package overwrites.

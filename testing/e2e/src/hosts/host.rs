@@ -62,10 +62,15 @@ impl Host {
         &self.name
     }
 
+    /// The outside path through which a file of the running host can be changed.
+    pub fn live_path(&self, absolute_path: &str) -> Result<PathBuf> {
+        let init_pid = self.init_pid().context("the host is not running")?;
+        Ok(PathBuf::from(format!("/proc/{init_pid}/root{absolute_path}")))
+    }
+
     /// Writes a file inside the host.
     pub fn write_file(&self, absolute_path: &str, text: &str) -> Result<()> {
-        let init_pid = self.init_pid().context("the host is not running")?;
-        let path = PathBuf::from(format!("/proc/{init_pid}/root{absolute_path}"));
+        let path = self.live_path(absolute_path)?;
         fs::create_dir_all(path.parent().context("the path has no parent directory")?)?;
         Ok(fs::write(path, text)?)
     }

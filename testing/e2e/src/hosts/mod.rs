@@ -3,6 +3,7 @@
 //!
 //! systemd cannot run in the chroots, so `testing/chaos` provides a stand-in.
 
+pub mod ansible;
 mod base;
 mod host;
 mod network;
@@ -41,7 +42,7 @@ done";
 pub fn run(options: &Options) -> Result<()> {
     let folder = target_folder().join("hosts");
     let binaries = options.copy_binaries(&folder)?;
-    let manual = Manual::read()?;
+    let manual = Manual::read(MANUAL_PAGE)?;
     let mut test = HostsTest {
         site: Site::start(&binaries, &manual.topology, &folder)?,
         binaries: &binaries,
@@ -59,11 +60,11 @@ struct Manual {
 }
 
 impl Manual {
-    fn read() -> Result<Self> {
-        let text = fs::read_to_string(workspace_root().join(MANUAL_PAGE))?;
+    fn read(page: &str) -> Result<Self> {
+        let text = fs::read_to_string(workspace_root().join(page))?;
         let (_, steps) = text
             .split_once("\n## Steps\n")
-            .with_context(|| format!("{MANUAL_PAGE} has no steps"))?;
+            .with_context(|| format!("{page} has no steps"))?;
         let steps = guide::fenced_blocks(steps.split("\n## ").next().unwrap_or_default());
         let blocks_in = |language: &str| -> Vec<String> {
             let matching = steps.iter().filter(|block| block.language == language);
@@ -74,8 +75,9 @@ impl Manual {
             .next()
             .context("no step contains a topology")?;
         let topology = topology.replace("192.0.2.", network::ADDRESS_PREFIX);
+        // All hosts share this machine's disk.
+        let topology = topology.replace("disk_gb = 200\n", "");
         Ok(Self {
-            // All hosts share this machine's disk.
             topology: topology.replace("[[hosts]]\n", "[[hosts]]\ndisk_gb = 16\n"),
             steps: blocks_in("sh"),
         })

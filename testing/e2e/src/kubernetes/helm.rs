@@ -28,6 +28,8 @@ const VOLUMES: [(&str, usize); 5] = [
     ("reader", 1),
     ("monitor", 1),
 ];
+/// The trial balance of the ledger in which the clients book.
+const TRIAL_BALANCE: &str = "/v1/ledgers/978/trial-balance";
 const SHORT_WATCH: &str = "--set=rollout.watchSeconds=3";
 
 struct Release<'a> {
@@ -143,15 +145,14 @@ fn refuse_older_binary(release: &Release) -> Result<()> {
 }
 
 fn reinstall(release: &Release) -> Result<()> {
-    let balances = || {
-        release
+    let totals = || -> Result<Value> {
+        let text = release
             .operator()
-            .get(&format!("{}/v1/accounts?limit=1000", release.api_address()?))
+            .get(&format!("{}{TRIAL_BALANCE}", release.api_address()?))?;
+        Ok(serde_json::from_str::<Value>(&text)?["totals"].take())
     };
-    let accounts =
-        |text: String| -> Result<Value> { Ok(serde_json::from_str::<Value>(&text)?["accounts"].take()) };
-    let before = accounts(balances()?)?;
-    ensure!(before[0].is_object(), "the ledger lists no accounts");
+    let before = totals()?;
+    ensure!(before.is_object(), "the trial balance has no totals");
     let uninstall = || -> Result<()> {
         run_command(
             release
@@ -174,11 +175,8 @@ fn reinstall(release: &Release) -> Result<()> {
             .arg(release.folder.join("keys.json")),
     )?;
     release.helm("install")?;
-    ensure!(
-        accounts(balances()?)? == before,
-        "the accounts differ after the reinstallation"
-    );
-    println!("the reinstalled cluster has the same balances");
+    ensure!(totals()? == before, "the totals differ after the reinstallation");
+    println!("the reinstalled cluster has the same totals: {before}");
     Ok(())
 }
 
@@ -319,7 +317,7 @@ impl Release<'_> {
             }
             capture(curl.args(args))
         };
-        let response = request(&[&format!("https://{}/v1/accounts", self.api_address()?)])?;
+        let response = request(&[&format!("https://{}{TRIAL_BALANCE}", self.api_address()?)])?;
         ensure!(
             response.ends_with("401"),
             "the API answers without a key: {response}"

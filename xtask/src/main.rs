@@ -79,6 +79,8 @@ enum Task {
     Hosts(suite::Options),
     /// Deploy on simulated hosts with Ansible, and change them under load. Requires root.
     Ansible(suite::Options),
+    /// Restore an etcd snapshot on simulated hosts, and rebuild them all, by the runbooks. Requires root.
+    Recovery(suite::Options),
     /// Fuzz every parser of untrusted input.
     Fuzz(campaigns::FuzzOptions),
     /// Send requests generated from the OpenAPI specification to a node.
@@ -116,6 +118,7 @@ fn main() -> ExitCode {
         Task::Logs(options) => log_shipping::run_test(&options),
         Task::Kubernetes(options) => kubernetes::run(&options),
         Task::Ansible(options) => hosts::ansible::run(&options),
+        Task::Recovery(options) => hosts::recovery::run(&options),
         Task::Hosts(options) => hosts::run(&options),
         Task::Fuzz(options) => campaigns::fuzz(&options, BuildScope::Package),
         Task::Schemathesis(options) => schemathesis::run(&options, BuildScope::Package),

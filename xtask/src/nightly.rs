@@ -26,6 +26,8 @@ enum Suite {
     Hosts,
     /// Deploy on hosts with Ansible.
     Ansible,
+    /// Restore an etcd snapshot, and rebuild all hosts, by the runbooks.
+    Recovery,
     /// Deploy on Kubernetes.
     Kubernetes,
     /// Install, upgrade and roll back the Helm chart.
@@ -63,6 +65,7 @@ impl Suite {
             Self::Upgrade => &["update"],
             Self::Hosts => &["hosts"],
             Self::Ansible => &["ansible"],
+            Self::Recovery => &["recovery"],
             Self::Helm => &["kubernetes", "--helm"],
             Self::Kubernetes => &["kubernetes"],
             Self::Campaign => &["campaign", "--release"],

@@ -19,3 +19,4 @@ mod program;
 pub mod prometheus;
 mod scaling;
 pub mod slo;
+mod updates;

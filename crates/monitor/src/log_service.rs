@@ -6,6 +6,7 @@ use crate::incident_service::Incidents;
 use crate::log_reader::{Config, router};
 use crate::prometheus::PrometheusClient;
 use crate::scaling::Scaling;
+use crate::updates::Updates;
 use anyhow::{Context, Result};
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -72,6 +73,11 @@ fn start_services(config: &Config, tls_config: &TlsConfig, tasks: &mut TaskRunne
         )?)),
         (None, None) => Arc::new(Scaling::Off),
     };
+    let updates = config
+        .updates
+        .clone()
+        .map(|feed| Updates::start(feed, tasks))
+        .transpose()?;
     let routes = scaling
         .clone()
         .routes()
@@ -79,6 +85,7 @@ fn start_services(config: &Config, tls_config: &TlsConfig, tasks: &mut TaskRunne
     let metrics = move || async move {
         let mut exposition = metrics::Exposition::default();
         incidents.iter().for_each(|it| it.write_metrics(&mut exposition));
+        updates.iter().for_each(|it| it.write_metrics(&mut exposition));
         scaling.write_metrics(&mut exposition);
         exposition.write_process_metrics(ledger::RULES_VERSION);
         ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], exposition.into_text())

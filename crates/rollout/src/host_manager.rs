@@ -89,6 +89,9 @@ systemd-tmpfiles --create shanraq.conf
 systemctl daemon-reload
 systemctl --quiet enable "$2/systemd/$1"
 systemctl restart "$1""#;
+/// Kills the unit `$1` if it runs. While etcd shuts down gracefully, its gateway answers with an error that Patroni does
+/// not retry, and Patroni then demotes the primary.
+const KILL: &str = r#"systemctl kill --kill-who=main --signal=KILL "$1" || true"#;
 const RELOAD: &str = r#"systemctl reload "$1""#;
 
 /// Replaces the binary at `$1` with standard input, and keeps the previous one next to it. Idempotent.
@@ -196,6 +199,9 @@ impl HostManager for Systemd {
     }
 
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
+        if kind == ProcessKind::Etcd {
+            self.run(host, KILL, &[unit_name(kind)], &[])?;
+        }
         let script = if kind == ProcessKind::Patroni {
             RESTART_MAIN_PROCESS
         } else {

@@ -98,7 +98,7 @@ pub fn restart_replaced_services(
 }
 
 /// A client of Patroni's REST API, for restarts and switchovers.
-struct PatroniClient<'a> {
+pub(crate) struct PatroniClient<'a> {
     checker: HealthChecker<'a>,
     tls: Tls,
     /// The password that Patroni requires for those operations.
@@ -106,7 +106,11 @@ struct PatroniClient<'a> {
 }
 
 impl<'a> PatroniClient<'a> {
-    fn open(topology: &'a Topology, secrets_dir: &Path, password: &str) -> Result<Self, ClusterError> {
+    pub(crate) fn open(
+        topology: &'a Topology,
+        secrets_dir: &Path,
+        password: &str,
+    ) -> Result<Self, ClusterError> {
         let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
         let login = STANDARD.encode(format!("shanraq:{password}"));
         let token = Token::Basic(Secret::new(login));
@@ -114,7 +118,11 @@ impl<'a> PatroniClient<'a> {
     }
 
     /// Restarts a standby. A primary is switched over instead, which restarts it as a standby.
-    fn restart_postgres(&self, host: &Host, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
+    pub(crate) fn restart_postgres(
+        &self,
+        host: &Host,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<(), ClusterError> {
         if !self.is_primary(host) {
             return self.send_command(host, "/restart", &json!({}));
         }

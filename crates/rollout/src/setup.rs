@@ -83,8 +83,11 @@ impl Dependencies {
         if topology.network.is_some() {
             packages.insert(("nftables", "/usr/sbin/nft".into()));
         }
-        if topology.dns.is_some() {
+        if topology.dns.is_some() || monitor.updates.is_some() {
             packages.insert(("curl", "/usr/bin/curl".into()));
+        }
+        if monitor.updates.is_some() {
+            packages.insert(("openssh-client", "/usr/bin/ssh-keygen".into()));
         }
         if topology.pgbackrest.is_some() {
             packages.insert(("pgbackrest", "/usr/bin/pgbackrest".into()));

@@ -43,6 +43,7 @@ mod sizing;
 pub mod tools;
 mod topology;
 mod traces;
+mod updates;
 
 pub use self::autoscale::Autoscale;
 pub use address::host_port;
@@ -81,3 +82,4 @@ pub use topology::{
     Programs, Role, Topology, VirtualIp,
 };
 pub use traces::Traces;
+pub use updates::UpdateFeed;

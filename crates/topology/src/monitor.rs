@@ -41,6 +41,9 @@ pub struct Monitor {
     /// The title of the public status page, and how it leaves the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status_page: Option<StatusPage>,
+    /// The feed of releases and advisories. Default: none is read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub updates: Option<crate::UpdateFeed>,
 }
 
 /// Ports of the monitoring services, the same on every host.
@@ -180,6 +183,7 @@ impl Default for Monitor {
             remote_write: Vec::new(),
             incidents: None,
             status_page: None,
+            updates: None,
         }
     }
 }
@@ -296,6 +300,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     }
     monitor.incidents.iter().try_for_each(IncidentTimes::check)?;
     monitor.status_page.iter().try_for_each(StatusPage::check)?;
+    monitor.updates.iter().try_for_each(crate::UpdateFeed::check)?;
     for (index, target) in monitor.remote_write.iter().enumerate() {
         let field = |name: &str| format!("remote_write[{index}].{name}");
         check_url(&field("url"), &target.url)?;
@@ -416,7 +421,7 @@ pub(crate) fn is_host_and_port(authority: &str) -> bool {
 }
 
 /// Validates a URL. It must not contain a password, because the rendered files are world-readable.
-fn check_url(name: &str, url: &str) -> Result<(), TopologyError> {
+pub(crate) fn check_url(name: &str, url: &str) -> Result<(), TopologyError> {
     let rest = url
         .strip_prefix("https://")
         .or_else(|| url.strip_prefix("http://"));

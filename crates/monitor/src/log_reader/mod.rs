@@ -57,6 +57,8 @@ pub struct Config {
     pub directory: Option<PathBuf>,
     /// Set only on a monitoring host.
     pub incidents: Option<crate::incident_service::Config>,
+    /// The feed of releases and advisories, if this host reads it.
+    pub updates: Option<topology::UpdateFeed>,
     /// Set only on the planner's host.
     pub autoscale: Option<crate::scaling::Config>,
     /// The URL of the planner, if it runs on another host.

@@ -12,6 +12,7 @@ use crate::host_manager::run_to_completion;
 use crate::pods::poll_until;
 use crate::pods::sets::StatefulSets;
 use crate::remote_status::wait_until_healthy;
+use crate::renew::PatroniClient;
 use crate::request_stats::RequestStats;
 use crate::schema::{SetupKind, migration_args};
 use crate::{ClusterError, enable_etcd_auth, observe_remote};
@@ -26,6 +27,9 @@ use topology::{Secrets, Topology, VirtualIp, chart};
 const REVISION_ANNOTATION: &str = "shanraq/revision";
 /// A new pod may get its files from the kubelet's cache once more, but not forever.
 const REPLACEMENTS_PER_POD_MAX: u32 = 3;
+/// Requests must be degraded in this many periods in a row. One bad period may have another cause, and the job that
+/// it would stop may be a rollback.
+const BAD_PERIODS_MAX: u32 = 3;
 
 /// The settings of a setup job.
 pub struct Setup {
@@ -96,7 +100,7 @@ impl Setup {
         job.migrate(progress)?;
         job.wait_until_healthy()?;
         objects::update_claims(&job.api, &job.topology)?;
-        job.replace_outdated_pods(progress)?;
+        job.replace_outdated_pods(&secrets, progress)?;
         enable_etcd_auth(&job.topology, &job.secrets_dir)?;
         job.activate_rules(progress)?;
         objects::publish_rules(&job.api, &job.topology, &sets, &self.rule_labels)?;
@@ -251,7 +255,11 @@ impl Job<'_> {
         Ok(())
     }
 
-    fn replace_outdated_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+    fn replace_outdated_pods(
+        &self,
+        secrets: &Secrets,
+        progress: ProgressCallback<'_>,
+    ) -> Result<(), ClusterError> {
         let mut sets = self.wait_for_pods(StatefulSets::problems)?;
         if sets.outdated().next().is_none() {
             return Ok(());
@@ -263,7 +271,7 @@ impl Job<'_> {
         let (baseline, mut replacements) = (measure()?, BTreeMap::<String, u32>::new());
         loop {
             let status = observe_remote(topology, secrets_dir)?;
-            let Some(pod) = sets.next_to_replace(&[status.writer, status.primary]) else {
+            let Some(pod) = sets.next_to_replace(&[status.writer, status.primary.clone()]) else {
                 return Ok(());
             };
             let (name, count) = (&pod.name, replacements.entry(pod.name.clone()).or_default());
@@ -273,13 +281,23 @@ impl Job<'_> {
                     "{name} keeps starting with outdated files"
                 )));
             }
+            // A switchover has all servers available, unlike the failover that stopping the pod would cause.
+            if let Some(primary) = status.primary.filter(|primary| primary.0 == *name) {
+                let patroni = PatroniClient::open(topology, secrets_dir, &secrets.patroni_rest)?;
+                patroni.restart_postgres(topology.host(&primary)?, progress)?;
+                self.wait_until_healthy()?;
+            }
             progress(&format!("replacing {name}"));
             self.api.evict(name, &pod.uid)?;
             self.wait_until_healthy()?;
-            if let Some(degradation) = measure()?.degradation_from(&baseline) {
-                return Err(ClusterError::Refused(format!(
-                    "after replacing {name}, {degradation}"
-                )));
+            let mut bad_periods = 0;
+            while let Some(degradation) = measure()?.degradation_from(&baseline) {
+                bad_periods += 1;
+                if bad_periods == BAD_PERIODS_MAX {
+                    return Err(ClusterError::Refused(format!(
+                        "after replacing {name}, {degradation}"
+                    )));
+                }
             }
             sets = self.wait_until_healthy()?;
         }

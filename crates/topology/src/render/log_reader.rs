@@ -71,6 +71,9 @@ fn monitor_settings(topology: &Topology, host: &Host) -> String {
     let mut settings = json!({ "directory": host.directories.monitoring_data(ProcessKind::LogReader) });
     if host.has(Role::Monitor) {
         settings["incidents"] = incidents_table(topology, host);
+        if let Some(feed) = topology.monitor().updates {
+            settings["updates"] = json!(feed);
+        }
     }
     match topology.planner_host() {
         Some(planner) if planner.name == host.name => settings["autoscale"] = autoscale_table(topology, host),

@@ -12,10 +12,11 @@ use std::process::Command;
 use tooling::process::{capture, run};
 use tooling::{chroot, conda, installed};
 
-const PACKAGES: [&str; 10] = [
+const PACKAGES: [&str; 11] = [
     "ansible-core",
     "ca-certificates",
     "curl",
+    "etcd-client",
     "iproute2",
     "openssh-client",
     "openssh-server",

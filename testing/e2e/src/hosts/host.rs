@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tooling::process::run;
 
 /// The boot script. Its arguments are the host's directory, the base image and the host name. The kernel is
-/// shared, so its settings are mounted read-only.
+/// shared, so its settings are mounted read-only. All hosts share `/backup`, as they would a network volume.
 const BOOT_SCRIPT: &str = r#"set -e
 mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/written,workdir=$1/work" "$1/root"
 cd "$1/root"
@@ -22,7 +22,8 @@ mount --bind proc/sys proc/sys
 mount -o remount,ro,bind proc/sys
 mount --rbind /dev dev
 mount -t tmpfs tmpfs run
-mkdir -p run/sshd
+mkdir -p run/sshd backup
+mount --bind "$1/../backup" backup
 hostname "$3"
 exec chroot . /usr/bin/systemctl"#;
 const BOOT_TIMEOUT: Duration = Duration::from_secs(20);

@@ -7,6 +7,7 @@ pub mod ansible;
 mod base;
 mod host;
 mod network;
+pub mod recovery;
 mod site;
 
 pub use site::{Site, host_address, initial_hosts};
@@ -82,6 +83,15 @@ impl Manual {
             steps: blocks_in("sh"),
         })
     }
+}
+
+/// The first code block of a section of the manual.
+fn manual_section(path: &str, heading: &str) -> Result<String> {
+    let page = fs::read_to_string(workspace_root().join(path))?;
+    let section = page.split_once(&format!("# {heading}\n"));
+    let (_, section) = section.with_context(|| format!("{path} has no section {heading}"))?;
+    let block = guide::fenced_blocks(section).into_iter().next();
+    Ok(block.context("the section has no code block")?.text)
 }
 
 struct HostsTest<'a> {
@@ -197,15 +207,7 @@ impl HostsTest<'_> {
 
     /// Runs the first code block of a section of the manual.
     fn run_manual_section(&self, path: &str, heading: &str) -> Result<()> {
-        let page = fs::read_to_string(workspace_root().join(path))?;
-        let section = page.split_once(&format!("# {heading}\n"));
-        let (_, section) = section.with_context(|| format!("{path} has no section {heading}"))?;
-        self.run_as_operator(
-            &guide::fenced_blocks(section)
-                .first()
-                .context("the section has no code block")?
-                .text,
-        )
+        self.run_as_operator(&manual_section(path, heading)?)
     }
 
     /// Starts clients against a port of the virtual IP.
@@ -227,7 +229,7 @@ impl HostsTest<'_> {
     fn run_as_operator(&self, line: &str) -> Result<()> {
         println!("# at h1\n{line}");
         let mut shell = self.site.hosts[0].command_inside("bash");
-        run_command(shell.args(["-euc", &format!("cd /root/shanraq && {line}")]))
+        run_command(shell.args(["-euc", &format!("cd /root/shanraq\n{line}")]))
     }
 
     fn status(&self) -> Result<serde_json::Value> {

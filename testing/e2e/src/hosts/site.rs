@@ -4,7 +4,7 @@ use super::base::BaseImage;
 use super::host::Host;
 use super::network::{ADDRESS_PREFIX, Network};
 use super::{HOST_NAMES, INITIAL_HOSTS};
-use crate::suite::TestBinaries;
+use crate::suite::{TestBinaries, recreate_directory};
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub struct Site {
 impl Site {
     /// Starts the hosts listed by [`initial_hosts`], with the packages that the topology requires.
     pub fn start(binaries: &TestBinaries, topology: &str, folder: &Path) -> Result<Self> {
-        fs::create_dir_all(folder)?;
+        recreate_directory(&folder.join("backup"))?;
         let file = folder.join("cluster.toml");
         fs::write(&file, topology)?;
         let mut site = Self {

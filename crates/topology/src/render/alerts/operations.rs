@@ -1,4 +1,4 @@
-//! Alerts about abuse, the incident service, autoscaling and the writer's capacity.
+//! Alerts about abuse, the incident service, autoscaling, updates and the writer's capacity.
 
 use super::{Alert, alert};
 use crate::Severity::Ticket;
@@ -13,6 +13,32 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
         "The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.",
         "incidents",
     )];
+    alerts.extend([
+        alert(
+            "UpdateAvailable",
+            Ticket,
+            "0s",
+            "max by (version) (shanraq_update_available) > 0",
+            "Shanraq {{ $labels.version }} has been released.",
+            "updates",
+        ),
+        alert(
+            "SecurityAdvisory",
+            Ticket,
+            "0s",
+            "max by (advisory) (shanraq_update_advisory) > 0",
+            "The security advisory {{ $labels.advisory }} affects this version of Shanraq.",
+            "updates",
+        ),
+        alert(
+            "UpdateFeedFails",
+            Ticket,
+            "6h",
+            "min(shanraq_update_feed_failing) > 0",
+            "No monitor can read or verify the feed of releases and advisories.",
+            "updates",
+        ),
+    ]);
     if topology.nodes {
         alerts.push(alert(
             "AbuseDetected",

@@ -74,10 +74,15 @@ done
     )
 }
 
-/// The command that starts etcd with those variables.
+/// The command that starts etcd with those variables, and kills it when the pod stops. While etcd shuts down
+/// gracefully, its gateway answers with an error that Patroni does not retry, and Patroni then demotes the primary.
+/// After a closed connection, it asks another member.
 pub fn start_command(host: &Host, program: &str) -> Vec<String> {
     let file = host.directories.config.join(ENV_FILE);
-    let script = format!("set -a && . {} && exec {program}", file.display());
+    let script = format!(
+        "set -ea; . {}; trap 'kill -KILL $!' TERM; {program} & wait $!",
+        file.display()
+    );
     vec!["/bin/sh".to_owned(), "-c".to_owned(), script]
 }
 

@@ -1,0 +1,149 @@
+//! Recovery drills on dedicated hosts, with the runbooks' own commands: etcd is restored from an outdated snapshot,
+//! and then all hosts are rebuilt from the archive.
+
+use super::{
+    HANDOVER_COMMAND, HostsTest, INITIAL_HOSTS, MANUAL_PAGE, Manual, Site, host_address, manual_section,
+};
+use crate::operator::Operator;
+use crate::steady::Workload;
+use crate::suite::{Options, RECOVERY_PERIOD, SETTLE_PERIOD, WRITE_CLIENTS};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use tooling::process::{capture, run as run_command, target_folder};
+
+const ETCD_RUNBOOK: &str = "docs/runbooks/etcd.md";
+const REBUILD_RUNBOOK: &str = "docs/runbooks/rebuild.md";
+/// The shared volume takes the place of the runbook's bucket.
+const ARCHIVE: &str = "file:///backup/ledger";
+const RUNBOOK_ARCHIVE: &str = "s3://bank-ledger/main --credentials-file /etc/shanraq/archive.credentials";
+const RUNBOOK_TARGET: &str = " --at 2026-01-31T14:03:07Z";
+
+/// Runs the drills. Fails if a step fails or data is lost.
+pub fn run(options: &Options) -> Result<()> {
+    let folder = target_folder().join("hosts");
+    let binaries = options.copy_binaries(&folder)?;
+    let mut manual = Manual::read(MANUAL_PAGE)?;
+    manual.topology += &format!("\n[archive]\nurl = \"{ARCHIVE}\"\n");
+    let test = HostsTest {
+        site: Site::start(&binaries, &manual.topology, &folder)?,
+        binaries: &binaries,
+    };
+    run_command(test.site.hosts[0].command_inside("install").args([
+        "-d",
+        "-o",
+        "shanraq",
+        "/backup/ledger",
+    ]))?;
+    let result = test
+        .set_up(&manual)
+        .and_then(|()| test.restore_etcd())
+        .and_then(|()| test.rebuild());
+    options.pause_if_requested(&result, &test.site.hosts[0].command_inside("bash"))?;
+    result
+}
+
+impl HostsTest<'_> {
+    /// The writer and the primary both change after the snapshot, so it names the wrong ones.
+    fn restore_etcd(&self) -> Result<()> {
+        let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::Write)?;
+        clients.report("baseline", SETTLE_PERIOD)?;
+        self.run_manual_section(ETCD_RUNBOOK, "Take a snapshot")?;
+        self.run_as_operator(HANDOVER_COMMAND)?;
+        let status = self.status()?;
+        let primary = self
+            .site
+            .host(status["primary"].as_str().context("there is no primary")?)?;
+        primary.lose_power()?;
+        clients.report("the primary's host loses power", RECOVERY_PERIOD)?;
+        primary.power_on()?;
+        self.wait_until_healthy()?;
+        ensure!(
+            self.status()?["primary"] != status["primary"],
+            "the primary has not changed"
+        );
+        self.run_manual_section(ETCD_RUNBOOK, "Restore a snapshot")?;
+        self.wait_until_healthy()?;
+        self.run_as_operator("shanraq cluster apply --topology cluster.toml")?;
+        clients.report_planned_downtime("etcd is restored", SETTLE_PERIOD)?;
+        clients.finish()
+    }
+
+    fn rebuild(&self) -> Result<()> {
+        let step = |heading| -> Result<String> {
+            let commands = manual_section(REBUILD_RUNBOOK, heading)?;
+            Ok(commands
+                .replace(RUNBOOK_ARCHIVE, ARCHIVE)
+                .replace(RUNBOOK_TARGET, ""))
+        };
+        let run_on = |index: usize, commands: &str| {
+            let host = &self.site.hosts[index];
+            capture(host.command_inside("bash").args([
+                "-euc",
+                &commands.replace("--host h1", &format!("--host {}", host.name())),
+            ]))
+        };
+        let shares = run_on(0, &format!("cd shanraq\n{}", step("Prepare in advance")?))?;
+        let shares = shares.lines().take(3).collect::<Vec<_>>().join("\n");
+        let before = self.trial_balance("/root/shanraq")?;
+        let height = |report: &Value| report["height"].as_str().and_then(|it| it.parse::<u64>().ok());
+        let list = format!("{} --json", step("Diagnosis")?.trim_end());
+        let started = Instant::now();
+        while height(&serde_json::from_str(&run_on(0, &list)?)?) < height(&before) {
+            ensure!(
+                started.elapsed() < super::TIMEOUT,
+                "the archive does not catch up"
+            );
+            std::thread::sleep(Duration::from_millis(500));
+        }
+
+        self.site.hosts.iter().try_for_each(|host| host.lose_power())?;
+        let started = Instant::now();
+        for (index, host) in self.site.hosts.iter().enumerate() {
+            host.replace()?;
+            host.write_file("/root/lines", &shares)?;
+            run_on(
+                index,
+                "install -m 755 shanraq.program /usr/bin/shanraq && chmod 600 lines",
+            )?;
+        }
+        for (heading, hosts) in [
+            ("2. Unpack the bundle and install the services", INITIAL_HOSTS),
+            ("3. Restore the ledger", 1),
+            ("4. Start the remaining services", INITIAL_HOSTS),
+        ] {
+            let commands = step(heading)?;
+            (0..hosts).try_for_each(|index| run_on(index, &commands).map(|output| print!("{output}")))?;
+        }
+        // The other helpers expect the operator's directory there.
+        run_on(0, "ln -s kept/files shanraq")?;
+        self.wait_until_healthy()?;
+        println!(
+            "the cluster is healthy {:.0} s after the loss",
+            started.elapsed().as_secs_f64()
+        );
+        self.run_as_operator("shanraq cluster apply --topology cluster.toml")?;
+        let after = self.trial_balance("/root/kept/files")?;
+        ensure!(
+            before["totals"].is_object() && after["totals"] == before["totals"],
+            "{after} differs from {before}"
+        );
+        println!("the rebuilt cluster has the same totals: {}", after["totals"]);
+        Ok(())
+    }
+
+    fn trial_balance(&self, operator_directory: &str) -> Result<Value> {
+        let operator = Operator {
+            secrets: self.site.hosts[0]
+                .outside_path(operator_directory)
+                .join("secrets"),
+            make_command: Box::new(|program| Command::new(program)),
+        };
+        let text = operator.get(&format!(
+            "{}:7410/v1/ledgers/978/trial-balance",
+            host_address(100)
+        ))?;
+        Ok(serde_json::from_str(&text)?)
+    }
+}

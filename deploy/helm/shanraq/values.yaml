@@ -37,7 +37,7 @@ postgres:
   replicas: 3
   cpuMillicores: 200
   memoryMi: 2048
-  storage: { sizeGi: 100 }
+  storage: { sizeGi: 16 }
 
 # The ledger nodes that may become the writer.
 node:

@@ -61,13 +61,13 @@ pub fn run(machine: &Machine, binaries: &TestBinaries, image: &str) -> Result<()
     clients.report("baseline", SETTLE_PERIOD)?;
     upgrade_and_roll_back(&release, &mut clients)?;
     fail_to_upgrade(&release, &mut clients)?;
+    refuse_older_binary(&release)?;
     release.helm(&format!(
         "upgrade {SHORT_WATCH} --set=reader.replicas=1,projection.replicas=1"
     ))?;
     clients.report("a reader and the projection are added", Duration::ZERO)?;
     clients.finish()?;
     release.unpack_keys()?;
-    refuse_older_binary(&release)?;
     reinstall(&release)
 }
 

@@ -6,6 +6,7 @@
 use crate::announcement::Announcement;
 use crate::handover::hand_over;
 use crate::health_check::HealthChecker;
+use crate::host_manager::{is_this_machine, run_to_completion};
 use crate::remote_status::{RemoteStatus, observe_remote, wait_until_healthy};
 use crate::request_stats::RequestStats;
 use crate::schema::{SetupKind, migration_args};
@@ -27,6 +28,16 @@ pub(crate) const SHANRAQ_SERVICES: [ProcessKind; 6] = [
     ProcessKind::LogReader,
     ProcessKind::Probe,
 ];
+/// Migrates the schema `$2` with the binary on standard input, which is kept next to the installed one, `$1`, meanwhile.
+/// `$3` and `$4` are PostgreSQL's socket directory and port.
+const MIGRATE_ON_HOST: &str = r#"set -eu
+cd /
+binary="$1.migrating"
+trap "rm -f $binary" EXIT
+cat > "$binary"
+chmod 755 "$binary"
+runuser --user postgres -- "$binary" "$2" migrate --socket "$3" --port "$4""#;
+
 /// An upgrade of a cluster, with its timeouts.
 pub struct Upgrade<'a> {
     pub topology: &'a Topology,
@@ -60,7 +71,7 @@ impl Upgrade<'_> {
         let binary_bytes =
             fs::read(self.new_binary).map_err(|e| ClusterError::io("read", self.new_binary, e))?;
         announcement.begin();
-        let can_roll_back = self.migrate(&status, progress)?;
+        let can_roll_back = self.migrate(&status, &binary_bytes, progress)?;
         let baseline = RequestStats::measure(self.topology, self.secrets_dir, self.watch_duration)?;
         let mut touched_hosts = Vec::new();
         for host in self.hosts_in_order(&status) {
@@ -108,7 +119,12 @@ impl Upgrade<'_> {
 
     /// Migrates the schemas first. Running services keep working with a newer schema, but reject it when they
     /// reconnect. Returns false if a schema changed, which rules out a rollback.
-    fn migrate(&self, status: &RemoteStatus, progress: &mut dyn FnMut(&str)) -> Result<bool, ClusterError> {
+    fn migrate(
+        &self,
+        status: &RemoteStatus,
+        binary_bytes: &[u8],
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<bool, ClusterError> {
         let Some(primary) = &status.primary else {
             return Ok(true);
         };
@@ -122,20 +138,34 @@ impl Upgrade<'_> {
             ),
         ];
         for (kind, _) in schemas.into_iter().filter(|(_, is_needed)| *is_needed) {
-            let args = migration_args(self.topology, primary, self.secrets_dir, kind);
-            let output = Command::new(self.new_binary).args(&args).output();
-            let output = output.map_err(|e| ClusterError::io("run", self.new_binary, e))?;
-            if !output.status.success() {
-                return Err(ClusterError::Program {
-                    program: args[..2].join(" "),
-                    status: output.status.to_string(),
-                    output: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-                });
-            }
-            let stdout = String::from_utf8_lossy(&output.stdout);
-            if stdout.starts_with("migrated ") {
+            // PostgreSQL admits only the cluster's own hosts, unless it has pods as clients.
+            let is_admitted =
+                self.topology.kubernetes.is_some() || self.topology.hosts.iter().any(is_this_machine);
+            let stdout = match is_admitted {
+                true => {
+                    let args = migration_args(self.topology, primary, self.secrets_dir, kind);
+                    run_to_completion(
+                        Command::new(self.new_binary).args(&args),
+                        &args[..2].join(" "),
+                        &[],
+                    )?
+                }
+                false => {
+                    let [binary, socket] = [&self.topology.programs.shanraq, &primary.directories.run]
+                        .map(|it| it.display().to_string());
+                    let args = [
+                        binary,
+                        kind.as_str().to_owned(),
+                        socket,
+                        self.topology.ports.postgres.to_string(),
+                    ];
+                    self.host_manager
+                        .run(primary, MIGRATE_ON_HOST, &args, binary_bytes)?
+                }
+            };
+            if let Some(line) = stdout.lines().find(|line| line.starts_with("migrated ")) {
                 can_roll_back = false;
-                progress(&format!("{}: {}", args[0], stdout.trim()));
+                progress(&format!("{}: {line}", kind.as_str()));
             }
         }
         Ok(can_roll_back)

@@ -51,6 +51,8 @@ pub fn run() -> Result<()> {
         .args(["--create", "--boot"])
         .status();
     status.context("cannot run systemd-tmpfiles")?;
+    // As `systemd-user-sessions` does at the end of a boot, so that users other than root can log in.
+    let _ = fs::remove_file("/run/nologin");
     for link in fs::read_dir(ENABLED_UNITS_DIRECTORY)?.flatten() {
         let name = link.file_name().to_string_lossy().into_owned();
         lock(&services).entry(name).or_default().start_at = Some(Instant::now());

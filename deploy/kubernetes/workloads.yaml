@@ -171,7 +171,7 @@ spec:
         - command:
             - /bin/sh
             - -c
-            - set -a && . /etc/shanraq/etcd.env && exec /usr/bin/etcd
+            - set -ea; . /etc/shanraq/etcd.env; trap 'kill -KILL $!' TERM; /usr/bin/etcd & wait $!
           image: registry.example.com/shanraq-postgres:1
           lifecycle:
             preStop:

@@ -2,8 +2,10 @@
 
 mod archive;
 mod autoscale;
+mod chart;
 mod deploy;
 mod golden;
+mod isolation;
 mod kubernetes;
 mod monitoring;
 mod network;

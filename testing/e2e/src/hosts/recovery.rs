@@ -1,4 +1,4 @@
-//! Recovery drills on dedicated hosts, with the runbooks' own commands: etcd is restored from an outdated snapshot,
+//! Recovery drills on dedicated hosts, with the manual's own commands: etcd is restored from an outdated snapshot,
 //! and then all hosts are rebuilt from the archive.
 
 use super::{
@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use tooling::process::{capture, run as run_command, target_folder};
 
-const ETCD_RUNBOOK: &str = "docs/runbooks/etcd.md";
+const ETCD_GUIDE: &str = "docs/how-to/etcd-snapshots.md";
 const REBUILD_RUNBOOK: &str = "docs/runbooks/rebuild.md";
 /// The shared volume takes the place of the runbook's bucket.
 const ARCHIVE: &str = "file:///backup/ledger";
@@ -49,7 +49,7 @@ impl HostsTest<'_> {
     fn restore_etcd(&self) -> Result<()> {
         let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::Write)?;
         clients.report("baseline", SETTLE_PERIOD)?;
-        self.run_manual_section(ETCD_RUNBOOK, "Take a snapshot")?;
+        self.run_manual_section(ETCD_GUIDE, "Take a snapshot")?;
         self.run_as_operator(HANDOVER_COMMAND)?;
         let status = self.status()?;
         let primary = self
@@ -63,7 +63,7 @@ impl HostsTest<'_> {
             self.status()?["primary"] != status["primary"],
             "the primary has not changed"
         );
-        self.run_manual_section(ETCD_RUNBOOK, "Restore a snapshot")?;
+        self.run_manual_section(ETCD_GUIDE, "Restore a snapshot")?;
         self.wait_until_healthy()?;
         self.run_as_operator("shanraq cluster apply --topology cluster.toml")?;
         clients.report_planned_downtime("etcd is restored", SETTLE_PERIOD)?;

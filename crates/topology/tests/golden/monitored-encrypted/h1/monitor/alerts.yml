@@ -987,6 +987,42 @@ groups:
           summary: The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.
           runbook_url: docs/runbooks/incidents.md
           cause_url: https://192.0.2.1:7482/alerts/IncidentServiceFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: UpdateAvailable
+        expr: |-
+          (max by (version) (shanraq_update_available) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="UpdateAvailable", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: Shanraq {{ $labels.version }} has been released.
+          runbook_url: docs/runbooks/updates.md
+          cause_url: https://192.0.2.1:7482/alerts/UpdateAvailable?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: SecurityAdvisory
+        expr: |-
+          (max by (advisory) (shanraq_update_advisory) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="SecurityAdvisory", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The security advisory {{ $labels.advisory }} affects this version of Shanraq.
+          runbook_url: docs/runbooks/updates.md
+          cause_url: https://192.0.2.1:7482/alerts/SecurityAdvisory?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: UpdateFeedFails
+        expr: |-
+          (min(shanraq_update_feed_failing) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="UpdateFeedFails", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 6h
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: No monitor can read or verify the feed of releases and advisories.
+          runbook_url: docs/runbooks/updates.md
+          cause_url: https://192.0.2.1:7482/alerts/UpdateFeedFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: AbuseDetected
         expr: |-
           (sum by (what) (increase(shanraq_guard_noticed_total[10m])) > 0)

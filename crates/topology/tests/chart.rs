@@ -1,0 +1,67 @@
+//! Tests what the Helm chart's setup job renders from a topology without addresses.
+
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::SystemTime;
+use topology::{PodFiles, Secrets, chart};
+
+fn values() -> Value {
+    let pods = [("etcd", 3), ("postgres", 3), ("node", 3), ("monitor", 1)].into_iter();
+    let hosts = pods.flat_map(|(role, count)| {
+        (0..count).map(move |number| {
+            json!({ "name": format!("{role}-{number}"), "roles": [role], "memory_mb": 512, "disk_gb": 8 })
+        })
+    });
+    let kubernetes = json!({ "image": "localhost/shanraq:1", "prometheus": "http://127.0.0.1:9090" });
+    json!({ "name": "shanraq", "kubernetes": kubernetes, "hosts": hosts.collect::<Vec<_>>() })
+}
+
+#[test]
+fn each_pod_gets_the_commands_of_its_containers_and_only_its_own_secrets() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut topology = chart::parse(&values().to_string()).unwrap();
+    let (secrets, _) = Secrets::open_for(&mut topology, directory.path(), SystemTime::now()).unwrap();
+    let objects = chart::pod_secrets(&topology, &secrets);
+    for (pod, containers) in [
+        ("etcd-0", &["etcd"][..]),
+        ("postgres-1", &["haproxy", "patroni", "maintenance"]),
+        ("node-2", &["node"]),
+        ("monitor-0", &["log-reader", "probe"]),
+    ] {
+        let files = objects
+            .iter()
+            .find_map(|it| PodFiles::from_secret(it, pod))
+            .unwrap()
+            .files;
+        let commands = files
+            .iter()
+            .filter_map(|file| file.path.strip_prefix("start").ok());
+        assert!(commands.eq(containers.iter().map(Path::new)), "{pod}");
+        let has = |secret: &str| files.iter().any(|file| file.text.contains(secret));
+        assert_eq!(has(&secrets.ledger_keys), pod == "node-2", "{pod}");
+        assert!(!has(secrets.administrator_key.as_ref().unwrap()), "{pod}");
+    }
+}
+
+#[test]
+fn rules_ignore_the_series_of_other_applications() {
+    let rule = chart::prometheus_rule(&chart::parse(&values().to_string()).unwrap()).unwrap();
+    let text = rule["spec"].to_string();
+    assert!(text.contains(r#"up{part_of=\"shanraq\""#));
+    assert!(!text.contains("(up <") && !text.contains("up{job"));
+}
+
+#[test]
+fn invalid_values_name_their_field() {
+    for (field, value) in [
+        ("prometheus", Value::Null),
+        ("prometheus", json!("http://127.0.0.1:9090/\"")),
+        ("alertmanagers", json!(["127.0.0.1:9093"])),
+        ("dns_names", json!(["Not a name"])),
+    ] {
+        let mut values = values();
+        values["kubernetes"][field] = value;
+        let error = chart::parse(&values.to_string()).unwrap_err().to_string();
+        assert!(error.contains(&format!("kubernetes.{field}")), "{error}");
+    }
+}

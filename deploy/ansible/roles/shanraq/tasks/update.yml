@@ -52,7 +52,7 @@
 
     - name: Show the changes # noqa: no-handler
       ansible.builtin.debug:
-        msg: "{{ shanraq_upgrade.stdout_lines | default([]) + shanraq_apply.stdout_lines }}"
+        msg: "{{ shanraq_upgrade.stdout_lines | default([]) + shanraq_apply.stdout_lines | default([]) }}"
       when: shanraq_upgrade is changed or shanraq_apply is changed
 
     - name: Wait until the cluster is healthy

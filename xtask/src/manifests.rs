@@ -46,7 +46,13 @@ fn lint_playbook() -> Result<()> {
     let programs = python::MANIFESTS.ensure_installed()?.join("bin");
     let home = tempfile::tempdir()?;
     let mut lint = Command::new(programs.join("ansible-lint"));
-    lint.args(["--offline", "--strict", "--profile=production", "--nocolor", "site.yml"]);
+    lint.args([
+        "--offline",
+        "--strict",
+        "--profile=production",
+        "--nocolor",
+        "site.yml",
+    ]);
     lint.env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
     lint.env("ANSIBLE_HOME", home.path()).env("LC_ALL", "C.UTF-8");
     // Ansible refuses to write to a non-blocking pipe, which the output of CI may be.

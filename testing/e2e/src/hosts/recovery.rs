@@ -90,7 +90,7 @@ impl HostsTest<'_> {
         let height = |report: &Value| report["height"].as_str().and_then(|it| it.parse::<u64>().ok());
         let list = format!("{} --json", step("Diagnosis")?.trim_end());
         let started = Instant::now();
-        while height(&serde_json::from_str(&run_on(0, &list)?)?) < height(&before) {
+        while height(&serde_json::from_str::<Value>(&run_on(0, &list)?)?[0]) < height(&before) {
             ensure!(
                 started.elapsed() < super::TIMEOUT,
                 "the archive does not catch up"

@@ -156,6 +156,26 @@ pub fn wait_until_healthy(
     }
 }
 
+/// Polls until the primary's standbys stream and acknowledge commits, or until the timeout.
+///
+/// # Errors
+/// The certificates in the secrets directory cannot be used.
+pub fn wait_for_standbys(
+    topology: &Topology,
+    secrets_dir: &Path,
+    timeout: Duration,
+) -> Result<(), ClusterError> {
+    let ((checker, tls), started) = (HealthChecker::open(topology, secrets_dir)?, Instant::now());
+    let is_ready_primary = |host: &Host| {
+        checker.responds_ok(host, topology.ports.patroni, "/primary", &tls)
+            && standby_problems(&checker, host, &tls).is_empty()
+    };
+    while !topology.hosts_with(Role::Postgres).any(is_ready_primary) && started.elapsed() < timeout {
+        thread::sleep(Duration::from_millis(200));
+    }
+    Ok(())
+}
+
 fn check_host(checker: &HealthChecker<'_>, host: &Host, tls: &Tls) -> RemoteHostStatus {
     let ports = &checker.topology.ports;
     let kinds = checker.topology.processes(host);

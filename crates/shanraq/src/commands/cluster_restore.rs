@@ -109,6 +109,8 @@ fn prepare_shard(args: &ClusterRestoreArgs, shard: &Topology, secrets: &Path) ->
     if shard.projection {
         migrate_on_primary(&owner_urls, |owner| migrate_command("projection", owner))?;
     }
+    // A new primary has no standby that acknowledges commits yet. If none comes, the restore reports that.
+    rollout::remote_status::wait_for_standbys(shard, secrets, std::time::Duration::from_secs(60))?;
     // Settings go first because reapplying them is harmless, whereas the ledger can be restored only once.
     let settings_file = args
         .topology

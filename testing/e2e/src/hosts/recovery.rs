@@ -50,6 +50,7 @@ impl HostsTest<'_> {
         let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::Write)?;
         clients.report("baseline", SETTLE_PERIOD)?;
         self.run_manual_section(ETCD_GUIDE, "Take a snapshot")?;
+        self.wait_until_healthy()?;
         self.run_as_operator(HANDOVER_COMMAND)?;
         let status = self.status()?;
         let primary = self

@@ -13,6 +13,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile([CLIENT_PROTO], ["proto"])?;
     std::fs::write(out_dir.join("shanraq.v1.bin"), descriptors.encode_to_vec())?;
     let descriptors = protox::compile([CLIENT_PROTO, MEMBERS_PROTO], ["proto"])?;
-    tonic_prost_build::configure().compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .extern_path(
+            ".shanraq.v1.CreateTransfersRequest",
+            "crate::v1::CreateTransfersRequest",
+        )
+        .extern_path(
+            ".shanraq.v1.CreateTransfersReply",
+            "crate::v1::CreateTransfersReply",
+        )
+        .compile_fds(descriptors)?;
     Ok(())
 }

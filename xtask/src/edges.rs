@@ -45,7 +45,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "policy",
-        allowed: &["ledger", "access"],
+        allowed: &["ledger", "access", "metrics"],
         forbidden: ASYNC_CRATES,
     },
     Rule {

@@ -156,13 +156,14 @@ impl KeySet {
     }
 
     pub(crate) fn key(&self, account: u128) -> Option<Seed> {
-        if let Some(key) = self
+        let cached = self
             .cache
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .get(&account)
-        {
-            return *key;
+            .copied();
+        if let Some(key) = metrics::Cache::AccountKeys.count(cached) {
+            return key;
         }
         let (index, leaf) = self.locate(account);
         let key = self.trees[index].derive(leaf);

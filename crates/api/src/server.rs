@@ -29,7 +29,7 @@ use crate::service::metrics::Metrics;
 use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
 use crate::service::shard_network::{self, ShardNetwork};
 use crate::service::stages::{self, Stage};
-use crate::service::state::ApiState;
+use crate::service::state::{ApiServices, ApiState};
 use crate::service::workers::Workers;
 use auth::{Gateway, ListenerKind, Observer};
 use axum::Router;
@@ -204,7 +204,7 @@ async fn run(
         on_write: stages::record_write,
         on_write_timeout: || stages::record_until_now(Stage::Unanswered),
     };
-    let state = ApiState {
+    let state = ApiState(Arc::new(ApiServices {
         gateway: Arc::new(Gateway::new(
             node,
             operations::actions(),
@@ -224,7 +224,7 @@ async fn run(
         stopping,
         cluster,
         shards,
-    };
+    }));
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(&state);
     tokio::spawn(state.gateway.update_search_index());

@@ -4,6 +4,7 @@
 //! A reader may see elements newer than its published position, and must ignore them based on their record
 //! number.
 
+use ledger::hot_path::prefetch;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -33,10 +34,15 @@ impl<T: Default> SegmentedVec<T> {
     }
 
     /// Returns the element, if its segment has been allocated.
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, index: usize) -> Option<&T> {
         let (level, offset) = Self::locate(index);
         Some(&self.levels.get(level)?.get()?[offset])
+    }
+
+    /// All allocated elements in order, including those that were never filled in.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        self.levels.iter().map_while(OnceLock::get).flatten()
     }
 
     /// Returns the element, allocating its segment if necessary. Only the writer thread may call this.
@@ -54,6 +60,7 @@ impl<T: Default> SegmentedVec<T> {
 
 /// A key and its value. Key 0 marks a free slot.
 #[derive(Default)]
+#[repr(align(16))]
 pub(crate) struct Slot {
     key: AtomicU64,
     value: AtomicU64,
@@ -96,8 +103,8 @@ impl LeveledHashTable {
 
     #[inline]
     fn home_slot(key: u64, slots: &[Slot]) -> usize {
-        // Use the high bits. Sorted runs are ordered by them, but they are as random as any others.
-        usize::try_from(key >> 20).expect("44 bits fit") & (slots.len() - 1)
+        // The highest bits keep the slots almost in key order, which makes sorting them cheap.
+        usize::try_from(key >> (64 - slots.len().trailing_zeros())).expect("a slot index fits")
     }
 
     /// Calls `check` with the value of each slot that has this key, until it returns `Some`.
@@ -144,14 +151,13 @@ impl LeveledHashTable {
         None
     }
 
-    /// Prefetches the slots for a key. Several prefetches overlap, whereas lookups would stall one after
-    /// another. The result is meaningless, but must be used or the compiler removes the loads.
+    /// Starts loading the slots for a key. Several prefetches overlap, whereas lookups would stall one after
+    /// another.
     #[inline]
-    pub fn prefetch(&self, key: u64) -> u64 {
-        let tables = self.levels.iter().map_while(OnceLock::get);
-        tables.fold(0, |sum, slots| {
-            sum ^ slots[Self::home_slot(key, slots)].key.load(Ordering::Relaxed)
-        })
+    pub fn prefetch(&self, key: u64) {
+        for slots in self.levels.iter().map_while(OnceLock::get) {
+            prefetch(&slots[Self::home_slot(key, slots)]);
+        }
     }
 
     /// Inserts an entry, keeping any others with the same key. Only the writer thread may call this.
@@ -180,18 +186,35 @@ impl LeveledHashTable {
         &slots[slot_index]
     }
 
-    /// Returns all entries in no particular order. The table must no longer be written to.
-    pub fn entries(&self) -> Vec<(u64, u64)> {
+    /// Returns all entries in ascending order. The table must no longer be written to.
+    pub fn sorted_entries(&self) -> Vec<(u64, u64)> {
         let mut entries = Vec::new();
         for slots in self.levels.iter().map_while(OnceLock::get) {
+            let (start, mut end) = (entries.len(), entries.len());
+            entries.resize(start + slots.len() / 4 * 3 + 1, (0, 0));
+            // Whether a slot is free is unpredictable, so this does not branch on it.
             for slot in slots {
-                let key = slot.key.load(Ordering::Acquire);
-                if key != 0 {
-                    entries.push((key, slot.value()));
-                }
+                entries[end] = (slot.key.load(Ordering::Acquire), slot.value());
+                end += usize::from(entries[end].0 != 0);
             }
+            entries.truncate(end);
+            insertion_sort(&mut entries[start..]);
         }
+        // The stable sort only has to merge the sorted levels.
+        entries.sort();
         entries
+    }
+}
+
+/// Takes linear time here, because an entry is only as far out of order as it is from its home slot.
+fn insertion_sort(entries: &mut [(u64, u64)]) {
+    for index in 1..entries.len() {
+        let (entry, mut hole) = (entries[index], index);
+        while hole > 0 && entries[hole - 1].0 > entry.0 {
+            entries[hole] = entries[hole - 1];
+            hole -= 1;
+        }
+        entries[hole] = entry;
     }
 }
 
@@ -223,7 +246,9 @@ mod tests {
             assert_eq!(table.slot(key(i)).unwrap().value(), i);
         }
         assert!(table.slot(key(5_000)).is_none());
-        assert_eq!(table.entries().len(), 4_999);
+        let mut expected: Vec<_> = (1..5_000).map(|i| (key(i), i)).collect();
+        expected.sort_unstable();
+        assert_eq!(table.sorted_entries(), expected);
     }
 
     #[test]

@@ -2,14 +2,13 @@
 //! for them.
 
 use crate::HistoryError;
-use crate::codec::{BlobRef, put_account, put_row};
+use crate::codec::{BlobRef, RecordBytes, put_account, put_row};
 use crate::cover::Covers;
 use crate::hash::{KeyHasher, KeyKind};
 use crate::memory::{AccountIds, LastKeyCache, MemTable, WriteBuffer};
 use crate::page::{PageBuilder, RecordPage};
 use crate::run::IdRange;
 use ledger::{Account, AccountNumber, EncryptedMetadata, Row, RowKind, TimestampNs};
-use std::hint::black_box;
 use std::sync::Arc;
 
 /// The number of rows to prefetch for, so that their memory accesses overlap.
@@ -40,7 +39,7 @@ pub(crate) struct Appender {
     pub pending_id_range: IdRange,
     last_row_ledger: LastKeyCache,
     last_row_code: LastKeyCache,
-    record_bytes: Vec<u8>,
+    record_bytes: RecordBytes,
 }
 
 impl Appender {
@@ -65,7 +64,7 @@ impl Appender {
             pending_id_range: IdRange::default(),
             last_row_ledger: LastKeyCache::default(),
             last_row_code: LastKeyCache::default(),
-            record_bytes: Vec::with_capacity(512),
+            record_bytes: RecordBytes::default(),
             buffer,
         }
     }
@@ -158,7 +157,7 @@ impl Appender {
             table,
             number,
             account.timestamp,
-            &self.record_bytes,
+            self.record_bytes.as_slice(),
         );
         let relative_number = relative_record_number(number, table);
         let hasher = self.hasher;
@@ -186,8 +185,12 @@ impl Appender {
             keys.id = self.hasher.key(KeyKind::Id, row.transfer.id.0);
             keys.debit = self.hasher.key(KeyKind::Debit, u128::from(row.debit.0));
             keys.credit = self.hasher.key(KeyKind::Credit, u128::from(row.credit.0));
-            let touched = table.prefetch_unique(keys.id) ^ self.covers.prefetch(keys.id);
-            black_box(touched ^ table.prefetch_postings(keys.debit) ^ table.prefetch_postings(keys.credit));
+            table.prefetch_unique(keys.id);
+            self.covers.prefetch(keys.id);
+            table.prefetch_postings(keys.debit);
+            table.prefetch_postings(keys.credit);
+            self.account_ids.prefetch(row.debit);
+            self.account_ids.prefetch(row.credit);
         }
         keys
     }
@@ -212,7 +215,7 @@ impl Appender {
             &self.buffer.rows,
             number,
             row.transfer.timestamp,
-            &self.record_bytes,
+            self.record_bytes.as_slice(),
         );
         self.index_row(row, keys, relative_record_number(number, &self.buffer.rows));
         self.last_row_time = row.transfer.timestamp;

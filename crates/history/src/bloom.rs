@@ -3,6 +3,7 @@
 //! Blocks have 512 bits and the filter uses about 16 bits per key, setting one bit in each of a block's eight
 //! words. The false positive rate is about 0.2%. One thread may insert while others query.
 
+use ledger::hot_path::prefetch;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const BITS_PER_KEY: u64 = 16;
@@ -68,13 +69,12 @@ impl Bloom {
         }) == 0
     }
 
-    /// Prefetches a key's cache line. The result is meaningless, but must be used or the load is optimized
-    /// away.
+    /// Starts loading a key's cache line.
     #[inline]
-    pub fn prefetch(&self, key: u64) -> u64 {
-        self.blocks
-            .get(self.block_of(key))
-            .map_or(0, |block| block.0[0].load(Ordering::Relaxed))
+    pub fn prefetch(&self, key: u64) {
+        if let Some(block) = self.blocks.get(self.block_of(key)) {
+            prefetch(block);
+        }
     }
 
     pub fn to_bytes(&self) -> impl ExactSizeIterator<Item = [u8; BLOCK_BYTES]> {

@@ -1,6 +1,7 @@
 //! The binary record format for numbers, rows and accounts. Decoding returns `None` for malformed input. The
 //! manifest holds the format version.
 
+use ledger::hot_path::RecordBuffer;
 use ledger::{
     Account, AccountFlags, AccountId, AccountNumber, Amount, Balances, Code, Control, CreateTransferResult,
     LedgerId, Row, RowKind, TimestampNs, Transfer, TransferFlags, TransferId,
@@ -84,16 +85,8 @@ pub(crate) fn put_varint64(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-#[inline]
-pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u128) {
-    loop {
-        if let Ok(rest) = u64::try_from(value) {
-            return put_varint64(out, rest);
-        }
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-}
+/// One encoded row or account. The longest row has 284 bytes.
+pub(crate) type RecordBytes = RecordBuffer<320>;
 
 /// The location of one encrypted metadata value, called a blob in this crate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,10 +129,10 @@ const FAILURE_REASONS: [CreateTransferResult; 15] = [
 /// From this 0-based index on, the row of a failed id names one of [`Control::ALL`] instead of a reason.
 const FIRST_CONTROL_INDEX: usize = 48;
 
-fn put_blob(out: &mut Vec<u8>, blob: BlobRef) {
-    put_varint64(out, blob.offset);
-    put_varint64(out, u64::from(blob.length));
-    out.extend_from_slice(&blob.checksum.to_le_bytes());
+fn put_blob(out: &mut RecordBytes, blob: BlobRef) {
+    out.varint(blob.offset);
+    out.varint(u64::from(blob.length));
+    out.fixed(blob.checksum.to_le_bytes());
 }
 
 fn take_blob(bytes: &mut ByteReader<'_>) -> Option<BlobRef> {
@@ -150,12 +143,12 @@ fn take_blob(bytes: &mut ByteReader<'_>) -> Option<BlobRef> {
     })
 }
 
-#[inline]
-fn put_balances(out: &mut Vec<u8>, balances: &Balances) {
-    put_varint(out, balances.debits_pending.0);
-    put_varint(out, balances.debits_posted.0);
-    put_varint(out, balances.credits_pending.0);
-    put_varint(out, balances.credits_posted.0);
+#[inline(always)]
+fn put_balances(out: &mut RecordBytes, balances: &Balances) {
+    out.varint_128(balances.debits_pending.0);
+    out.varint_128(balances.debits_posted.0);
+    out.varint_128(balances.credits_pending.0);
+    out.varint_128(balances.credits_posted.0);
 }
 
 fn take_balances(bytes: &mut ByteReader<'_>) -> Option<Balances> {
@@ -168,7 +161,7 @@ fn take_balances(bytes: &mut ByteReader<'_>) -> Option<Balances> {
 }
 
 /// Appends a row without its timestamp, which the page stores.
-pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row, blob: Option<BlobRef>) {
+pub(crate) fn put_row(out: &mut RecordBytes, row: &Row, blob: Option<BlobRef>) {
     let transfer = &row.transfer;
     if row.kind == RowKind::Burnt {
         let index = match row.refused_by() {
@@ -177,8 +170,8 @@ pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row, blob: Option<BlobRef>) {
                 .iter()
                 .position(|reason| Some(*reason) == row.reason()),
         };
-        out.push(RowKind::Burnt as u8 | index.map_or(0, |index| (index as u8 + 1) << 2));
-        out.extend_from_slice(&transfer.id.0.to_le_bytes());
+        out.fixed([RowKind::Burnt as u8 | index.map_or(0, |index| (index as u8 + 1) << 2)]);
+        out.fixed(transfer.id.0.to_le_bytes());
         return;
     }
     let bit = |set: bool, bit: u8| if set { bit } else { 0 };
@@ -188,32 +181,32 @@ pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row, blob: Option<BlobRef>) {
         | bit(transfer.user_data_32 != 0, HAS_USER_DATA_32)
         | bit(transfer.timeout != 0, HAS_TIMEOUT)
         | bit(blob.is_some(), HAS_BLOB);
-    out.push(row.kind as u8 | presence_bits);
+    out.fixed([row.kind as u8 | presence_bits]);
     if row.kind == RowKind::Applied {
-        out.extend_from_slice(&transfer.id.0.to_le_bytes());
+        out.fixed(transfer.id.0.to_le_bytes());
     }
-    put_varint64(out, u64::from(transfer.flags.bits()));
-    put_varint64(out, u64::from(transfer.code.0));
-    put_varint64(out, u64::from(transfer.ledger.0));
-    put_varint64(out, u64::from(row.debit.0));
-    put_varint64(out, u64::from(row.credit.0));
-    put_varint(out, transfer.amount.0);
+    out.varint(u64::from(transfer.flags.bits()));
+    out.varint(u64::from(transfer.code.0));
+    out.varint(u64::from(transfer.ledger.0));
+    out.varint(u64::from(row.debit.0));
+    out.varint(u64::from(row.credit.0));
+    out.varint_128(transfer.amount.0);
     put_balances(out, &row.debit_balances);
     put_balances(out, &row.credit_balances);
     if presence_bits & HAS_PENDING_ID != 0 {
-        out.extend_from_slice(&transfer.pending_id.0.to_le_bytes());
+        out.fixed(transfer.pending_id.0.to_le_bytes());
     }
     if presence_bits & HAS_USER_DATA_128 != 0 {
-        out.extend_from_slice(&transfer.user_data_128.to_le_bytes());
+        out.fixed(transfer.user_data_128.to_le_bytes());
     }
     if presence_bits & HAS_USER_DATA_64 != 0 {
-        put_varint64(out, transfer.user_data_64);
+        out.varint(transfer.user_data_64);
     }
     if presence_bits & HAS_USER_DATA_32 != 0 {
-        put_varint64(out, u64::from(transfer.user_data_32));
+        out.varint(u64::from(transfer.user_data_32));
     }
     if presence_bits & HAS_TIMEOUT != 0 {
-        put_varint64(out, u64::from(transfer.timeout));
+        out.varint(u64::from(transfer.timeout));
     }
     if let Some(blob) = blob {
         put_blob(out, blob);
@@ -296,15 +289,15 @@ pub(crate) fn take_row(
 }
 
 /// Appends an account without its timestamp and balances.
-pub(crate) fn put_account(out: &mut Vec<u8>, account: &Account, blob: Option<BlobRef>) {
-    out.push(if blob.is_some() { HAS_BLOB } else { 0 });
-    out.extend_from_slice(&account.id.0.to_le_bytes());
-    put_varint(out, account.user_data_128);
-    put_varint64(out, account.user_data_64);
-    put_varint64(out, u64::from(account.user_data_32));
-    put_varint64(out, u64::from(account.ledger.0));
-    put_varint64(out, u64::from(account.code.0));
-    put_varint64(out, u64::from(account.flags.bits()));
+pub(crate) fn put_account(out: &mut RecordBytes, account: &Account, blob: Option<BlobRef>) {
+    out.fixed([if blob.is_some() { HAS_BLOB } else { 0 }]);
+    out.fixed(account.id.0.to_le_bytes());
+    out.varint_128(account.user_data_128);
+    out.varint(account.user_data_64);
+    out.varint(u64::from(account.user_data_32));
+    out.varint(u64::from(account.ledger.0));
+    out.varint(u64::from(account.code.0));
+    out.varint(u64::from(account.flags.bits()));
     if let Some(blob) = blob {
         put_blob(out, blob);
     }
@@ -341,27 +334,29 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        #[test]
-        fn every_number_round_trips(value: u128, small: u64, shift in 0_u32..128) {
-            for value in [value >> shift, u128::from(small), u128::MAX, 0] {
-                let mut out = Vec::new();
-                put_varint(&mut out, value);
-                prop_assert_eq!(ByteReader(&out).varint(), Some(value));
-                prop_assert_eq!(ByteReader(&out).varint64(), u64::try_from(value).ok());
-                prop_assert_eq!(ByteReader(&out[..out.len() - 1]).varint(), None);
+            #[test]
+            fn every_number_round_trips(value: u128, small: u64, shift in 0_u32..128) {
+                for value in [value >> shift, u128::from(small), u128::MAX, 0] {
+                    let mut out = RecordBytes::default();
+                    out.varint_128(value);
+    let out = out.as_slice();
+                    prop_assert_eq!(ByteReader(out).varint(), Some(value));
+                    prop_assert_eq!(ByteReader(out).varint64(), u64::try_from(value).ok());
+                    prop_assert_eq!(ByteReader(&out[..out.len() - 1]).varint(), None);
+                }
             }
         }
-    }
 
     #[test]
     fn the_row_of_a_failed_id_round_trips_with_or_without_a_reason() {
         for reason in FAILURE_REASONS.into_iter().map(Some).chain([None]) {
             let row = Row::burnt(TransferId(7), TimestampNs(9), reason);
-            let mut bytes = Vec::new();
+            let mut bytes = RecordBytes::default();
             put_row(&mut bytes, &row, None);
+            let bytes = bytes.as_slice();
             assert_eq!(bytes[0] & 3, RowKind::Burnt as u8);
             assert_eq!(bytes.len(), 17);
-            let decoded = take_row(&mut ByteReader(&bytes), TimestampNs(9), |_| None);
+            let decoded = take_row(&mut ByteReader(bytes), TimestampNs(9), |_| None);
             assert_eq!(decoded, Some((row, None)));
         }
         let all = CreateTransferResult::ALL.iter();
@@ -405,11 +400,12 @@ mod tests {
             length: 4096,
             checksum: 3,
         });
-        let mut out = Vec::new();
+        let mut out = RecordBytes::default();
         put_row(&mut out, &row, blob);
+        let out = out.as_slice();
         let account_id_of = |number: AccountNumber| Some(AccountId(u128::from(number.0)));
         assert_eq!(
-            take_row(&mut ByteReader(&out), TimestampNs(77), account_id_of),
+            take_row(&mut ByteReader(out), TimestampNs(77), account_id_of),
             Some((row, blob))
         );
         for length in 0..out.len() {

@@ -29,6 +29,11 @@ impl Cover {
         }
     }
 
+    #[inline]
+    pub fn prefetch(&self, key: u64) {
+        self.filter.prefetch(key);
+    }
+
     /// Whether this cover's rows may contain the key. For a closed cover, `in_bounds` first checks the id
     /// against its ranges.
     #[inline]
@@ -74,10 +79,10 @@ impl Covers {
         self.covers.last().expect("there is always at least one cover")
     }
 
-    /// Prefetches the key's filter block. The result is meaningless, but must be used.
+    /// Prefetches the filter block that [`Covers::insert`] changes.
     #[inline]
-    pub fn prefetch(&self, key: u64) -> u64 {
-        self.newest().filter.prefetch(key)
+    pub fn prefetch(&self, key: u64) {
+        self.newest().prefetch(key);
     }
 
     /// Adds a unique key.

@@ -4,12 +4,15 @@
 //! One thread writes while others read. A reader relies only on the record numbers that were published to it.
 
 use crate::append_only::{LeveledHashTable, SegmentedVec};
-use crate::bloom::Bloom;
 use crate::codec::BlobRef;
 use crate::page::RecordPage;
+use ledger::hot_path::prefetch;
 use ledger::{AccountId, AccountNumber, EncryptedMetadata};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+/// How many postings ahead the counting sort prefetches its output.
+const SCATTER_PREFETCH_DISTANCE: usize = 32;
 
 /// Records of one kind (rows or accounts) and their keys. Record numbers inside the table are relative to
 /// `first_record`.
@@ -20,8 +23,6 @@ pub(crate) struct MemTable {
     page_count: AtomicUsize,
     /// Keys that identify one record. The value is its relative number + 1.
     unique_keys: LeveledHashTable,
-    /// Small enough for the CPU cache, so that a lookup of an absent key rarely has to probe the table.
-    unique_filter: Bloom,
     /// Keys shared by many records. The value is the index + 1 of the key's newest posting.
     postings: LeveledHashTable,
     /// Linked postings: the relative record number in the high half, and the previous posting's index + 1 in
@@ -48,7 +49,6 @@ impl MemTable {
             pages: SegmentedVec::default(),
             page_count: AtomicUsize::new(0),
             unique_keys: LeveledHashTable::for_keys(expected_records),
-            unique_filter: Bloom::for_keys((expected_records + expected_records / 4) as u64 + 1),
             postings: LeveledHashTable::for_keys(expected_records / 8),
             posting_chain: SegmentedVec::default(),
             posting_count: AtomicUsize::new(0),
@@ -95,7 +95,6 @@ impl MemTable {
     #[inline]
     pub fn insert_unique(&self, key: u64, relative_number: u32) {
         self.unique_keys.insert(key, u64::from(relative_number) + 1);
-        self.unique_filter.insert(key);
     }
 
     /// Calls `check` with the number of each record that has this unique key, until it returns `Some`.
@@ -105,27 +104,24 @@ impl MemTable {
         key: u64,
         mut check: impl FnMut(u64) -> Result<Option<T>, E>,
     ) -> Result<Option<T>, E> {
-        if !self.unique_filter.may_contain(key) {
-            return Ok(None);
-        }
         self.unique_keys
             .find(key, |value| check(self.first_record + value - 1))
     }
 
     /// See [`LeveledHashTable::prefetch`], for a unique key.
     #[inline]
-    pub fn prefetch_unique(&self, key: u64) -> u64 {
-        self.unique_keys.prefetch(key)
+    pub fn prefetch_unique(&self, key: u64) {
+        self.unique_keys.prefetch(key);
     }
 
     /// See [`LeveledHashTable::prefetch`], for a posting key.
     #[inline]
-    pub fn prefetch_postings(&self, key: u64) -> u64 {
-        self.postings.prefetch(key)
+    pub fn prefetch_postings(&self, key: u64) {
+        self.postings.prefetch(key);
     }
 
     /// Adds a posting. Record numbers must be ascending.
-    #[inline]
+    #[inline(always)]
     pub fn add_posting(&self, key: u64, relative_number: u32) {
         let index = self.posting_count.load(Ordering::Relaxed);
         self.posting_count.store(index + 1, Ordering::Relaxed);
@@ -179,11 +175,15 @@ impl MemTable {
     /// at every step.
     pub fn sorted_postings(&self) -> SortedPostings {
         let count = self.posting_count.load(Ordering::Acquire);
-        let entry = |index: usize| self.chain_entry(u32::try_from(index).expect("the index fits") + 1);
+        let entries = || {
+            self.posting_chain
+                .iter()
+                .take(count)
+                .map(|entry| entry.load(Ordering::Acquire))
+        };
         let mut key_ordinals: Vec<u32> = Vec::with_capacity(count);
         let mut ends: Vec<u32> = Vec::new();
-        for index in 0..count {
-            let (_, previous_link) = entry(index);
+        for previous_link in entries().map(low_half) {
             let ordinal = if previous_link == 0 {
                 ends.push(0);
                 u32::try_from(ends.len() - 1).expect("there are fewer than 2^32 keys")
@@ -193,8 +193,7 @@ impl MemTable {
             ends[ordinal as usize] += 1;
             key_ordinals.push(ordinal);
         }
-        let mut keys = self.postings.entries();
-        keys.sort_unstable();
+        let mut keys = self.postings.sorted_entries();
         let mut start = 0;
         for (_, head) in &mut keys {
             let ordinal = key_ordinals[low_half(*head) as usize - 1] as usize;
@@ -204,9 +203,12 @@ impl MemTable {
             *head = u64::from(start);
         }
         let mut numbers = vec![0; count];
-        for (index, &ordinal) in key_ordinals.iter().enumerate() {
-            let next_position = &mut ends[ordinal as usize];
-            numbers[*next_position as usize] = entry(index).0;
+        for (index, entry) in entries().enumerate() {
+            if let Some(&upcoming) = key_ordinals.get(index + SCATTER_PREFETCH_DISTANCE) {
+                prefetch(&numbers[ends[upcoming as usize] as usize]);
+            }
+            let next_position = &mut ends[key_ordinals[index] as usize];
+            numbers[*next_position as usize] = low_half(entry >> 32);
             *next_position += 1;
         }
         SortedPostings { keys, numbers }
@@ -214,9 +216,7 @@ impl MemTable {
 
     /// Returns each unique key with its record's relative number + 1, sorted by key.
     pub fn sorted_unique(&self) -> Vec<(u64, u64)> {
-        let mut keys = self.unique_keys.entries();
-        keys.sort_unstable();
-        keys
+        self.unique_keys.sorted_entries()
     }
 }
 
@@ -323,8 +323,15 @@ impl AccountIds {
         high.store((id.0 >> 64) as u64, Ordering::Relaxed);
     }
 
-    /// Returns `None` if the account does not exist. No account has id 0.
     #[inline]
+    pub fn prefetch(&self, number: AccountNumber) {
+        if let Some([low, _]) = self.ids.get(number.0 as usize) {
+            prefetch(low);
+        }
+    }
+
+    /// Returns `None` if the account does not exist. No account has id 0.
+    #[inline(always)]
     pub fn get(&self, number: AccountNumber) -> Option<AccountId> {
         let [low, high] = self.ids.get(number.0 as usize)?;
         let id = u128::from(low.load(Ordering::Relaxed)) | u128::from(high.load(Ordering::Relaxed)) << 64;

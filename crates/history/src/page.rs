@@ -3,8 +3,9 @@
 //! Layout: first record number (u64), first timestamp (u64), count (u16), then the records. Record offsets
 //! (u16) grow backward from the end of the page.
 
-use crate::codec::{ByteReader, put_varint64};
+use crate::codec::ByteReader;
 use ledger::TimestampNs;
+use ledger::hot_path::RecordBuffer;
 
 /// The size of a page on disk.
 pub(crate) const PAGE_BYTES: usize = 4096;
@@ -82,7 +83,7 @@ pub(crate) struct PageBuilder {
     first_time: u64,
     count: u16,
     bytes: Vec<u8>,
-    time_delta_bytes: Vec<u8>,
+    time_delta: RecordBuffer<24>,
 }
 
 impl PageBuilder {
@@ -91,7 +92,7 @@ impl PageBuilder {
             first_time: 0,
             count: 0,
             bytes: Vec::with_capacity(PAYLOAD_BYTES),
-            time_delta_bytes: Vec::with_capacity(10),
+            time_delta: RecordBuffer::default(),
         }
     }
 
@@ -107,16 +108,17 @@ impl PageBuilder {
             self.set_next_record_offset(HEADER_BYTES);
         }
         let start = self.next_record_offset();
-        self.time_delta_bytes.clear();
-        put_varint64(&mut self.time_delta_bytes, time.0 - self.first_time);
-        let end = start + self.time_delta_bytes.len() + record.len();
+        self.time_delta.clear();
+        self.time_delta.varint(time.0 - self.first_time);
+        let time_delta = self.time_delta.as_slice();
+        let end = start + time_delta.len() + record.len();
         let slot = PAYLOAD_BYTES - 2 * (usize::from(self.count) + 1);
         // Reserve two more bytes for the next record's offset.
         if end + 2 > slot {
             return false;
         }
-        self.bytes[start..start + self.time_delta_bytes.len()].copy_from_slice(&self.time_delta_bytes);
-        self.bytes[start + self.time_delta_bytes.len()..end].copy_from_slice(record);
+        self.bytes[start..start + time_delta.len()].copy_from_slice(time_delta);
+        self.bytes[start + time_delta.len()..end].copy_from_slice(record);
         self.count += 1;
         self.bytes[16..18].copy_from_slice(&self.count.to_le_bytes());
         self.set_next_record_offset(end);

@@ -17,9 +17,28 @@ pub(crate) fn find_id(
     id: TransferId,
     before_row: u64,
 ) -> Result<Option<StoredRow>, HistoryError> {
+    if is_outside_all_runs(view, id, before_row) {
+        return Ok(None);
+    }
     let key = view.hasher.key(KeyKind::Id, id.0);
     let is_match = |row: &Row| row.transfer.id == id && row.kind != RowKind::Expired;
     find_unique(view, key, before_row, |ids, _| ids.contains(id.0), is_match)
+}
+
+/// Whether the id ranges of the runs alone show that no row below `before_row` has this id.
+#[inline]
+fn is_outside_all_runs(view: &View, id: TransferId, before_row: u64) -> bool {
+    let runs = view.durable.row_runs.iter().map(|run| &run.meta);
+    before_row <= view.durable.position.next_row.0
+        && !runs
+            .take_while(|run| run.first_record < before_row)
+            .any(|run| run.id_range.contains(id.0))
+}
+
+/// Starts loading the filter blocks that [`find_id`] reads first.
+pub(crate) fn prefetch_id(view: &View, id: TransferId) {
+    let key = view.hasher.key(KeyKind::Id, id.0);
+    view.covers.iter().for_each(|cover| cover.prefetch(key));
 }
 
 /// The row that resolved a pending transfer, among the rows below `before_row`.
@@ -71,7 +90,11 @@ fn find_unique(
         }))
     };
     // Check every cover without short-circuiting, so that their cache lines are fetched in parallel.
-    let any_cover_matches = view.covers.iter().fold(false, |any_cover_matches, cover| {
+    let covers = view
+        .covers
+        .iter()
+        .take_while(|cover| cover.first_row < before_row);
+    let any_cover_matches = covers.fold(false, |any_cover_matches, cover| {
         any_cover_matches | cover.may_contain(key, &in_bounds)
     });
     let search_below = match any_cover_matches {

@@ -149,4 +149,9 @@ impl Archive for Reader {
     fn timestamp_taken(&self, timestamp: TimestampNs, before: RowNumber) -> Result<bool, ArchiveFault> {
         query::has_row_at_time(&self.current_view.load(), timestamp, before.0).map_err(to_archive_fault)
     }
+
+    fn prefetch(&self, ids: &mut dyn Iterator<Item = TransferId>) {
+        let view = self.current_view.load();
+        ids.for_each(|id| query::prefetch_id(&view, id));
+    }
 }

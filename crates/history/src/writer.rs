@@ -165,8 +165,14 @@ impl Writer {
         }
         let mut metadata = outcome.row_metadata.iter().peekable();
         for (group, rows) in outcome.rows.chunks(PREFETCH_ROWS).enumerate() {
+            // The next rows are still in the cache of the sequencer's core, or in none.
+            let next_rows = outcome.rows.iter().skip((group + 1) * PREFETCH_ROWS);
+            let mut next_rows = next_rows.take(PREFETCH_ROWS);
             let keys = self.appender.prefetch(rows);
             for (offset, (row, keys)) in rows.iter().zip(&keys).enumerate() {
+                if let Some(row) = next_rows.next() {
+                    ledger::hot_path::prefetch(row);
+                }
                 let index = group * PREFETCH_ROWS + offset;
                 let blob = next_metadata(&mut metadata, index);
                 let number = outcome.first_row.0 + index as u64;

@@ -6,10 +6,12 @@
 //! would still live here. It also writes the bucket bound `0.00005` or `0.000050` as `5e-05`, which
 //! Prometheus 2 treats as a different series.
 
+mod caches;
 mod durations;
 mod log_lines;
 mod process;
 
+pub use caches::Cache;
 pub use durations::DurationHistogram;
 pub use log_lines::{LogLevel, count_log_line};
 pub use process::process_start_time;

@@ -54,7 +54,11 @@ impl Follower {
         indexer: &Sender<IndexerMessage>,
         timeout: Option<Duration>,
     ) -> Result<FollowerStep, NodeError> {
-        shared.inbox.collect(&mut self.arrivals, timeout);
+        let mut collect = || shared.inbox.collect(&mut self.arrivals, timeout);
+        match timeout {
+            Some(Duration::ZERO) => collect(),
+            _ => self.sequencer.lend_ledger_during(&shared.lent_ledger, collect),
+        }
         self.sequencer.recycle(&mut self.arrivals.recycled_outcomes);
         while let Some(read) = self.arrivals.reads.pop_front() {
             self.sequencer.serve_read(read);

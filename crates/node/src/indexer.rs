@@ -4,7 +4,7 @@
 use crate::NodeError;
 use crate::background::{BackgroundJob, BackgroundQueues};
 use crate::priority::Priority;
-use crate::shared::SharedState;
+use crate::shared::{INDEX_BACKLOG_MAX, SharedState};
 use crate::snapshots::SnapshotPosition;
 use crossbeam_channel::{Receiver, Sender};
 use history::{HistoryError, JobResult, Writer};
@@ -12,13 +12,46 @@ use journal::Head;
 use ledger::{Height, Outcome, RowNumber};
 use state::Snapshot;
 use std::io;
-use std::sync::atomic::Ordering;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 /// How long the indexer waits before it retries a write to a full disk.
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The `expect` message for sends to the indexer.
 pub const INDEXER_ALIVE: &str = "the indexer outlives the committer";
+
+/// After indexing a few rows, the indexer lets blocks accumulate for this long. Waking it for every small block would
+/// cost more than indexing the block.
+const PAUSE: Duration = Duration::from_millis(2);
+/// The indexer does not pause while this many rows and accounts wait.
+const PAUSE_ROWS_MAX: u64 = 1_024;
+
+/// Lets the indexer pause, unless a query or many rows wait for it.
+#[derive(Default)]
+pub struct IndexerPause {
+    indexer: OnceLock<Thread>,
+    wanted_height: AtomicU64,
+}
+
+impl IndexerPause {
+    /// Keeps the indexer running until it has indexed this block.
+    pub fn hurry_to(&self, height: Height) {
+        if self.wanted_height.fetch_max(height.0, Ordering::SeqCst) < height.0
+            && let Some(indexer) = self.indexer.get()
+        {
+            indexer.unpark();
+        }
+    }
+
+    fn pause(&self, indexed_height: Height) {
+        self.indexer.get_or_init(std::thread::current);
+        if self.wanted_height.load(Ordering::SeqCst) <= indexed_height.0 {
+            std::thread::park_timeout(PAUSE);
+        }
+    }
+}
 
 /// A durable block that is waiting to be indexed.
 pub struct DurableBlock {
@@ -47,6 +80,22 @@ impl DurableBlock {
             snapshot: snapshot.map(|snapshot| Box::new((position, snapshot))),
         }
     }
+
+    /// Absorbs small blocks that are already queued, so that the index publishes one view for all of them. Returns a
+    /// message that was received but not absorbed.
+    fn absorb_queued(&mut self, messages: &Receiver<IndexerMessage>) -> Option<IndexerMessage> {
+        while self.snapshot.is_none() && self.record_count < PAUSE_ROWS_MAX {
+            match messages.try_recv().ok()? {
+                IndexerMessage::Block(mut next) => {
+                    self.outcomes.append(&mut next.outcomes);
+                    self.record_count += next.record_count;
+                    (self.height, self.hash, self.snapshot) = (next.height, next.hash, next.snapshot);
+                }
+                other => return Some(other),
+            }
+        }
+        None
+    }
 }
 
 /// The number of rows and accounts that one command adds to the index.
@@ -69,10 +118,12 @@ pub enum IndexerMessage {
 
 /// Sends a durable block to the indexer.
 pub fn send_to_indexer(block: DurableBlock, indexer: &Sender<IndexerMessage>, shared: &SharedState) {
-    shared
-        .index_lag_rows
-        .fetch_add(block.record_count, Ordering::Relaxed);
+    let (height, records) = (block.height, block.record_count);
+    let lag_rows = shared.index_lag_rows.fetch_add(records, Ordering::Relaxed) + records;
     indexer.send(IndexerMessage::Block(block)).expect(INDEXER_ALIVE);
+    if lag_rows >= PAUSE_ROWS_MAX || shared.paces_writes() {
+        shared.indexer_pause.hurry_to(height);
+    }
 }
 
 /// The index writer and its in-flight jobs, driven by the indexer thread or by the simulator.
@@ -103,10 +154,12 @@ impl IndexerLoop {
         jobs: &BackgroundQueues,
         shared: &SharedState,
     ) -> Result<(), NodeError> {
-        let was_behind = shared.index_is_behind();
-        let mut recycled = Vec::new();
+        let (mut recycled, mut indexed_records) = (Vec::new(), 0);
         match message {
-            IndexerMessage::Block(block) => recycled = index_block(&mut self.writer, block, jobs, shared)?,
+            IndexerMessage::Block(block) => {
+                indexed_records = block.record_count;
+                recycled = index_block(&mut self.writer, block, jobs, shared)?;
+            }
             IndexerMessage::JobDone(job_result) => {
                 self.running_jobs -= 1;
                 match self.writer.install(job_result) {
@@ -134,7 +187,12 @@ impl IndexerLoop {
             jobs.enqueue(BackgroundJob::Index(job));
         }
         let (backlog, merge_backlog) = (self.writer.flush_backlog(), self.writer.merge_backlog());
-        shared.index_backlog.store(backlog, Ordering::Relaxed);
+        // The sequencer may have begun to wait at any moment before these updates, so their old values decide.
+        let old_backlog = shared.index_backlog.swap(backlog, Ordering::Relaxed);
+        let old_lag_rows = shared
+            .index_lag_rows
+            .fetch_sub(indexed_records, Ordering::Relaxed);
+        let was_behind = old_backlog > INDEX_BACKLOG_MAX || shared.limits.paces_writes(old_lag_rows);
         shared.merge_backlog.store(merge_backlog, Ordering::Relaxed);
         if !recycled.is_empty() || was_behind {
             // Wake the sequencer only if it may be waiting for the index.
@@ -174,13 +232,17 @@ pub fn run_indexer(
     Priority::Indexing.apply();
     let mut indexer = IndexerLoop::new(writer);
     let mut retry_at: Option<Instant> = None;
+    let mut received = None;
     loop {
-        let message = match retry_at {
+        let mut message = received.take().unwrap_or_else(|| match retry_at {
             None => messages
                 .recv()
                 .expect("the background thread outlives the indexer"),
             Some(at) => messages.recv_deadline(at).unwrap_or(IndexerMessage::Retry),
-        };
+        });
+        if let IndexerMessage::Block(block) = &mut message {
+            received = block.absorb_queued(messages);
+        }
         indexer.handle_message(message, jobs, shared)?;
         retry_at = match retry_at {
             _ if !indexer.is_waiting_for_disk_space() => None,
@@ -189,6 +251,11 @@ pub fn run_indexer(
         };
         if indexer.is_finished() {
             return Ok(indexer.into_writer());
+        }
+        if received.is_none() && messages.is_empty() {
+            shared
+                .indexer_pause
+                .pause(indexer.writer.published_position().height);
         }
     }
 }
@@ -205,9 +272,6 @@ fn index_block(
         shared.metrics.count_outcome(outcome);
     }
     writer.commit(block.height, block.hash)?;
-    shared
-        .index_lag_rows
-        .fetch_sub(block.record_count, Ordering::Relaxed);
     shared
         .metrics
         .indexed_height

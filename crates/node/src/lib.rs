@@ -17,6 +17,7 @@ mod idempotency;
 mod import_locks;
 mod inbox;
 mod indexer;
+mod lent_ledger;
 mod limits;
 mod messages;
 mod metadata;

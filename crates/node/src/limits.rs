@@ -6,6 +6,10 @@ use crate::shares::Load;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// Heavy callers are paced from this fraction of the lag limit on. They then wait for one block at a time, and the rows
+/// that await the indexer stay in the CPU's cache.
+const PACING_DIVISOR: u64 = 16;
+
 /// Limits that can be changed at runtime. A change applies from the next request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackpressureLimits {
@@ -106,6 +110,11 @@ impl LiveLimits {
     /// Whether a commit of this duration counts as slow.
     pub fn is_slow_block(&self, duration: Duration) -> bool {
         duration > Duration::from_millis(self.slow_block_ms.load(Ordering::Relaxed))
+    }
+
+    /// Whether heavy callers must wait for an index with this much lag.
+    pub fn paces_writes(&self, index_lag_rows: u64) -> bool {
+        index_lag_rows > self.index_lag_rows_max.load(Ordering::Relaxed) / PACING_DIVISOR
     }
 
     /// Whether writes must wait for an index with this much lag.

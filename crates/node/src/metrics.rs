@@ -191,6 +191,7 @@ pub fn write_metrics(shared: &SharedState, exposition: &mut Exposition) {
         )
         .value(load(&metrics.oldest_hold_ns) as f64 / 1e9);
     metrics.bookings.write_metrics(exposition);
+    exposition.write_cache_counts();
     exposition
         .gauge(
             "shanraq_snapshot_timestamp_seconds",

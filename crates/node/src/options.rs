@@ -38,6 +38,8 @@ pub struct NodeOptions {
     pub segment_bytes: u64,
     /// Rows that the history index collects in memory before it writes a run.
     pub index_flush_rows: u32,
+    /// Memory for the newest blocks, which followers and the change feed read.
+    pub block_cache_bytes: usize,
 }
 
 impl NodeOptions {
@@ -60,6 +62,7 @@ impl NodeOptions {
             disk_reserve_bytes: 256 << 20,
             segment_bytes: 64 << 20,
             index_flush_rows: 131_072,
+            block_cache_bytes: 32 << 20,
         }
     }
 }

@@ -4,7 +4,7 @@
 use crate::reply::ReplySender;
 use crate::{Reply, SubmitError};
 use ledger::{
-    Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, LedgerDescription, LedgerId,
+    Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, Ledger, LedgerDescription, LedgerId,
     ScheduledTransfer, Snapshot, TimestampNs, TransferId,
 };
 use state::State;
@@ -19,6 +19,22 @@ pub struct FoundAccount {
     pub account: Account,
     /// Whether history holds metadata for the account.
     pub has_metadata: bool,
+}
+
+impl FoundAccount {
+    fn at(ledger: &Ledger, number: AccountNumber) -> Self {
+        Self {
+            number,
+            account: *ledger.account_at(number),
+            has_metadata: ledger.account_has_metadata(number),
+        }
+    }
+
+    /// The existing accounts, in the requested order.
+    pub(crate) fn look_up(ledger: &Ledger, ids: &[AccountId]) -> Vec<Self> {
+        let numbers = ids.iter().filter_map(|id| ledger.account(*id));
+        numbers.map(|(number, _)| Self::at(ledger, number)).collect()
+    }
 }
 
 /// The result of an [`Inspection`].
@@ -118,21 +134,15 @@ impl StateRead {
         state_height: Height,
     ) -> (DeferredReply, Height) {
         let ledger = state.ledger_mut();
-        let account_by_number = |number| FoundAccount {
-            number,
-            account: *ledger.account_at(number),
-            has_metadata: ledger.account_has_metadata(number),
-        };
         let (accounts, sender): (Vec<FoundAccount>, _) = match self {
-            Self::Accounts(ids, sender) => {
-                let numbers = ids
+            Self::Accounts(ids, sender) => (FoundAccount::look_up(ledger, &ids), sender),
+            Self::AccountsByNumber(numbers, sender) => (
+                numbers
                     .into_iter()
-                    .filter_map(|id| ledger.account(id).map(|(number, _)| number));
-                (numbers.map(account_by_number).collect(), sender)
-            }
-            Self::AccountsByNumber(numbers, sender) => {
-                (numbers.into_iter().map(account_by_number).collect(), sender)
-            }
+                    .map(|number| FoundAccount::at(ledger, number))
+                    .collect(),
+                sender,
+            ),
             Self::Snapshot(sender) => {
                 let view = LedgerView {
                     height: state_height,

@@ -7,16 +7,15 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
-/// The cache size limit, though the newest block is always kept. Readers that are further behind use the
-/// journal.
-const CACHE_BYTES_MAX: usize = 32 << 20;
-/// A limit on the block count too, because small blocks cost more than their size.
-const CACHE_BLOCKS_MAX: usize = 4_096;
+/// The cache holds at most one block per this many bytes of its limit, because small blocks cost more than their size.
+const BYTES_PER_BLOCK: usize = 8 << 10;
 /// At the start of its term, a writer reads up to this many earlier blocks from the journal for a follower.
 const EARLIER_BLOCKS_MAX: u64 = 1_024;
 
 pub struct RecentBlocks<B> {
     cache: Mutex<CacheState<B>>,
+    /// The newest block is always kept. Readers that are further behind than the cache reaches use the journal.
+    bytes_max: usize,
 }
 
 struct CacheState<B> {
@@ -25,16 +24,15 @@ struct CacheState<B> {
     bytes: usize,
 }
 
-impl<B> Default for RecentBlocks<B> {
-    fn default() -> Self {
+impl<B: Clone> RecentBlocks<B> {
+    pub fn new(bytes_max: usize) -> Self {
         let (blocks, bytes) = (VecDeque::new(), 0);
         Self {
             cache: Mutex::new(CacheState { blocks, bytes }),
+            bytes_max,
         }
     }
-}
 
-impl<B: Clone> RecentBlocks<B> {
     /// Caches a final block of the given size.
     pub fn insert(&self, height: Height, block: B, bytes: usize) {
         let mut cache = self.lock();
@@ -48,7 +46,7 @@ impl<B: Clone> RecentBlocks<B> {
         }
         cache.bytes += bytes;
         cache.blocks.push_back((height, block, bytes));
-        while (cache.bytes > CACHE_BYTES_MAX || cache.blocks.len() > CACHE_BLOCKS_MAX)
+        while (cache.bytes > self.bytes_max || cache.blocks.len() > self.bytes_max / BYTES_PER_BLOCK)
             && cache.blocks.len() > 1
         {
             let (.., evicted_bytes) = cache.blocks.pop_front().expect("at least two blocks are cached");
@@ -60,11 +58,12 @@ impl<B: Clone> RecentBlocks<B> {
     pub fn get(&self, height: Height) -> Option<B> {
         let cache = self.lock();
         let first_height = cache.blocks.front()?.0;
-        let index = height.0.checked_sub(first_height.0)?;
-        cache
-            .blocks
-            .get(usize::try_from(index).ok()?)
-            .map(|(_, block, _)| block.clone())
+        let index = height
+            .0
+            .checked_sub(first_height.0)
+            .and_then(|index| usize::try_from(index).ok());
+        let found = index.and_then(|index| cache.blocks.get(index));
+        ::metrics::Cache::RecentBlocks.count(found.map(|(_, block, _)| block.clone()))
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, CacheState<B>> {
@@ -155,7 +154,8 @@ mod tests {
 
     #[test]
     fn cache_is_contiguous_and_bounded() {
-        let cache = RecentBlocks::default();
+        const CACHE_BYTES_MAX: usize = 1 << 20;
+        let cache = RecentBlocks::new(CACHE_BYTES_MAX);
         assert!(cache.get(Height(1)).is_none());
         cache.insert(Height(5), "five", 1);
         cache.insert(Height(6), "six", 1);
@@ -173,7 +173,7 @@ mod tests {
         cache.insert(Height(11), "eleven", CACHE_BYTES_MAX / 2 + 1);
         assert!(cache.get(Height(10)).is_none(), "evicted by the byte limit");
         assert_eq!(cache.get(Height(11)), Some("eleven"));
-        for height in 12..12 + CACHE_BLOCKS_MAX as u64 {
+        for height in 12..12 + (CACHE_BYTES_MAX / BYTES_PER_BLOCK) as u64 {
             cache.insert(Height(height), "small", 1);
         }
         assert!(cache.get(Height(11)).is_none(), "evicted by the block limit");

@@ -16,6 +16,7 @@ use crate::holds::HoldAgeTracker;
 use crate::idempotency::{self, KeyUse};
 use crate::import_locks::{ImportLocks, LockRequest};
 use crate::inbox::{QueuedWrite, READS_MAX};
+use crate::lent_ledger::LentLedger;
 use crate::outcome_pool::OutcomePool;
 use crate::reads::{DeferredReply, StateRead};
 use crate::recovery::apply_block;
@@ -524,10 +525,14 @@ impl<A: Archive> Sequencer<A> {
 
     /// Whether the open block is full and must be committed before the next write.
     pub fn is_full(&self) -> bool {
-        self.open_block.draft.event_count() as usize >= self.block_events_max
+        self.open_block_events() >= self.block_events_max
             || self.open_block.draft.body_bytes() >= self.block_bytes_max
             || self.open_block_is_closed
             || self.dedicated_entry.is_some()
+    }
+
+    pub fn open_block_events(&self) -> usize {
+        self.open_block.draft.event_count() as usize
     }
 
     /// Whether a block is in flight to the journal.
@@ -645,6 +650,15 @@ impl<A: Archive> Sequencer<A> {
             self.snapshot_old_at = TimestampNs(now.0.saturating_add(OLD_SNAPSHOT_AGE_NS));
             self.state.snapshot()
         })
+    }
+
+    /// Lets other threads read accounts while `wait` runs. Everything applied so far must be final.
+    pub fn lend_ledger_during(&mut self, lent: &LentLedger, wait: impl FnOnce()) {
+        assert!(
+            !self.open_block_has_entries() && !self.is_committing(),
+            "only final state is lent"
+        );
+        lent.lend_during(self.state.ledger_mut(), wait);
     }
 
     /// Returns outcomes to the pool for reuse by later commands.

@@ -113,9 +113,10 @@ impl SequencerLoop {
     /// How long the next step may wait for input; `None` means forever.
     fn poll_timeout(&self, shared: &SharedState, clock: &dyn Clock) -> Option<Duration> {
         let sequencer = &self.sequencer;
-        let waits_for_index = shared.index_is_behind()
-            && (sequencer.has_due_work(clock.now()) || !self.queue.has_within_allowance());
-        let blocked = sequencer.is_committing() && sequencer.is_full() || waits_for_index;
+        let waits_for_index = shared.index_is_behind() && sequencer.has_due_work(clock.now())
+            || shared.paces_writes() && !self.queue.has_within_allowance();
+        let blocked =
+            sequencer.is_committing() && is_block_complete(sequencer, &self.queue) || waits_for_index;
         let has_writes = !self.queue.is_empty() || !self.arrivals.writes.is_empty();
         if has_writes && !blocked || sequencer.open_block_has_entries() && !sequencer.is_committing() {
             Some(Duration::ZERO)
@@ -150,6 +151,11 @@ pub fn run_sequencer(
     }
 }
 
+/// Whether the next write has to wait until the open block is sealed.
+fn is_block_complete(sequencer: &Sequencer<Reader>, queue: &FairQueue) -> bool {
+    sequencer.is_full() || queue.keeps_block_small(sequencer.open_block_events())
+}
+
 fn process_writes(
     sequencer: &mut Sequencer<Reader>,
     queue: &mut FairQueue,
@@ -166,12 +172,12 @@ fn process_writes(
     }
     let mut events = 0;
     let mut instant = clock.instant();
-    while events < EVENTS_PER_STEP && !sequencer.is_full() {
-        let write = match shared.index_is_behind() {
+    while events < EVENTS_PER_STEP && !is_block_complete(sequencer, queue) {
+        let write = match shared.paces_writes() {
             false => queue.pop(),
             // An expired hold is released only once the index catches up. Until then it could wrongly fail a
             // write.
-            true if sequencer.has_due_work(now) => None,
+            true if shared.index_is_behind() && sequencer.has_due_work(now) => None,
             true => queue.pop_within_allowance(),
         };
         let Some(write) = write else {

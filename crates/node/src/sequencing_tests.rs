@@ -243,6 +243,19 @@ fn light_callers_bypass_a_lagging_index_unless_a_hold_has_expired() {
 }
 
 #[test]
+fn a_heavy_caller_is_paced_long_before_the_index_counts_as_behind() {
+    let mut node = SteppedNode::new();
+    node.submit(create_two_accounts());
+    node.step().expect("the step seals a block");
+    node.shared.index_lag_rows.store(20_000, Ordering::Relaxed);
+    node.submit(transfers((1..=8_000).map(transfer).collect()));
+    assert!(node.step().is_none());
+    assert_eq!(node.shared.write_blocker(), None);
+    node.shared.index_lag_rows.store(12_000, Ordering::Relaxed);
+    assert_eq!(node.step().expect("the step seals a block").replies.len(), 1);
+}
+
+#[test]
 fn expired_hold_does_not_fail_a_transfer_in_the_same_step() {
     let mut node = SteppedNode::new();
     let RequestBody::CreateAccounts(mut limited_accounts) = create_two_accounts() else {

@@ -2,6 +2,8 @@
 
 use crate::NodeOptions;
 use crate::inbox::{Inbox, StorageArea};
+use crate::indexer::IndexerPause;
+use crate::lent_ledger::LentLedger;
 use crate::limits::{BackpressureLimits, LiveLimits};
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
@@ -33,6 +35,7 @@ pub struct SharedState {
     pub release_gate: std::sync::OnceLock<crate::ReleaseGate>,
     /// Last indexed block.
     pub indexed_height: watch::Sender<Height>,
+    pub indexer_pause: IndexerPause,
     pub metrics: Metrics,
     /// Rows and accounts handed to the indexer and not yet published.
     pub index_lag_rows: AtomicU64,
@@ -64,6 +67,7 @@ pub struct SharedState {
     pub encrypted_blocks: Arc<RecentBlocks<Arc<[u8]>>>,
     /// The most recent blocks that this node received from the writer, for its change feed.
     pub received_blocks: Arc<RecentBlocks<Arc<Block>>>,
+    pub lent_ledger: LentLedger,
     /// When the last append was acknowledged, on this node or, judging by received blocks, on the writer.
     pub last_append_at: AtomicInstant,
     /// When the last append began.
@@ -157,6 +161,7 @@ impl SharedState {
             publishable_height: watch::Sender::new(Height(u64::MAX)),
             release_gate: Default::default(),
             indexed_height: watch::Sender::new(height),
+            indexer_pause: IndexerPause::default(),
             metrics,
             rules_version: AtomicU32::new(recovered.state.rules_version()),
             access: ArcSwap::from_pointee(recovered.state.access().clone()),
@@ -171,8 +176,9 @@ impl SharedState {
             index_waits_for_disk_space: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             epoch: AtomicU64::new(recovered.head.epoch),
-            encrypted_blocks: Arc::default(),
-            received_blocks: Arc::default(),
+            encrypted_blocks: Arc::new(RecentBlocks::new(options.block_cache_bytes)),
+            received_blocks: Arc::new(RecentBlocks::new(options.block_cache_bytes)),
+            lent_ledger: LentLedger::default(),
             last_append_at: AtomicInstant::new(),
             append_started_at: AtomicInstant::new(),
             journal_is_remote: AtomicBool::new(false),
@@ -213,6 +219,13 @@ impl SharedState {
         } else {
             None
         }
+    }
+
+    /// Whether heavy callers wait for the index. This is normal at full load, unlike [`Self::index_is_behind`].
+    pub fn paces_writes(&self) -> bool {
+        self.limits
+            .paces_writes(self.index_lag_rows.load(Ordering::Relaxed))
+            || self.index_backlog.load(Ordering::Relaxed) > INDEX_BACKLOG_MAX
     }
 
     /// Whether writes wait for the index.

@@ -20,6 +20,14 @@ const ALLOWANCE_EVENTS_MAX: usize = 4_096;
 /// The same allowance for all shares together, which bounds the additional index lag.
 const ALLOWANCE_EVENTS_TOTAL_MAX: usize = 65_536;
 
+/// A caller is light if it queues at most this many events when it has nothing else queued.
+const LIGHT_EVENTS_MAX: usize = 64;
+/// A light caller is expected back until this many other events have been served.
+const LIGHT_CALLER_WINDOW_EVENTS: u64 = 65_536;
+/// While a light caller is expected, callers with more queued events than this fill blocks only up to this size. The
+/// light caller waits for two blocks, so their size decides its latency.
+const SHARED_BLOCK_EVENTS_MAX: usize = 1_024;
+
 /// The fair-queuing bucket that a write is charged to. The default is the node's own, which has priority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share(u16);
@@ -128,6 +136,9 @@ pub struct FairQueue {
     /// The current virtual time.
     virtual_time: u64,
     allowance: LagAllowance,
+    served_events: u64,
+    /// The latest light caller, and the value of `served_events` until which it is expected back.
+    light_caller: (Share, u64),
 }
 
 /// The allowance used since the index fell behind.
@@ -146,6 +157,8 @@ impl Default for FairQueue {
             finish_times: BinaryHeap::new(),
             virtual_time: 0,
             allowance: LagAllowance::default(),
+            served_events: 0,
+            light_caller: Default::default(),
         }
     }
 }
@@ -166,8 +179,23 @@ impl FairQueue {
             };
         if queue.is_empty() {
             self.finish_times.push(Reverse((finish_time, share)));
+            if write.events <= LIGHT_EVENTS_MAX && share != Share::default() {
+                self.light_caller = (share, self.served_events + LIGHT_CALLER_WINDOW_EVENTS);
+            }
         }
         queue.push_back((finish_time, write));
+    }
+
+    /// Whether the next write must wait for the next block, although the open one has room after its `block_events`.
+    pub fn keeps_block_small(&self, block_events: usize) -> bool {
+        let (light_share, expected_until) = self.light_caller;
+        let is_heavy = |Reverse((_, share)): &Reverse<(u64, Share)>| {
+            let last_finish_time = self.queues[share.index()].back().map_or(0, |(time, _)| *time);
+            *share != light_share && last_finish_time > self.virtual_time + SHARED_BLOCK_EVENTS_MAX as u64
+        };
+        block_events >= SHARED_BLOCK_EVENTS_MAX
+            && self.served_events < expected_until
+            && self.finish_times.peek().is_some_and(is_heavy)
     }
 
     pub fn pop(&mut self) -> Option<QueuedWrite> {
@@ -204,6 +232,7 @@ impl FairQueue {
         self.virtual_time = self.virtual_time.max(finish_time);
         let queue = &mut self.queues[share.index()];
         let (_, write) = queue.pop_front().expect("a share in the heap has a queued write");
+        self.served_events += write.events as u64;
         match queue.front() {
             Some((finish_time, _)) => self.finish_times.push(Reverse((*finish_time, share))),
             None => queue.shrink_to(RETAINED_QUEUE_CAPACITY),
@@ -305,6 +334,26 @@ mod tests {
         assert!(queue.is_empty());
         queue.push(write(flood, 21, 1_000));
         assert!(queue.pop_within_allowance().is_some());
+    }
+
+    #[test]
+    fn a_flood_gets_small_blocks_only_while_a_light_caller_is_expected() {
+        let (flood, light) = (Share::from_hash(1), Share::from_hash(2));
+        let mut queue = FairQueue::default();
+        queue.push(write(flood, 0, 1));
+        (1..100).for_each(|number| queue.push(write(flood, number, 1_000)));
+        queue.pop();
+        assert!(
+            !queue.keeps_block_small(8_000),
+            "a caller's own small writes do not count"
+        );
+        queue.push(write(light, 100, 1));
+        assert!(!queue.keeps_block_small(8_000), "the light caller is next");
+        queue.pop();
+        assert!(!queue.keeps_block_small(SHARED_BLOCK_EVENTS_MAX - 1));
+        let limited_writes =
+            std::iter::from_fn(|| queue.keeps_block_small(8_000).then(|| queue.pop())).count();
+        assert_eq!(limited_writes, 66);
     }
 
     #[test]

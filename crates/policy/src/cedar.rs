@@ -136,13 +136,15 @@ impl Expression {
             environment,
             event,
         };
-        self.result_cache.get(&key).unwrap_or_else(|| {
-            let result = with_stack(self.stack_bytes, || {
-                self.evaluate_with_cedar(subject, &environment, &event)
-            });
-            self.result_cache.insert(key, result);
-            result
-        })
+        metrics::Cache::PolicyResults
+            .count(self.result_cache.get(&key))
+            .unwrap_or_else(|| {
+                let result = with_stack(self.stack_bytes, || {
+                    self.evaluate_with_cedar(subject, &environment, &event)
+                });
+                self.result_cache.insert(key, result);
+                result
+            })
     }
 
     fn evaluate_with_cedar(

@@ -174,11 +174,13 @@ impl Policies {
     ) -> Arc<Grant> {
         let equivalent_names = equivalent_actions.map(|action| action.map(|action| action.name));
         let key = (user.number, user.revision, action.name, equivalent_names);
-        self.grant_cache.get(&key).unwrap_or_else(|| {
-            let grant = Arc::new(Grant::new(&self.rules, user, action, equivalent_actions));
-            self.grant_cache.insert(key, grant.clone());
-            grant
-        })
+        metrics::Cache::PolicyGrants
+            .count(self.grant_cache.get(&key))
+            .unwrap_or_else(|| {
+                let grant = Arc::new(Grant::new(&self.rules, user, action, equivalent_actions));
+                self.grant_cache.insert(key, grant.clone());
+                grant
+            })
     }
 }
 

@@ -5,6 +5,7 @@
 
 use crate::cow::{CowChunks, SharedChunks};
 use crate::hash::IdHasher;
+use crate::hot_path::prefetch;
 use crate::{Account, AccountFlags, AccountId, AccountNumber, TimestampNs};
 use hashbrown::HashTable;
 
@@ -79,6 +80,26 @@ impl Accounts {
         self.index
             .find(hash, |&number| self.accounts.get(number as usize).id == id)
             .map(|&number| AccountNumber(number))
+    }
+
+    /// Starts loading the account that probably has this id, and returns its number.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self, id: AccountId) -> Option<AccountNumber> {
+        let number = *self.index.find(self.hasher.hash(id.0), |_| true)?;
+        prefetch(self.accounts.get(number as usize));
+        Some(AccountNumber(number))
+    }
+
+    /// Like [`Accounts::find`], but first tries what [`Accounts::prefetch`] returned.
+    #[inline(always)]
+    pub(crate) fn find_with_guess(
+        &self,
+        id: AccountId,
+        guess: Option<AccountNumber>,
+    ) -> Option<AccountNumber> {
+        guess
+            .filter(|number| self.get(*number).id == id)
+            .or_else(|| self.find(id))
     }
 
     /// # Panics

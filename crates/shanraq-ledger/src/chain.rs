@@ -3,8 +3,8 @@
 //! Implements checks 1 to 3 of the validation order in `docs/reference/ledger.md`, for both accounts and transfers.
 
 use crate::{
-    ArchiveFault, CreateAccountResult, CreateTransferResult, EncryptedMetadata, EventMetadata, Ledger,
-    Outcome, TimestampNs,
+    AccountNumber, ArchiveFault, CreateAccountResult, CreateTransferResult, EncryptedMetadata, EventMetadata,
+    Ledger, Outcome, TimestampNs,
 };
 
 /// Why an event was not applied: a business result code, or an archive fault that stops all processing.
@@ -41,6 +41,9 @@ macro_rules! refuse_if {
 }
 pub(crate) use refuse_if;
 
+/// The probable numbers of a transfer's debit and credit account. They only save a lookup.
+pub(crate) type AccountGuesses = [Option<AccountNumber>; 2];
+
 /// Request-level information needed to validate one event.
 #[derive(Clone, Copy)]
 pub(crate) struct EventContext {
@@ -50,6 +53,7 @@ pub(crate) struct EventContext {
     pub(crate) request_timestamp: TimestampNs,
     /// Whether the request consists of imported events.
     pub(crate) is_import: bool,
+    pub(crate) account_guesses: AccountGuesses,
 }
 
 /// A failed batch-level check. These checks apply to both accounts and transfers.

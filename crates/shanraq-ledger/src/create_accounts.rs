@@ -33,6 +33,7 @@ impl Ledger {
                 ChainCheck::Failed => Err(Code::LinkedEventFailed),
                 ChainCheck::Pass => {
                     let context = EventContext {
+                        account_guesses: [None; 2],
                         now,
                         request_timestamp: first_timestamp,
                         is_import: imported,

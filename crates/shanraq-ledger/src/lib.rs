@@ -18,6 +18,8 @@ mod exists;
 mod expiry;
 mod guard;
 mod hash;
+#[doc(hidden)]
+pub mod hot_path;
 mod ids;
 mod import;
 mod invariants;

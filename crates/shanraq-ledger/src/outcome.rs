@@ -219,6 +219,9 @@ pub trait Archive {
     /// # Errors
     /// Same as [`Archive::find`].
     fn timestamp_taken(&self, timestamp: TimestampNs, before: RowNumber) -> Result<bool, ArchiveFault>;
+
+    /// Announces ids that [`Archive::find`] will probably be called with. It must not affect any result.
+    fn prefetch(&self, _ids: &mut dyn Iterator<Item = TransferId>) {}
 }
 
 /// An archive lookup failed.
@@ -237,6 +240,10 @@ impl<A: Archive + ?Sized> Archive for &A {
 
     fn timestamp_taken(&self, timestamp: TimestampNs, before: RowNumber) -> Result<bool, ArchiveFault> {
         (**self).timestamp_taken(timestamp, before)
+    }
+
+    fn prefetch(&self, ids: &mut dyn Iterator<Item = TransferId>) {
+        (**self).prefetch(ids);
     }
 }
 

@@ -100,7 +100,7 @@ impl<T: DueItem> DueTable<T> {
         self.index.len()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get(&self, id: TransferId) -> Option<&T> {
         if self.index.is_empty() {
             return None;

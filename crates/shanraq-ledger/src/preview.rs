@@ -42,6 +42,7 @@ impl Ledger {
         self.begin_chain(&outcome);
         let failure = chain.events.iter().enumerate().find_map(|(index, event)| {
             let context = EventContext {
+                account_guesses: [None; 2],
                 now: timestamp_of(index),
                 request_timestamp,
                 is_import: has_flag(0, TransferFlags::IMPORTED),

@@ -2,9 +2,10 @@
 //!
 //! It holds the parts of each row that a retry, post or void needs. Lookups below its first row belong to the
 //! archive. Rows are kept in two generations, so that eviction drops a whole table and a lookup probes at
-//! most two.
+//! most two. The largest ids are remembered after eviction, which proves a time-ordered id new without any lookup.
 
 use crate::hash::IdHasher;
+use crate::hot_path::{PREFETCH_DISTANCE, prefetch};
 use crate::outcome::decode_failure_reason;
 use crate::{
     EncryptedMetadata, Resolution, RowKind, RowNumber, TimestampNs, Transfer, TransferFlags, TransferId, Used,
@@ -15,9 +16,29 @@ use std::collections::BTreeMap;
 /// Minimum number of rows before a generation is rotated. A smaller one is not worth its own table.
 const GENERATION_ROWS_MIN: u32 = 4_096;
 
+/// The largest id of a set, for each value of the top four bits. Separate maxima keep a few high ids, such as those of
+/// a monitoring probe, from hiding that the others ascend.
+#[derive(Debug, Default)]
+struct LargestIds([TransferId; 16]);
+
+impl LargestIds {
+    #[inline]
+    fn add(&mut self, id: TransferId) {
+        let largest = &mut self.0[(id.0 >> 124) as usize];
+        *largest = id.max(*largest);
+    }
+
+    #[inline]
+    fn may_contain(&self, id: TransferId) -> bool {
+        id <= self.0[(id.0 >> 124) as usize]
+    }
+}
+
 #[derive(Debug, Default)]
 struct Generation {
     first_row: RowNumber,
+    /// A rollback does not lower these.
+    largest_ids: LargestIds,
     /// Each row's transfer. The row of a failed id has code 0, which no valid transfer has; an expiry has id
     /// 0.
     rows: Vec<Transfer>,
@@ -34,8 +55,11 @@ impl Generation {
         RowNumber(self.first_row.0 + self.rows.len() as u64)
     }
 
-    #[inline]
+    #[inline(always)]
     fn find(&self, hash: u64, id: TransferId) -> Option<u32> {
+        if !self.largest_ids.may_contain(id) {
+            return None;
+        }
         self.ids
             .find(hash, |&offset| self.rows[offset as usize].id == id)
             .copied()
@@ -74,8 +98,12 @@ impl Generation {
         let offset = u32::try_from(self.rows.len()).unwrap_or(u32::MAX);
         assert!(offset != u32::MAX, "the archive has fallen behind by 2^32 rows");
         self.rows.push(transfer);
+        if let Some(upcoming) = self.rows.spare_capacity_mut().get(PREFETCH_DISTANCE) {
+            prefetch(upcoming);
+        }
         let rows = &self.rows;
         if transfer.id.0 != 0 {
+            self.largest_ids.add(transfer.id);
             self.ids
                 .insert_unique(hasher.hash(transfer.id.0), offset, |&other| {
                     hasher.hash(rows[other as usize].id.0)
@@ -110,6 +138,7 @@ impl Generation {
 
     fn reset(&mut self, first_row: RowNumber) {
         self.first_row = first_row;
+        self.largest_ids = LargestIds::default();
         self.rows.clear();
         self.ids.clear();
         self.resolutions.clear();
@@ -122,6 +151,10 @@ impl Generation {
 pub(crate) struct RecentRows {
     previous: Generation,
     current: Generation,
+    /// The first row that this index ever held. Nothing is known about earlier ids.
+    start_row: RowNumber,
+    /// Covers the rows from `start_row` up to the previous generation.
+    largest_evicted_ids: LargestIds,
     generation_rows_min: u32,
     hasher: IdHasher,
 }
@@ -136,6 +169,8 @@ impl RecentRows {
         Self {
             previous: generation(),
             current: generation(),
+            start_row: first_row,
+            largest_evicted_ids: LargestIds::default(),
             generation_rows_min: GENERATION_ROWS_MIN,
             hasher,
         }
@@ -147,13 +182,28 @@ impl RecentRows {
         self.previous.first_row
     }
 
+    /// Whether an evicted row may have used this id.
+    #[inline]
+    pub(crate) fn may_have_evicted(&self, id: TransferId) -> bool {
+        self.largest_evicted_ids.may_contain(id)
+    }
+
+    /// If the archive has this id, then it is in a row below the returned one.
+    #[inline]
+    pub(crate) fn archive_search_end(&self, id: TransferId) -> RowNumber {
+        match self.may_have_evicted(id) {
+            true => self.first_row(),
+            false => self.start_row,
+        }
+    }
+
     /// The number of the next row.
     #[inline]
     pub(crate) fn next_row(&self) -> RowNumber {
         self.current.end_row()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn find(&self, id: TransferId) -> Option<Used> {
         let hash = self.hasher.hash(id.0);
         if let Some(offset) = self.current.find(hash, id) {
@@ -215,6 +265,9 @@ impl RecentRows {
             && self.current.rows.len() >= self.generation_rows_min as usize
         {
             let first_row = self.current.end_row();
+            for id in self.previous.largest_ids.0 {
+                self.largest_evicted_ids.add(id);
+            }
             std::mem::swap(&mut self.previous, &mut self.current);
             self.current.reset(first_row);
         }

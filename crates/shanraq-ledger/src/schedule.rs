@@ -58,7 +58,7 @@ impl Ledger {
         refuse_if!(event.timestamp == TimestampNs(0), Code::NotBeforeMustNotBeZero);
         refuse_if!(event.timestamp > TimestampNs::MAX, Code::NotBeforeOutOfRange);
         check_fields(event)?;
-        let (debit, credit) = self.find_accounts(event)?;
+        let (debit, credit) = self.find_accounts(event, context.account_guesses)?;
         refuse_if!(
             expiry_time(event.timestamp, event.timeout).is_none(),
             Code::OverflowsTimeout
@@ -132,6 +132,7 @@ impl Ledger {
             // The transfer may be absent: a projection replays the journal without keeping a schedule.
             self.scheduled.remove(event.id);
             let context = EventContext {
+                account_guesses: [None; 2],
                 now,
                 request_timestamp: first_timestamp,
                 is_import: false,

@@ -6,6 +6,7 @@
 
 use crate::accounts::Accounts;
 use crate::hash::IdHasher;
+use crate::hot_path::{PREFETCH_DISTANCE, prefetch};
 use crate::pending::{DueTable, OpenPendings};
 use crate::recent::RecentRows;
 use crate::schedule::ScheduledTransfer;
@@ -277,7 +278,7 @@ impl Ledger {
     ///
     /// # Errors
     /// [`ArchiveFault`] as for [`Ledger::apply`], but the ledger remains usable.
-    #[inline]
+    #[inline(always)]
     pub fn find_id_usage<A: Archive>(
         &self,
         archive: &A,
@@ -286,9 +287,9 @@ impl Ledger {
         if let Some(used) = self.recent_rows.find(id) {
             return Ok(Some(used));
         }
-        match self.recent_rows.first_row() {
+        match self.recent_rows.archive_search_end(id) {
             RowNumber(0) => Ok(None),
-            first_recent_row => archive.find(id, first_recent_row),
+            end => archive.find(id, end),
         }
     }
 
@@ -323,5 +324,12 @@ impl Ledger {
                 .push((outcome.rows.len() as u32, ciphertext.clone()));
         }
         outcome.rows.push(row);
+        // Another thread read these buffers last.
+        if let Some(upcoming) = outcome.rows.spare_capacity_mut().get(PREFETCH_DISTANCE) {
+            prefetch(upcoming);
+        }
+        if let Some(upcoming) = outcome.transfers.spare_capacity_mut().get(PREFETCH_DISTANCE) {
+            prefetch(upcoming);
+        }
     }
 }

@@ -1,13 +1,16 @@
 //! Validates and applies plain and pending transfers. The checks run in exactly the order given in
 //! `docs/reference/ledger.md`.
 
-use crate::chain::{Chain, ChainCheck, EventContext, MetadataCursor, Rejection, refuse_if};
+use crate::chain::{AccountGuesses, Chain, ChainCheck, EventContext, MetadataCursor, Rejection, refuse_if};
 use crate::pending::{OpenPending, expiry_time};
 use crate::{
     Account, AccountFlags, AccountId, AccountNumber, Amount, Archive, ArchiveFault, Balances, Candidate,
     Control, CreateTransferResult as Code, EncryptedMetadata, Events, Guard, Ledger, Outcome, Row, RowKind,
     Stage, TimestampNs, Transfer, TransferFlags as Flags, TransferId, TransferReply,
 };
+
+/// The number of events whose memory is prefetched together.
+const PREFETCH_EVENTS: usize = 16;
 
 /// The result of one event, before any chain rollback. Kept small because it is returned for every event.
 pub(crate) enum Decision {
@@ -45,8 +48,17 @@ impl Ledger {
         outcome.transfers.reserve(request.events.len());
         outcome.rows.reserve(request.events.len());
         let mut chain = Chain::default();
+        let mut guesses = [[None; 2]; PREFETCH_EVENTS];
         let mut metadata = MetadataCursor::new(&request.metadata);
         for (index, event) in request.events.iter().enumerate() {
+            if index % PREFETCH_EVENTS == 0 {
+                let upcoming = &request.events[index..];
+                self.prefetch(
+                    archive,
+                    &upcoming[..upcoming.len().min(PREFETCH_EVENTS)],
+                    &mut guesses,
+                );
+            }
             let now = TimestampNs(first_timestamp.0 + index as u64);
             let linked = event.flags.contains(Flags::LINKED);
             let is_last_event = index + 1 == request.events.len();
@@ -59,6 +71,7 @@ impl Ledger {
                         now,
                         request_timestamp: first_timestamp,
                         is_import: imported,
+                        account_guesses: guesses[index % PREFETCH_EVENTS],
                     };
                     match self.create_transfer(archive, guard, context, event, encrypted_metadata, outcome) {
                         Ok(decision) => decision,
@@ -102,6 +115,20 @@ impl Ledger {
             );
         }
         Ok(())
+    }
+
+    /// Starts loading what these events will look up, so that their cache misses overlap.
+    #[inline]
+    fn prefetch(&self, archive: &impl Archive, events: &[Transfer], guesses: &mut [AccountGuesses]) {
+        for (event, [debit, credit]) in events.iter().zip(guesses) {
+            *debit = self.accounts.prefetch(event.debit_account_id);
+            *credit = self.accounts.prefetch(event.credit_account_id);
+        }
+        let ids = events.iter().map(|event| event.id);
+        let mut ids = ids.filter(|id| self.recent_rows.may_have_evicted(*id)).peekable();
+        if ids.peek().is_some() {
+            archive.prefetch(&mut ids);
+        }
     }
 
     /// Runs checks 2 to 6, which apply to every kind of transfer, then dispatches on the kind.
@@ -151,15 +178,19 @@ impl Ledger {
     }
 
     /// Checks 11 to 13: both accounts exist and belong to the transfer's ledger.
-    #[inline]
-    pub(crate) fn find_accounts(&self, event: &Transfer) -> Result<(AccountNumber, AccountNumber), Code> {
+    #[inline(always)]
+    pub(crate) fn find_accounts(
+        &self,
+        event: &Transfer,
+        guesses: AccountGuesses,
+    ) -> Result<(AccountNumber, AccountNumber), Code> {
         let debit = self
             .accounts
-            .find(event.debit_account_id)
+            .find_with_guess(event.debit_account_id, guesses[0])
             .ok_or(Code::DebitAccountNotFound)?;
         let credit = self
             .accounts
-            .find(event.credit_account_id)
+            .find_with_guess(event.credit_account_id, guesses[1])
             .ok_or(Code::CreditAccountNotFound)?;
         let (from, to) = (self.accounts.get(debit), self.accounts.get(credit));
         refuse_if!(from.ledger != to.ledger, Code::AccountsMustHaveTheSameLedger);
@@ -181,7 +212,7 @@ impl Ledger {
         outcome: &mut Outcome,
     ) -> Result<Decision, Rejection<Code>> {
         check_fields(event)?;
-        let (debit, credit) = self.find_accounts(event)?;
+        let (debit, credit) = self.find_accounts(event, context.account_guesses)?;
         let (from, to) = (self.accounts.get(debit), self.accounts.get(credit));
         let timestamp = if event.flags.contains(Flags::IMPORTED) {
             self.check_import(event, guard.closed_before(), from, to)?;

@@ -212,6 +212,23 @@ fn the_archive_is_queried_once_per_id_not_in_memory() {
 }
 
 #[test]
+fn an_id_above_the_evicted_ones_is_new_without_asking_the_archive() {
+    const HIGH_ID: u128 = 0xffff << 112;
+    let mut fixture = small_ledger();
+    fixture.ledger.set_generation_rows_min(1);
+    for id in [HIGH_ID, 100, 101] {
+        fixture.create_transfers(&[transfer(id, 1, 2, 5)]);
+        fixture.ledger.forget_archived(RowNumber(u64::MAX));
+    }
+    let archive = RecordingArchive::default();
+    for id in [50, 100, 101, 102, HIGH_ID, HIGH_ID + 1] {
+        fixture.ledger.is_used(&archive, TransferId(id)).unwrap();
+    }
+    let asked: Vec<_> = archive.lookups.take().iter().map(|(id, _)| id.0).collect();
+    assert_eq!(asked, [50, 100, HIGH_ID]);
+}
+
+#[test]
 fn ids_are_not_evicted_before_they_are_archived() {
     let mut fixture = small_ledger();
     fixture.ledger.set_generation_rows_min(1);

@@ -6,6 +6,7 @@
 
 #![deny(missing_docs)]
 
+mod batches;
 pub mod convert;
 mod currencies;
 pub mod flags;
@@ -57,6 +58,8 @@ pub const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("shanraq.v1")
     reason = "generated; described in the protobuf source"
 )]
 pub mod v1 {
+    pub use crate::batches::{CreateTransfersReply, CreateTransfersRequest};
+
     tonic::include_proto!("shanraq.v1");
 }
 

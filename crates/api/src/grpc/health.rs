@@ -75,26 +75,26 @@ impl Health for Service {
         let mut ticker = tokio::time::interval(POLL_INTERVAL);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let stream_state = (self.state.clone(), ticker, None);
-        let statuses =
-            futures::stream::unfold(stream_state, move |(mut api, mut ticker, mut last_status)| {
-                let service = service.clone();
-                async move {
-                    loop {
-                        let is_stopping = *api.stopping.borrow();
-                        let status = serving_status(&api, &service).await;
-                        if last_status.replace(status) != Some(status) {
-                            return Some((Ok(reply(status)), (api, ticker, last_status)));
-                        }
-                        if is_stopping {
-                            return None;
-                        }
-                        tokio::select! {
-                            _ = ticker.tick() => {}
-                            _ = api.stopping.wait_for(|stop| *stop) => {}
-                        }
+        let statuses = futures::stream::unfold(stream_state, move |(api, mut ticker, mut last_status)| {
+            let service = service.clone();
+            async move {
+                let mut stopping = api.stopping.clone();
+                loop {
+                    let is_stopping = *stopping.borrow();
+                    let status = serving_status(&api, &service).await;
+                    if last_status.replace(status) != Some(status) {
+                        return Some((Ok(reply(status)), (api, ticker, last_status)));
+                    }
+                    if is_stopping {
+                        return None;
+                    }
+                    tokio::select! {
+                        _ = ticker.tick() => {}
+                        _ = stopping.wait_for(|stop| *stop) => {}
                     }
                 }
-            });
+            }
+        });
         Ok(Response::new(Box::pin(statuses)))
     }
 }

@@ -32,7 +32,7 @@ const DESCRIPTORS_ARE_VALID: &str = "the descriptors are generated at build time
 /// A tool may keep its stream open indefinitely. Ending the request stream at shutdown also ends the response
 /// stream.
 async fn end_on_shutdown(State(state): State<ApiState>, request: Request, next: Next) -> Response {
-    let mut stopping = state.stopping;
+    let mut stopping = state.stopping.clone();
     let stopped = async move {
         let _ = stopping.wait_for(|stop| *stop).await;
     };

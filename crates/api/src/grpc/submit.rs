@@ -48,7 +48,7 @@ struct InFlight {
 
 pub(super) fn start(state: ApiState, call: Call, requests: Streaming<v1::SubmitRequest>) -> ReplyStream {
     let (sender, receiver) = mpsc::channel(IN_FLIGHT_REQUESTS_MAX);
-    let (shared_state, operation) = (Arc::new(state.clone()), call.operation);
+    let (shared_state, operation) = (state.clone(), call.operation);
     tokio::spawn(
         call.log_context()
             .scope(read_requests(state, call, requests, sender)),

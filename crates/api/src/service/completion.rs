@@ -84,6 +84,22 @@ impl CompletedRequest<'_> {
         }
     }
 
+    /// `None` unless the request was committed. A forwarded request counts until the writer's response.
+    fn time_to_durable(&self) -> Option<Duration> {
+        let is_forwarded_commit = self
+            .remote_stages
+            .as_ref()
+            .is_some_and(|(remote, _)| remote.stages.height > 0);
+        let last = self.stages.timings().iter().rfind(|timing| match timing.stage {
+            Stage::Commit | Stage::Copies => true,
+            Stage::Forward => is_forwarded_commit,
+            _ => false,
+        })?;
+        Some(Duration::from_micros(
+            u64::from(last.start_us) + u64::from(last.duration_us),
+        ))
+    }
+
     /// The longest stage. For a forwarded request, it is the writer's longest stage if that accounts for most
     /// of the wait.
     fn longest_stage(&self) -> Option<Stage> {
@@ -219,6 +235,9 @@ impl RequestObserver {
         };
         if !completed.operation.is_monitored() {
             return unsampled;
+        }
+        if let Some(time) = completed.time_to_durable() {
+            metrics.time_to_durable.record(time);
         }
         let is_slow = completed.duration > bounds.slow_threshold(completed.operation);
         if is_slow {

@@ -109,6 +109,8 @@ pub(crate) struct Metrics {
     rest: [Series<{ HTTP_STATUSES.len() }>; OPERATIONS.len() + 1],
     /// Indexed by operation. `submit` counts the individual requests in its streams.
     grpc: [Series<{ GRPC_CODES.len() }>; OPERATIONS.len()],
+    /// From the arrival of a write until it was durable.
+    pub time_to_durable: DurationHistogram<{ LATENCY_BOUNDS_US.len() }>,
     /// Currently open connections.
     pub connections: AtomicU64,
     /// Requests that exceeded the slow request threshold, by operation.
@@ -120,6 +122,7 @@ impl Metrics {
         Self {
             rest: std::array::from_fn(|_| Series::new()),
             grpc: std::array::from_fn(|_| Series::new()),
+            time_to_durable: DurationHistogram::new(&LATENCY_BOUNDS_US),
             connections: AtomicU64::new(0),
             slow_requests: std::array::from_fn(|_| AtomicU64::new(0)),
         }
@@ -238,6 +241,12 @@ impl Metrics {
                 slow_counter.labelled(&[("operation", operation.action.name)], count);
             }
         }
+        exposition
+            .histogram(
+                "shanraq_write_durable_seconds",
+                "Time from the arrival of a client's write at this node until it was durable.",
+            )
+            .write_histogram(&[], &self.time_to_durable, |bound| format!("{bound:.6}"));
         exposition
             .gauge("shanraq_api_connections", "Currently open connections.")
             .value(self.connections.load(Ordering::Relaxed));

@@ -21,9 +21,20 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use wire::keys::RequestKind;
 
-/// Shared by all handlers.
+/// Shared by all handlers. Every layer of a request clones it, so it is a single pointer.
 #[derive(Clone)]
-pub(crate) struct ApiState {
+pub(crate) struct ApiState(pub Arc<ApiServices>);
+
+impl std::ops::Deref for ApiState {
+    type Target = ApiServices;
+
+    fn deref(&self) -> &ApiServices {
+        &self.0
+    }
+}
+
+/// The contents of [`ApiState`].
+pub(crate) struct ApiServices {
     /// The only path to the node.
     pub gateway: Arc<Gateway>,
     pub config: Arc<ApiConfig>,

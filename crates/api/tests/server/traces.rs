@@ -290,6 +290,12 @@ async fn a_slow_forwarded_request_yields_one_trace_with_ordered_stages() {
     );
     assert!(open_metrics.text().ends_with("\n# EOF\n"));
     let prometheus_text = follower.get("/metrics").await;
+    assert!(
+        !prometheus_text
+            .text()
+            .contains("shanraq_write_durable_seconds_count 0\n"),
+        "a forwarded write counts on the node that received it"
+    );
     assert!(!prometheus_text.text().contains("trace_id") && !prometheus_text.text().contains("# EOF"));
 }
 

@@ -72,6 +72,7 @@ impl Gateway {
             .zip(&facts)
             .filter(|(id, facts)| facts.is_none() && id.0 != 0);
         let mut misses: Vec<AccountId> = misses.map(|(id, _)| *id).collect();
+        metrics::Cache::AccountFields.count_many(facts.iter().flatten().count(), misses.len());
         if misses.is_empty() {
             return Ok(facts);
         }

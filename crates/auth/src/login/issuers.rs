@@ -112,9 +112,8 @@ impl Issuers {
         token: &str,
         now: TimestampNs,
     ) -> Option<Arc<Identity>> {
-        self.load(access, secrets)
-            .bearer_verifier
-            .cached_identity(token, now)
+        let verifier = &self.load(access, secrets).bearer_verifier;
+        metrics::Cache::BearerTokens.count(verifier.cached_identity(token, now))
     }
 
     /// Verifies a token and returns its identity. May block on the issuer.

@@ -14,6 +14,10 @@ use storage::{Storage, StorageFile};
 
 /// Zeros are written and synced in pieces of this size, so that a concurrent commit never waits long.
 const PIECE_BYTES: u64 = 64 << 10;
+/// Under heavy load, one sync per piece cannot keep up, and a commit would have to finish the segment. A step
+/// therefore syncs up to this much at once, in proportion to how far it is behind.
+const CATCH_UP_BYTES_MAX: u64 = 2 << 20;
+const CATCH_UP_DIVISOR: u64 = 8;
 /// How many times faster the next segment is prepared than the active one fills, so that it is ready early.
 const PREPARE_SPEEDUP: u64 = 2;
 
@@ -91,12 +95,15 @@ impl SegmentPreparer {
                 return Ok(PrepareStatus::AlreadyReady);
             }
             let active_bytes_used = self.shared.active_bytes_used.load(Ordering::Relaxed);
-            if zeroed_bytes >= active_bytes_used.saturating_mul(PREPARE_SPEEDUP) {
+            let due_bytes = active_bytes_used.saturating_mul(PREPARE_SPEEDUP);
+            if zeroed_bytes >= due_bytes {
                 return Ok(PrepareStatus::InProgress);
             }
-            self.zero_more(&mut next, length, PIECE_BYTES)
+            let catch_up_bytes = ((due_bytes - zeroed_bytes) / CATCH_UP_DIVISOR).min(CATCH_UP_BYTES_MAX);
+            let bytes = catch_up_bytes.next_multiple_of(PIECE_BYTES).max(PIECE_BYTES);
+            self.zero_more(&mut next, length, bytes)
                 .map_err(|source| io_error("prepare", &self.shared.path, source))?;
-            if zeroed_bytes + PIECE_BYTES >= length {
+            if zeroed_bytes + bytes >= length {
                 return Ok(PrepareStatus::Completed);
             }
         }
@@ -168,12 +175,13 @@ impl NextSegment {
     /// Writes zeros up to `until` and makes them durable.
     fn zero_until(&mut self, until: u64) -> io::Result<()> {
         let zeros = vec![0; PIECE_BYTES as usize];
-        while self.zeroed_bytes < until {
-            let piece = PIECE_BYTES.min(until - self.zeroed_bytes);
-            self.file
-                .write_all_at(&zeros[..piece as usize], self.zeroed_bytes)?;
+        if self.zeroed_bytes < until {
+            for offset in (self.zeroed_bytes..until).step_by(zeros.len()) {
+                self.file
+                    .write_all_at(&zeros[..PIECE_BYTES.min(until - offset) as usize], offset)?;
+            }
             self.file.sync_data()?;
-            self.zeroed_bytes += piece;
+            self.zeroed_bytes = until;
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ async fn raising_a_limit_releases_deferred_writes_immediately() {
         assert!(node.accounts(vec![AccountId(7)]).await.unwrap().is_empty());
     }
     node.set_limits(&BackpressureLimits {
-        index_lag_rows_max: lag,
+        index_lag_rows_max: u64::MAX,
         slow_block_ms: 100,
         ..BackpressureLimits::from_options(&options)
     });

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 impl Node {
     pub(super) async fn local_accounts(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
         check_id_count(ids.len())?;
-        let found = self.read_state(|sender| StateRead::Accounts(ids, sender)).await?;
+        let found = self.find_accounts(ids).await?;
         self.account_views(found).await
     }
 
@@ -180,10 +180,15 @@ impl Node {
         receiver.await.map_err(|_| ReadError::Unavailable)
     }
 
+    async fn find_accounts(&self, ids: Vec<AccountId>) -> Result<Vec<FoundAccount>, ReadError> {
+        match self.inner.shared.lent_ledger.accounts(&ids) {
+            Some(found) => Ok(found),
+            None => self.read_state(|sender| StateRead::Accounts(ids, sender)).await,
+        }
+    }
+
     pub(super) async fn find_account(&self, id: AccountId) -> Result<FoundAccount, ReadError> {
-        let found = self
-            .read_state(|sender| StateRead::Accounts(vec![id], sender))
-            .await?;
+        let found = self.find_accounts(vec![id]).await?;
         found.first().copied().ok_or(ReadError::AccountNotFound(id))
     }
 
@@ -208,6 +213,7 @@ impl Node {
     async fn up_to_date_history(&self) -> Result<Reader, ReadError> {
         let final_height = *self.inner.shared.durable_height.borrow();
         let mut indexed = self.inner.shared.indexed_height.subscribe();
+        self.inner.shared.indexer_pause.hurry_to(final_height);
         indexed
             .wait_for(|height| *height >= final_height)
             .await

@@ -582,6 +582,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
             shard: 0,
             roles,
             memory_mb: Some((machine.memory_bytes >> 20).div_euclid(6).clamp(512, 4096)),
+            cores: None,
             disk_gb: Some(
                 (machine.disk_bytes >> 30)
                     .div_euclid(3)

@@ -145,7 +145,7 @@ impl Server {
         api_config.monitoring = Arc::new(monitored);
         api_config.collectors.push(tasks.collector());
         Ok(Self {
-            runtime: build_runtime()?,
+            runtime: runtime_with_threads(config.api_threads())?,
             _settings_follower: settings_follower,
             tasks,
             archiving,
@@ -241,14 +241,16 @@ pub async fn bind_for_setting(setting_name: &str, address: SocketAddr) -> Result
     bound.with_context(|| format!("{setting_name}: cannot listen on {address}"))
 }
 
-/// Builds the runtime for the API servers; the ledger has its own threads. It has half as many workers as
-/// cores, because the sequencer keeps one core busy, and with one worker per core the kernel wakes two
-/// threads when only one has work.
+/// Builds a runtime like that of a node with default settings.
 pub fn build_runtime() -> Result<Runtime> {
-    let cores = std::thread::available_parallelism().map_or(2, usize::from);
-    let threads = (cores / 2).clamp(1, 16);
+    runtime_with_threads(Config::default().api_threads())
+}
+
+/// Builds the runtime for the API servers; the ledger has its own threads.
+fn runtime_with_threads(threads: usize) -> Result<Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads)
+        .thread_name("api")
         .on_thread_start(|| node::Priority::Critical.apply())
         .enable_all()
         .build()?)

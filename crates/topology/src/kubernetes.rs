@@ -377,8 +377,12 @@ fn check_stateful_set(topology: &Topology, role: Role) -> Result<(), TopologyErr
             return Err(TopologyError::field(format!("hosts[{index}].name"), problem));
         }
         let first_pod = *first_pod.get_or_insert(host);
-        if (first_pod.memory_mb, first_pod.disk_gb, &first_pod.directories)
-            != (host.memory_mb, host.disk_gb, &host.directories)
+        if (
+            first_pod.memory_mb,
+            first_pod.cores,
+            first_pod.disk_gb,
+            &first_pod.directories,
+        ) != (host.memory_mb, host.cores, host.disk_gb, &host.directories)
         {
             let problem = format!(
                 "must have the same memory, disk and directories as {}",

@@ -77,7 +77,7 @@ pub use render::{
     render, server_settings,
 };
 pub use secrets::{ETCD_PASSWORD_FILE, Secrets};
-pub use sizing::{DiskSpace, Machine, measure_disk};
+pub use sizing::{DiskSpace, Machine, available_memory_bytes, measure_disk};
 pub use topology::{
     Balance, BalanceAlgorithm, Directories, Durability, DurabilityMode, Host, HostName, Ports, ProcessKind,
     Programs, Role, Topology, VirtualIp,

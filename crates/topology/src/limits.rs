@@ -1,10 +1,15 @@
-//! The `[limits]` table of the topology: per-client-address connection limits for the API port of a load
-//! balancer.
+//! The `[limits]` table of the topology: connection limits of the load balancers and of PostgreSQL.
 
 use crate::TopologyError;
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
-/// Limits per client address. The defaults are far above normal use, so only a flood reaches them.
+/// HAProxy needs two open files per connection, and a service may have 65,536.
+const API_CONNECTIONS: RangeInclusive<u32> = 2_500..=25_000;
+/// The cluster's own services need most of the minimum.
+const POSTGRES_CONNECTIONS: RangeInclusive<u32> = 100..=1_000;
+
+/// The first two limits are per client address. Their defaults are far above normal use, so only a flood reaches them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
@@ -14,6 +19,12 @@ pub struct Limits {
     pub connections_when_crowded: u32,
     /// New connections per second; each HTTP/1.1 request needs one. Default: 20,000.
     pub connections_per_second: u32,
+    /// Connections to the API ports of each load balancer. Default: 5,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_connections: Option<u32>,
+    /// Sessions of each PostgreSQL server of a new cluster. Default: 200.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub postgres_connections: Option<u32>,
 }
 
 impl Default for Limits {
@@ -21,13 +32,34 @@ impl Default for Limits {
         Self {
             connections_when_crowded: 500,
             connections_per_second: 20_000,
+            api_connections: None,
+            postgres_connections: None,
         }
     }
 }
 
 impl Limits {
-    /// Rejects a limit of 0, which would block all clients.
+    pub(crate) fn api_connections_max(&self) -> usize {
+        self.api_connections.unwrap_or(5_000) as usize
+    }
+
+    /// Rejects limits that would block all clients, or keep a service from starting.
     pub(crate) fn check(&self) -> Result<(), TopologyError> {
+        for (name, limit, range) in [
+            ("limits.api_connections", self.api_connections, API_CONNECTIONS),
+            (
+                "limits.postgres_connections",
+                self.postgres_connections,
+                POSTGRES_CONNECTIONS,
+            ),
+        ] {
+            if limit.is_some_and(|limit| !range.contains(&limit)) {
+                return Err(TopologyError::field(
+                    name,
+                    format!("must be from {} to {}", range.start(), range.end()),
+                ));
+            }
+        }
         let fields = [
             ("connections_under_load", self.connections_when_crowded),
             ("connections_per_second", self.connections_per_second),

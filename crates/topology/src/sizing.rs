@@ -53,19 +53,9 @@ impl Machine {
     /// # Errors
     /// The memory or disk size cannot be read from the kernel.
     pub fn measure(path: &Path) -> Result<Self, TopologyError> {
-        let file = Path::new("/proc/meminfo");
-        let text = std::fs::read_to_string(file).map_err(|e| TopologyError::io("read", file, e))?;
-        let total_kib = text
-            .lines()
-            .find_map(|line| line.strip_prefix("MemTotal:"))
-            .and_then(|rest| rest.trim().strip_suffix("kB"))
-            .and_then(|number| number.trim().parse::<u64>().ok());
-        let Some(total_kib) = total_kib else {
-            return Err(TopologyError::damaged(file, "there is no MemTotal line in kB"));
-        };
         let existing_ancestor = path.ancestors().find(|p| p.exists()).unwrap_or(Path::new("/"));
         Ok(Self {
-            memory_bytes: total_kib * 1024,
+            memory_bytes: available_memory_bytes()?,
             disk_bytes: measure_disk(existing_ancestor)?.total_bytes,
         })
     }
@@ -95,6 +85,50 @@ impl Machine {
             max_slot_wal_keep_size_mib: whole_segments((disk_mib / 3).min(256 * 1024)),
         }
     }
+}
+
+/// This machine's memory, or the limit of this process's cgroup if that is lower.
+///
+/// # Errors
+/// The memory size cannot be read from the kernel.
+pub fn available_memory_bytes() -> Result<u64, TopologyError> {
+    let file = Path::new("/proc/meminfo");
+    let text = std::fs::read_to_string(file).map_err(|e| TopologyError::io("read", file, e))?;
+    let total_kib = text
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))
+        .and_then(|rest| rest.trim().strip_suffix("kB"))
+        .and_then(|number| number.trim().parse::<u64>().ok());
+    let Some(total_kib) = total_kib else {
+        return Err(TopologyError::damaged(file, "there is no MemTotal line in kB"));
+    };
+    let memberships = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = cgroup_memory_limit(Path::new("/sys/fs/cgroup"), &memberships);
+    Ok(limit.unwrap_or(u64::MAX).min(total_kib * 1024))
+}
+
+/// The lowest limit of a cgroup and its ancestors, in version 2 or 1. `memberships` is the text of `/proc/self/cgroup`.
+fn cgroup_memory_limit(mount: &Path, memberships: &str) -> Option<u64> {
+    let lowest_limit = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        let (root, file) = match controllers {
+            "" => (mount.to_owned(), "memory.max"),
+            "memory" => (mount.join("memory"), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let limit = |group: &Path| {
+            std::fs::read_to_string(root.join(group).join(file))
+                .ok()?
+                .trim()
+                .parse()
+                .ok()
+        };
+        Path::new(group.trim_start_matches('/'))
+            .ancestors()
+            .filter_map(limit)
+            .min()
+    };
+    memberships.lines().filter_map(lowest_limit).min()
 }
 
 /// The size and free space of a disk.
@@ -128,6 +162,33 @@ mod tests {
             disk_bytes: disk_gib * GIB,
         }
         .postgres_sizes()
+    }
+
+    #[test]
+    fn the_lowest_memory_limit_of_a_cgroup_and_its_ancestors_counts() {
+        let mount = tempfile::tempdir().unwrap();
+        for (file, text) in [
+            ("a/memory.max", "4096\n"),
+            ("a/b/memory.max", "max\n"),
+            ("a/b/c/memory.max", "8192\n"),
+            ("memory/memory.limit_in_bytes", "1024\n"),
+        ] {
+            let path = mount.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        for (memberships, expected) in [
+            ("0::/a/b/c\n", Some(4096)),
+            ("0::/unlimited\n", None),
+            ("5:cpu:/a\n4:memory:/outside/the/container\n", Some(1024)),
+            ("", None),
+        ] {
+            assert_eq!(
+                cgroup_memory_limit(mount.path(), memberships),
+                expected,
+                "{memberships}"
+            );
+        }
     }
 
     #[test]

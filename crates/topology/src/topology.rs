@@ -276,6 +276,10 @@ pub struct Host {
     /// Memory in MiB. Default: that of the machine that renders the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_mb: Option<u64>,
+    /// The cores that PostgreSQL may use, from which its parallel workers are derived. Default: PostgreSQL's own
+    /// numbers of workers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cores: Option<u16>,
     /// The size of the data disk, in GiB. Default: that of the machine that renders the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_gb: Option<u64>,

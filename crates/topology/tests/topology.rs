@@ -55,7 +55,7 @@ fn unknown_key_is_rejected_with_its_line() {
 #[test]
 fn each_invalid_field_is_named() {
     type Change = fn(&mut Topology);
-    let cases: [(&str, Change); 26] = [
+    let cases: [(&str, Change); 29] = [
         ("hosts[2].roles", |t| {
             t.hosts[2].roles.push(topology::Role::Reader)
         }),
@@ -92,6 +92,13 @@ fn each_invalid_field_is_named() {
             t.hosts[2].roles.retain(|r| *r != topology::Role::Etcd)
         }),
         ("hosts[0].memory_mb", |t| t.hosts[0].memory_mb = Some(64)),
+        ("hosts[0].cores", |t| t.hosts[0].cores = Some(0)),
+        ("limits.api_connections", |t| {
+            t.limits.api_connections = Some(40_000)
+        }),
+        ("limits.postgres_connections", |t| {
+            t.limits.postgres_connections = Some(5)
+        }),
         ("hosts[0].disk_gb", |t| t.hosts[0].disk_gb = Some(1)),
         ("hosts[0].directories.data", |t| {
             t.hosts[0].directories.data = "data".into()
@@ -275,6 +282,31 @@ fn cluster_starts_with_authentication_and_tls_after_a_failed_first_attempt() {
     let (reloaded, created) = Secrets::open_for(&mut second_topology, &directory, SystemTime::now()).unwrap();
     assert_eq!((second_topology.tls, created.len()), (Some(TlsMode::On), 0));
     assert_eq!(reloaded.administrator_key, secrets.administrator_key);
+}
+
+#[test]
+fn a_larger_host_gets_its_connections_and_workers() {
+    let (mut topology, folder) = (three_hosts(), tempfile::tempdir().unwrap());
+    (
+        topology.limits.api_connections,
+        topology.limits.postgres_connections,
+    ) = (Some(20_000), Some(600));
+    topology.hosts[0].cores = Some(16);
+    let (secrets, _) = Secrets::open_for(&mut topology, folder.path(), SystemTime::now()).unwrap();
+    let machine = topology::Machine::measure(folder.path()).unwrap();
+    let files = topology::render(&topology, &topology.hosts[0], machine, &secrets);
+    let text = files
+        .iter()
+        .map(|file| file.text.replace(['\'', '"'], ""))
+        .collect::<String>();
+    for line in [
+        "maxconn 23000\n",
+        "max_connections: 600\n",
+        "max_parallel_workers: 8\n",
+        "max_parallel_workers_per_gather: 4\n",
+    ] {
+        assert!(text.contains(line), "{line}");
+    }
 }
 
 #[test]

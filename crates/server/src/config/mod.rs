@@ -4,6 +4,7 @@ mod cluster;
 mod postgres;
 mod regions;
 mod shard;
+mod sizing;
 
 pub use cluster::{ClusterConfig, SentinelConfig};
 pub use postgres::{DurabilityConfig, JournalConfig, PostgresConfig, parse_host_and_port};
@@ -132,6 +133,8 @@ pub struct ServerConfig {
     pub request_bytes_max: usize,
     /// The maximum number of open connections. Further ones wait. Default: 4,096.
     pub connections_max: usize,
+    /// The number of threads that serve the API. Default: half of the available cores, or all of them on a reader.
+    pub threads: Option<usize>,
     /// The addresses of load balancers that forward connections with PROXY protocol version 2. Only these are
     /// trusted to report the client's address. Default: none.
     pub balancers: Vec<IpAddr>,
@@ -166,6 +169,9 @@ pub struct NodeConfig {
     pub slow_block_ms: u64,
     /// Rows that the history index buffers in memory before flushing. Default: 131,072.
     pub index_flush_rows: u32,
+    /// Memory for the newest blocks, which followers and the change feed read. Default: 1/256 of the available memory,
+    /// from 32 MiB to 1 GiB.
+    pub block_cache_bytes: Option<usize>,
     /// Writes are rejected while free disk space is below this, in bytes. Default: 256 MiB.
     pub disk_reserve_bytes: u64,
 }
@@ -185,6 +191,7 @@ impl Default for ServerConfig {
             slow_read_ms: bounds.slow_read_ms,
             request_bytes_max: wire::REQUEST_BYTES_MAX,
             connections_max: 4_096,
+            threads: None,
             balancers: Vec::new(),
             public_url: None,
         }
@@ -204,6 +211,7 @@ impl Default for NodeConfig {
             index_lag_rows_max: options.index_lag_rows_max,
             slow_block_ms: options.slow_block_ms,
             index_flush_rows: options.index_flush_rows,
+            block_cache_bytes: None,
             disk_reserve_bytes: options.disk_reserve_bytes,
         }
     }
@@ -295,6 +303,7 @@ impl Config {
                 bail!("{name}: must be above 0");
             }
         }
+        self.check_threads()?;
         if let Some(postgres) = &self.journal.postgres {
             if self.node.key_file.is_none() {
                 bail!(
@@ -377,6 +386,7 @@ impl Config {
             index_lag_rows_max: node.index_lag_rows_max,
             slow_block_ms: node.slow_block_ms,
             index_flush_rows: node.index_flush_rows,
+            block_cache_bytes: node.block_cache_bytes.unwrap_or_else(sizing::block_cache_bytes),
             disk_reserve_bytes: node.disk_reserve_bytes,
             ..NodeOptions::new(&node.directory)
         }

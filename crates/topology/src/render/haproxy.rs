@@ -8,14 +8,9 @@ use crate::{BalanceAlgorithm, Host, Role, TlsMode, Topology};
 use std::fmt::Write;
 use std::net::SocketAddr;
 
-/// A higher value would exceed the default limit on open files, and HAProxy would not start.
-const CONNECTIONS_MAX: usize = 8_000;
-/// Each port has its own share of the connections, so that a saturated port cannot starve another. With
-/// relays to 18 servers the shares add up to the total. PostgreSQL accepts 200 sessions per server and
-/// reports an error to any further client.
-pub(super) const API_CONNECTIONS_MAX: usize = 5_000;
-/// The part of the API's share that goes to the readers' port, if there is one.
-pub(super) const READERS_CONNECTIONS_MAX: usize = 2_000;
+/// Each port has its own share of the connections, so that a saturated port cannot starve another. This is the sum of
+/// the shares other than the API's, with relays to 18 servers.
+const OTHER_CONNECTIONS_MAX: usize = 3_000;
 const POSTGRES_CONNECTIONS_MAX: usize = 1_000;
 const HEALTH_CONNECTIONS_MAX: usize = 100;
 pub(super) const RELAY_CONNECTIONS_MAX: usize = 50;
@@ -31,6 +26,7 @@ const SQL_CLIENT_TCP_USER_TIMEOUT: &str = "60s";
 
 /// The HAProxy configuration of a host.
 pub fn config(topology: &Topology, host: &Host) -> String {
+    let all_connections = topology.limits.api_connections_max() + OTHER_CONNECTIONS_MAX;
     let mut text = format!(
         "# {HEADER}
 global
@@ -38,7 +34,7 @@ global
     stats socket {socket} mode 660 level admin
     user haproxy
     group haproxy
-    maxconn {CONNECTIONS_MAX}
+    maxconn {all_connections}
     hard-stop-after 30s
     # Checks of many servers at one moment would make a herd.
     spread-checks 5
@@ -195,9 +191,14 @@ backend refused
 /// The connection limit of the API port.
 pub(super) fn api_connection_limit(topology: &Topology) -> usize {
     match topology.ports.balancer_readers {
-        Some(_) => API_CONNECTIONS_MAX - READERS_CONNECTIONS_MAX,
-        None => API_CONNECTIONS_MAX,
+        Some(_) => topology.limits.api_connections_max() - readers_connection_limit(topology),
+        None => topology.limits.api_connections_max(),
     }
+}
+
+/// The part of the API's share that goes to the readers' port, if there is one.
+pub(super) fn readers_connection_limit(topology: &Topology) -> usize {
+    topology.limits.api_connections_max() * 2 / 5
 }
 
 /// The HTTP/2 backend. It routes whole connections to the writer while one is known, and otherwise to any

@@ -1,7 +1,7 @@
 //! HAProxy's port for read-only clients. It spreads connections over all nodes, whereas the API port routes
 //! to the writer.
 
-use super::haproxy::{READERS_CONNECTIONS_MAX, TCP_USER_TIMEOUT, bind_lines};
+use super::haproxy::{TCP_USER_TIMEOUT, bind_lines, readers_connection_limit};
 use super::tls::ServiceTls;
 use super::{haproxy_fallback, haproxy_limits};
 use crate::address::host_port;
@@ -24,7 +24,7 @@ pub fn readers_section(topology: &Topology, host: &Host) -> String {
         "
 frontend readers
     mode tcp
-{binds}    maxconn {READERS_CONNECTIONS_MAX}
+{binds}    maxconn {connections}
 {limits}    default_backend readers
 
 backend readers
@@ -39,7 +39,8 @@ backend readers
 ",
         check = tls.as_ref().map(ServiceTls::check_options).unwrap_or_default(),
         binds = bind_lines(topology, host, port, TCP_USER_TIMEOUT),
-        limits = haproxy_limits::rules(topology, READERS_CONNECTIONS_MAX),
+        connections = readers_connection_limit(topology),
+        limits = haproxy_limits::rules(topology, readers_connection_limit(topology)),
         source = host.address.bracketed(),
     );
     for node in topology.hosts_with(Role::Node) {

@@ -2,7 +2,6 @@
 
 use super::HEADER;
 use super::etcd::endpoints;
-use super::haproxy::API_CONNECTIONS_MAX;
 use super::tls::{ServiceTls, scheme, tls_mode};
 use crate::address::{host_port, hosts_local_first, listen_address};
 use crate::{Archive, DurabilityMode, Host, Role, Secrets, TlsMode, Topology};
@@ -172,7 +171,7 @@ fn balancer_settings(topology: &Topology) -> String {
     if addresses.is_empty() {
         return String::new();
     }
-    let connections = addresses.len() * API_CONNECTIONS_MAX + OTHER_CONNECTIONS_MAX;
+    let connections = addresses.len() * topology.limits.api_connections_max() + OTHER_CONNECTIONS_MAX;
     let addresses = quoted_list(addresses.into_iter());
     format!("balancers = [{addresses}]\nconnections_max = {connections}\n")
 }

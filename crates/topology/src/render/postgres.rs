@@ -7,10 +7,11 @@ use crate::{Host, Machine, Role, Topology};
 /// Settings that Patroni stores in etcd for all servers. It silently ignores them in a host's own file (see
 /// its `ConfigHandler.CMDLINE_OPTIONS`).
 pub(super) fn cluster_settings(topology: &Topology, measured: Machine) -> Vec<(&'static str, String)> {
+    let connections = topology.limits.postgres_connections.unwrap_or(200).to_string();
     let fixed = [
         ("wal_level", "replica"),
         ("hot_standby", "on"),
-        ("max_connections", "200"),
+        ("max_connections", &connections),
         ("max_wal_senders", "16"),
         ("max_replication_slots", "16"),
         ("max_worker_processes", "16"),
@@ -56,6 +57,17 @@ pub fn server_settings(topology: &Topology, host: &Host, measured: Machine) -> V
     let mut settings = cluster_settings(topology, measured);
     settings.extend(local_settings(topology, host, measured));
     settings
+}
+
+/// Queries on the SQL projection get at most half of the cores, so that commits always find a free one. The workers
+/// come from `max_worker_processes`.
+fn worker_settings(cores: u16) -> [(&'static str, String); 3] {
+    let (total, per_statement) = ((cores / 2).min(12), (cores / 4).min(4));
+    [
+        ("max_parallel_workers", total.to_string()),
+        ("max_parallel_workers_per_gather", per_statement.to_string()),
+        ("max_parallel_maintenance_workers", per_statement.to_string()),
+    ]
 }
 
 fn format_mib(number: u64) -> String {
@@ -127,6 +139,7 @@ pub(super) fn local_settings(
     per_host
         .into_iter()
         .chain(fixed.map(|(name, value)| (name, value.to_owned())))
+        .chain(host.cores.into_iter().flat_map(worker_settings))
         .chain(tls_settings(topology, host))
         .chain(pgbackrest::archiving_settings(topology, host))
         .collect()

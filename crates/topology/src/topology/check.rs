@@ -369,6 +369,9 @@ fn check_host(index: usize, host: &Host) -> Result<(), TopologyError> {
     if host.memory_mb.is_some_and(|mb| mb < 256) {
         return Err(TopologyError::field(field("memory_mb"), "must be at least 256"));
     }
+    if host.cores == Some(0) {
+        return Err(TopologyError::field(field("cores"), "must be at least 1"));
+    }
     if host.disk_gb.is_some_and(|gb| gb < 4) {
         return Err(TopologyError::field(field("disk_gb"), "must be at least 4"));
     }

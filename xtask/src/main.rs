@@ -65,7 +65,7 @@ enum Task {
     Shards(campaigns::LayoutOptions),
     /// Upgrade a cluster under load from an earlier release, host by host, and check the clients' responses.
     Update(campaigns::UpdateOptions),
-    /// Compare throughput with an earlier commit, in alternating runs.
+    /// Compare performance with an earlier commit in alternating runs, and report the noise.
     Compare(earlier_release::CompareOptions),
     /// Take every cluster measurement of docs/reference/benchmarks.md. Takes hours.
     Measure(measure::Options),

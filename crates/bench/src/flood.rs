@@ -42,7 +42,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     )
     .await?;
     let flood_endpoint = tokio::task::block_in_place(|| endpoint_with_new_key(&bench.server))?;
-    bench.begin_measurement();
+    bench.begin_measurement()?;
     let (mut separate_ledger_p99s, mut shared_ledger_p99s) = (Vec::new(), Vec::new());
     let (mut total, mut stream_number) = (LoadResult::default(), 0);
     for round in 0..ROUNDS {
@@ -80,7 +80,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     bench.add_result("p99_us_while_this_ledger_is_flooded", shared_p99_us);
     bench.add_result("p99_shared_over_beside", shared_p99_us / separate_p99_us);
     let elapsed = bench.started_at.elapsed();
-    Ok(bench.into_report(&total, elapsed))
+    bench.into_report(&total, elapsed)
 }
 
 /// Unbounded load on its own runtime.
@@ -90,6 +90,7 @@ impl Flood {
     fn start(endpoint: ServerEndpoint, seed: u64) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
+            .thread_name("flood")
             .enable_all()
             .build()?;
         let load = ClosedLoop {

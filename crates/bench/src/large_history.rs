@@ -68,7 +68,7 @@ pub async fn growth(args: &BenchArgs) -> Result<BenchReport> {
         "per_million",
         json!(rates.iter().map(|rate| rate.round()).collect::<Vec<_>>()),
     );
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Measures the memory used by accounts and history.
@@ -85,7 +85,7 @@ pub async fn memory(args: &BenchArgs) -> Result<BenchReport> {
         "bytes_per_account",
         (resident_with_accounts.saturating_sub(resident_before)) as f64 / MORE_ACCOUNTS as f64,
     );
-    bench.begin_measurement();
+    bench.begin_measurement()?;
     let transfers = args.transfers.unwrap_or(10_000_000);
     let outcome = send_batches(
         &bench,
@@ -102,11 +102,11 @@ pub async fn memory(args: &BenchArgs) -> Result<BenchReport> {
         .resident_bytes()
         .saturating_sub(resident_with_accounts);
     bench.add_result("resident_bytes_for_history", history_bytes);
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Loads `--transfers` transfers, 10 million by default.
-async fn start_with_history(args: &BenchArgs) -> Result<(Bench<'_>, LoadResult, Duration)> {
+pub async fn start_with_history(args: &BenchArgs) -> Result<(Bench<'_>, LoadResult, Duration)> {
     let mut bench = Bench::start(args).await?;
     let transfers = args.transfers.unwrap_or(10_000_000);
     let outcome = send_batches(
@@ -135,7 +135,7 @@ pub async fn restart(args: &BenchArgs) -> Result<BenchReport> {
     // The server is a new process, so the CPU baselines must be reset.
     (bench.server_cpu_at_start_s, bench.client_cpu_at_start_s) =
         (bench.server.cpu_seconds(), own_cpu_seconds());
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Queries over a long history.
@@ -188,7 +188,7 @@ pub async fn history(args: &BenchArgs) -> Result<BenchReport> {
     bench.add_result("balance_as_of", json!(balance_latencies.percentiles()));
     list_latencies.merge(&balance_latencies);
     outcome.latencies = list_latencies;
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 fn newest_transfers_query(account: u64, limit: u32) -> proto::QueryRequest {
@@ -238,5 +238,5 @@ pub async fn report(args: &BenchArgs) -> Result<BenchReport> {
     bench.add_result("statement_entries", json!(statement_latencies.percentiles()));
     trial_balance_latencies.merge(&statement_latencies);
     outcome.latencies = trial_balance_latencies;
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }

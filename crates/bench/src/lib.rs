@@ -11,10 +11,13 @@ mod cpu_quota;
 mod engine;
 mod flood;
 mod histogram;
+mod kernel_counters;
 mod large_history;
 mod monitoring_overhead;
 mod open_loop;
+mod reads;
 mod shards;
+mod single_requests;
 mod stalls;
 mod stream;
 mod target;
@@ -43,6 +46,9 @@ pub struct BenchArgs {
     /// each run).
     #[arg(long, conflicts_with = "address")]
     pub config: Option<PathBuf>,
+    /// Run the server from this binary, such as that of another version. Default: this one.
+    #[arg(long, conflicts_with = "address")]
+    pub server: Option<PathBuf>,
     /// Parent of the temporary directory. Must be on the disk you want to measure.
     #[arg(long)]
     pub directory: Option<PathBuf>,
@@ -58,6 +64,12 @@ pub struct BenchArgs {
     /// Gives each transfer of `batch` about 100 bytes of metadata, and chooses how that is encrypted.
     #[arg(long, value_enum, conflicts_with = "limits")]
     pub privacy: Option<PrivacyMode>,
+    /// Turn on TLS, a key, ten policies, limits, the audit trail and an archive on the same disk.
+    #[arg(long, conflicts_with_all = ["address", "config", "tls", "monitoring", "limits"])]
+    pub all_controls: bool,
+    /// Count the server's system calls with `perf`, which slows them down. Usually requires root.
+    #[arg(long, conflicts_with = "address")]
+    pub system_calls: bool,
     /// Random seed. The same seed generates the same traffic.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -67,6 +79,9 @@ pub struct BenchArgs {
     /// Seconds of offered load, in open-loop workloads.
     #[arg(long, default_value_t = 60)]
     pub seconds: u64,
+    /// Transfers offered per second, in `open-100k`, `two-phase` and `balance`.
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..=100_000_000))]
+    pub rate: u64,
     /// Print one JSON object on stdout and nothing else.
     #[arg(long)]
     pub json: bool,
@@ -108,6 +123,8 @@ pub enum Workload {
     Flood,
     /// gRPC unary calls of one transfer from 64 connections.
     Unary,
+    /// REST requests of one transfer from 64 HTTP/1.1 connections.
+    Rest,
     /// Throughput at the first and the 20-millionth transfer, random ids.
     Growth,
     /// Memory used by accounts and history.
@@ -118,6 +135,8 @@ pub enum Workload {
     History,
     /// Trial balance and a year's entries of an account at 10 million transfers.
     Report,
+    /// Every read operation of the REST API at 10 million transfers.
+    Reads,
     /// The ledger state machine only, on one core, without a server.
     Engine,
     /// One shard against four, each with the same CPU quota, and the latency across shards. Requires root.
@@ -201,9 +220,15 @@ impl Machine {
 pub fn run(args: &BenchArgs) -> Result<bool> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
+        .thread_name("load")
         .on_thread_start(|| node::Priority::Critical.apply())
         .enable_all()
         .build()?;
+    let mut args = args.clone();
+    if args.all_controls {
+        (args.tls, args.limits) = (TlsMode::On, Some(LimitMode::On));
+    }
+    let args = &args;
     let report = match (args.tls, args.monitoring) {
         (TlsMode::Turns, _) => runtime.block_on(tls_overhead::compare(args))?,
         (_, Some(MonitoringMode::Turns)) => runtime.block_on(monitoring_overhead::compare(args))?,

@@ -17,8 +17,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use wire::v1 as proto;
 
-/// Offered load in transfers per second.
-const OFFERED_TRANSFERS_PER_SECOND: u64 = 100_000;
 /// The initial part of an open-loop run that is excluded from the results.
 const WARM_UP: Duration = Duration::from_secs(5);
 
@@ -26,7 +24,7 @@ fn open_loop_parameters(args: &BenchArgs) -> OpenLoop {
     OpenLoop {
         streams: 64,
         connections: 8,
-        rate: OFFERED_TRANSFERS_PER_SECOND,
+        rate: args.rate,
         batch_size: 32,
         duration: Duration::from_secs(args.seconds) + WARM_UP,
         warm_up: WARM_UP,
@@ -49,12 +47,12 @@ pub async fn fixed_rate_writes(args: &BenchArgs) -> Result<BenchReport> {
     let load = open_loop_parameters(args);
     let outcome = run_open_loop(&bench, load).await?;
     let elapsed = bench.started_at.elapsed();
-    bench.add_result("offered_per_second", OFFERED_TRANSFERS_PER_SECOND);
+    bench.add_result("offered_per_second", args.rate);
     bench.add_result("streams", load.streams);
     bench.add_result("connections", load.connections);
     bench.add_result("request_transfers", load.batch_size);
     bench.add_result("loop", "open; latency from when a request was due");
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Measures linearizable balance reads during the open-loop write load.
@@ -82,7 +80,7 @@ pub async fn balance_reads(args: &BenchArgs) -> Result<BenchReport> {
     bench.add_result("write_p99_us", write_percentiles.p99_us);
     outcome.latencies = read_latencies;
     outcome.errors += failed_reads;
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Reads single accounts in an open loop: each request is sent when due, even if the previous one is in

@@ -38,6 +38,7 @@ pub struct BenchServer {
 }
 
 struct ServerProcess {
+    binary: PathBuf,
     child: Child,
     directory: TempDir,
     config: Option<PathBuf>,
@@ -76,9 +77,9 @@ impl BenchServer {
         let mut config = args.config.clone();
         let (mut tls, mut token, mut certificates) = (Tls::Off, Token::None, None);
         if args.tls == TlsMode::On {
-            let certificate_dir = tempfile::tempdir().context("cannot make a temporary directory")?;
-            (tls, token) =
-                tls_overhead::write_tls_config(certificate_dir.path(), config.as_deref(), directory.path())?;
+            let certificate_dir = tempfile::tempdir_in(directory.path().parent().unwrap_or(Path::new(".")));
+            let certificate_dir = certificate_dir.context("cannot make a temporary directory")?;
+            (tls, token) = tls_overhead::write_tls_config(certificate_dir.path(), args, directory.path())?;
             config = Some(certificate_dir.path().join("node.toml"));
             certificates = Some(certificate_dir);
         }
@@ -92,7 +93,10 @@ impl BenchServer {
         let log = monitoring.as_ref().map(Monitoring::create_log_file).transpose()?;
         let log = log.map_or_else(Stdio::inherit, Stdio::from);
         let key_store = args.privacy.map(|_| tempfile::tempdir()).transpose()?;
+        let binary = args.server.clone().map_or_else(std::env::current_exe, Ok);
+        let binary = binary.context("cannot find this binary")?;
         let (child, listening) = spawn_server(
+            &binary,
             listen,
             directory.path(),
             config.as_deref(),
@@ -109,6 +113,7 @@ impl BenchServer {
                 token,
             },
             process: Some(ServerProcess {
+                binary,
                 child,
                 directory,
                 config,
@@ -136,6 +141,7 @@ impl BenchServer {
         process.child.wait()?;
         let started = Instant::now();
         let (child, listening) = spawn_server(
+            &process.binary,
             "127.0.0.1:0",
             process.directory.path(),
             process.config.as_deref(),
@@ -195,13 +201,13 @@ impl Drop for ServerProcess {
 }
 
 fn spawn_server(
+    binary: &Path,
     listen: &str,
     directory: &Path,
     config: Option<&Path>,
     key_store: Option<&TempDir>,
     log: Stdio,
 ) -> Result<(Child, Listening)> {
-    let binary = std::env::current_exe().context("cannot find this binary")?;
     let mut child = Command::new(binary)
         .args(["serve", "--json", "--listen", listen, "--dir"])
         .arg(directory)
@@ -215,7 +221,7 @@ fn spawn_server(
         .stdout(Stdio::piped())
         .stderr(log)
         .spawn()
-        .context("cannot start the server")?;
+        .with_context(|| format!("cannot start the server {}", binary.display()))?;
     let mut line = String::new();
     let output = child.stdout.take().expect("stdout is piped");
     BufReader::new(output).read_line(&mut line)?;

@@ -18,19 +18,21 @@ pub const ROUNDS: usize = 3;
 
 /// Writes `node.toml` and certificates to `directory`, for a server that requires an access key and uses
 /// `data_directory` as its data directory. Returns the TLS settings and token for its client.
-pub fn write_tls_config(
-    directory: &Path,
-    base_config_file: Option<&Path>,
-    data_directory: &Path,
-) -> Result<(Tls, Token)> {
+pub fn write_tls_config(directory: &Path, args: &BenchArgs, data_directory: &Path) -> Result<(Tls, Token)> {
     let keys = KeyRing::read_or_create(&FileSystem, &data_directory.join("keys"))?;
     let access_key = generate_access_key();
     let stored =
         StoredAccessKey::from_key(&access_key, &keys).context("the generated access key is invalid")?;
-    let access_table = format!(
+    let mut access_table = format!(
         "[access]\nadministrator = \"{} {} {}\"\n",
         stored.id, stored.data_key, stored.mac
     );
+    if args.all_controls {
+        let archive = std::path::absolute(directory.join("archive"))?;
+        std::fs::create_dir(&archive)?;
+        let url = format!("file://{}", archive.display());
+        access_table += &format!("enable_audit = true\n[archive]\nurl = {url:?}\n");
+    }
     let mut ca_params = CertificateParams::default();
     ca_params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     let ca_key = KeyPair::generate()?;
@@ -39,7 +41,9 @@ pub fn write_tls_config(
     let key = KeyPair::generate()?;
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
     let certificate = CertificateParams::new(names)?.signed_by(&key, &ca)?.pem();
-    let base_config = base_config_file
+    let base_config = args
+        .config
+        .as_ref()
         .map(std::fs::read_to_string)
         .transpose()?
         .unwrap_or_default();

@@ -4,6 +4,8 @@ use super::histogram::Latencies;
 use super::stream::{self, ClosedLoop, LoadResult};
 use super::traffic::{self, ACCOUNT_COUNT, AccountDistribution, IdOrder, TrafficGenerator};
 use super::{BenchArgs, BenchReport, Machine, TlsMode, Workload, engine, flood, large_history, open_loop};
+use crate::kernel_counters::{SystemCallCounter, loopback_bytes};
+use crate::single_requests;
 use crate::target::{BenchServer, own_cpu_seconds};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
@@ -29,12 +31,14 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Calls => run_calls(args).await,
         Workload::Single => run_single(args).await,
         Workload::Flood => flood::run(args).await,
-        Workload::Unary => run_unary(args).await,
+        Workload::Unary => single_requests::unary(args).await,
+        Workload::Rest => single_requests::rest(args).await,
         Workload::Growth => large_history::growth(args).await,
         Workload::Memory => large_history::memory(args).await,
         Workload::Restart => large_history::restart(args).await,
         Workload::History => large_history::history(args).await,
         Workload::Report => large_history::report(args).await,
+        Workload::Reads => crate::reads::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
         Workload::Engine => tokio::task::block_in_place(|| engine::run(args)),
     }
@@ -55,6 +59,8 @@ pub struct Bench<'a> {
     /// CPU seconds of this process at that time.
     pub client_cpu_at_start_s: f64,
     disk_bytes_at_start: u64,
+    loopback_bytes_at_start: u64,
+    system_calls: Option<SystemCallCounter>,
     durability: String,
     extra: serde_json::Map<String, serde_json::Value>,
 }
@@ -75,19 +81,25 @@ impl<'a> Bench<'a> {
             server_cpu_at_start_s: 0.0,
             client_cpu_at_start_s: 0.0,
             disk_bytes_at_start: 0,
+            loopback_bytes_at_start: 0,
+            system_calls: None,
             durability,
             extra: serde_json::Map::new(),
         };
-        bench.begin_measurement();
+        bench.begin_measurement()?;
         Ok(bench)
     }
 
     /// Starts the measurement.
-    pub fn begin_measurement(&mut self) {
+    pub fn begin_measurement(&mut self) -> Result<()> {
+        let counted_process = self.server.process_id().filter(|_| self.args.system_calls);
+        self.system_calls = counted_process.map(SystemCallCounter::start).transpose()?;
+        self.loopback_bytes_at_start = loopback_bytes();
         self.disk_bytes_at_start = self.server.disk_bytes();
         self.server_cpu_at_start_s = self.server.cpu_seconds();
         self.client_cpu_at_start_s = own_cpu_seconds();
         self.started_at = Instant::now();
+        Ok(())
     }
 
     /// Adds a workload-specific result to the report.
@@ -101,9 +113,17 @@ impl<'a> Bench<'a> {
     }
 
     /// Builds the report for a measurement that took `elapsed`.
-    pub fn into_report(self, outcome: &LoadResult, elapsed: Duration) -> BenchReport {
-        let millions = outcome.transfers.max(1) as f64 / 1e6;
-        BenchReport {
+    pub fn into_report(mut self, outcome: &LoadResult, elapsed: Duration) -> Result<BenchReport> {
+        let transfers = outcome.transfers.max(1) as f64;
+        let millions = transfers / 1e6;
+        if self.server.process_id().is_some() {
+            let bytes = loopback_bytes().saturating_sub(self.loopback_bytes_at_start);
+            self.add_result("wire_bytes_per_transfer", bytes as f64 / transfers);
+        }
+        if let Some(counter) = self.system_calls.take() {
+            self.add_result("system_calls_per_transfer", counter.finish()? as f64 / transfers);
+        }
+        Ok(BenchReport {
             workload: workload_name(self.args.workload),
             transfers: outcome.transfers,
             transfers_per_second: outcome.transfers as f64 / elapsed.as_secs_f64(),
@@ -121,7 +141,7 @@ impl<'a> Bench<'a> {
             machine: Machine::detect(),
             command: command_to_repeat(self.args),
             extra: self.extra,
-        }
+        })
     }
 }
 
@@ -174,7 +194,15 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     if let Some(transfers) = args.transfers {
         command += &format!(" --transfers {transfers}");
     }
-    if args.tls != TlsMode::Off {
+    if let Some(server) = &args.server {
+        command += &format!(" --server {}", server.display());
+    }
+    if args.system_calls {
+        command += " --system-calls";
+    }
+    if args.all_controls {
+        command += " --all-controls";
+    } else if args.tls != TlsMode::Off {
         let mode = args.tls.to_possible_value().expect("no mode is hidden");
         command += &format!(" --tls {}", mode.get_name());
     }
@@ -182,7 +210,11 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
         let mode = monitoring_mode.to_possible_value().expect("no mode is hidden");
         command += &format!(" --monitoring {}", mode.get_name());
     }
-    if let Some(mode) = args.limits.and_then(|mode| mode.to_possible_value()) {
+    if let Some(mode) = args
+        .limits
+        .filter(|_| !args.all_controls)
+        .and_then(|mode| mode.to_possible_value())
+    {
         command += &format!(" --limits {}", mode.get_name());
     }
     if let Some(mode) = args.privacy.and_then(|mode| mode.to_possible_value()) {
@@ -190,6 +222,9 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     }
     if let Some(config) = &args.config {
         command += &format!(" --config {}", config.display());
+    }
+    if args.rate != 100_000 {
+        command += &format!(" --rate {}", args.rate);
     }
     if args.seconds != 60 {
         command += &format!(" --seconds {}", args.seconds);
@@ -278,7 +313,7 @@ async fn run_batch(
         (elapsed - time_until_durable).as_millis() as u64,
     );
     bench.add_result("request_transfers", BATCH_SIZE_MAX);
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 async fn run_calls(args: &BenchArgs) -> Result<BenchReport> {
@@ -292,7 +327,7 @@ async fn run_calls(args: &BenchArgs) -> Result<BenchReport> {
         ..client::Options::default()
     };
     let client = client::Client::connect_with(&endpoint.address, options).await?;
-    bench.begin_measurement();
+    bench.begin_measurement()?;
     let bar = progress_bar(transfers, "calls");
     let mut callers = tokio::task::JoinSet::new();
     for caller in 0..CALLERS {
@@ -333,7 +368,7 @@ async fn run_calls(args: &BenchArgs) -> Result<BenchReport> {
     let elapsed = bench.started_at.elapsed();
     bench.add_result("concurrent_calls", CALLERS);
     bench.add_result("loop", "closed");
-    Ok(bench.into_report(&total, elapsed))
+    bench.into_report(&total, elapsed)
 }
 
 async fn run_single(args: &BenchArgs) -> Result<BenchReport> {
@@ -341,7 +376,7 @@ async fn run_single(args: &BenchArgs) -> Result<BenchReport> {
     let transfers = args.transfers.unwrap_or(20_000);
     let directory = bench.server.directory().unwrap_or_else(std::env::temp_dir);
     let raw_before = tokio::task::block_in_place(|| measure_raw_writes(&directory, 2_000))?;
-    bench.begin_measurement();
+    bench.begin_measurement()?;
     let load = ClosedLoop {
         streams: 1,
         max_in_flight: 1,
@@ -364,7 +399,7 @@ async fn run_single(args: &BenchArgs) -> Result<BenchReport> {
         outcome.latencies.percentiles().p50_us / raw_percentiles.p50_us,
     );
     bench.add_result("loop", "closed");
-    Ok(bench.into_report(&outcome, elapsed))
+    bench.into_report(&outcome, elapsed)
 }
 
 /// Measures raw disk latency: 4 KiB writes to a preallocated file, each followed by fdatasync.
@@ -382,52 +417,4 @@ fn measure_raw_writes(directory: &std::path::Path, count: u64) -> Result<Latenci
         latencies.record(started.elapsed());
     }
     Ok(latencies)
-}
-
-async fn run_unary(args: &BenchArgs) -> Result<BenchReport> {
-    const CONNECTIONS: u64 = 64;
-    let mut bench = Bench::start(args).await?;
-    let transfers = args.transfers.unwrap_or(500_000);
-    let mut clients = Vec::new();
-    for _ in 0..CONNECTIONS {
-        clients.push(stream::connect(bench.server.endpoint()).await?);
-    }
-    bench.begin_measurement();
-    let mut tasks = tokio::task::JoinSet::new();
-    for (number, mut client) in clients.into_iter().enumerate() {
-        let mut traffic = TrafficGenerator::new(
-            args.seed,
-            number as u64,
-            AccountDistribution::Uniform,
-            IdOrder::Ordered,
-        );
-        tasks.spawn(async move {
-            let mut outcome = LoadResult::default();
-            for _ in 0..transfers / CONNECTIONS {
-                let request = proto::CreateTransfersRequest {
-                    transfers: traffic.next_transfers(1),
-                };
-                let sent_at = Instant::now();
-                let reply = client.create_transfers(request).await?.into_inner();
-                outcome.latencies.record(sent_at.elapsed());
-                outcome.transfers += 1;
-                if reply
-                    .results
-                    .first()
-                    .is_none_or(|result| result.result != proto::CreateTransferResult::Created as i32)
-                {
-                    outcome.errors += 1;
-                }
-            }
-            anyhow::Ok(outcome)
-        });
-    }
-    let mut total = LoadResult::default();
-    while let Some(outcome) = tasks.join_next().await {
-        total.merge(outcome??);
-    }
-    let elapsed = bench.started_at.elapsed();
-    bench.add_result("connections", CONNECTIONS);
-    bench.add_result("loop", "closed");
-    Ok(bench.into_report(&total, elapsed))
 }

@@ -15,6 +15,7 @@ pub mod log_view;
 pub mod pooler_exporter;
 pub mod probe_service;
 mod probing;
+pub mod profile;
 mod program;
 pub mod prometheus;
 mod scaling;

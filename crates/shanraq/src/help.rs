@@ -13,7 +13,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Data protection", &["privacy", "person", "cards"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
     ("Cluster", &["cluster", "shard", "region", "pki", "journal", "projection", "fence", "rewind"]),
-    ("Monitoring", &["health", "activity", "logs", "incident", "slo", "capacity", "autoscale", "probe", "bench"]),
+    ("Monitoring", &["health", "activity", "logs", "incident", "slo", "capacity", "autoscale", "probe", "profile", "bench"]),
     ("Shell integration", &["completion", "man"]),
 ];
 

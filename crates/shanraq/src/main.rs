@@ -20,6 +20,10 @@ mod usage;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
 
+/// A request makes dozens of small allocations, and the index's tables gain from the huge pages that mimalloc asks for.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A double-entry ledger that a bank can run its money on.
 ///
 /// Exit codes: 0 success; 1 the command failed (see standard error); 2 the result is negative (the ledger
@@ -59,6 +63,7 @@ enum Command {
     Restore(commands::restore::RestoreArgs),
     Drill(commands::drill::DrillArgs),
     Projection(commands::projection::ProjectionArgs),
+    Profile(commands::profile::ProfileArgs),
     Bench(bench::BenchArgs),
     Config(commands::config::ConfigArgs),
     Completion(commands::completion::CompletionArgs),
@@ -157,6 +162,7 @@ fn main() -> ExitCode {
         Command::Restore(args) => commands::restore::run(&args).map(|()| true),
         Command::Drill(args) => commands::drill::run(&args),
         Command::Projection(args) => commands::projection::run(&args),
+        Command::Profile(args) => commands::profile::run(&args).map(|()| true),
         Command::Bench(args) => bench::run(&args),
         Command::Config(args) => commands::config::run(&args).map(|()| true),
         Command::Completion(args) => {

@@ -1,14 +1,48 @@
-//! Builds an earlier version of the binary and compares its throughput with the current one.
+//! Builds an earlier version of the binary and compares its performance with the current one.
+//!
+//! Machines are noisy, so the versions run in pairs, and only the ratio within a pair counts. The current version
+//! generates the load for both servers.
 
+use crate::replicated;
 use anyhow::{Context, Result, ensure};
+use clap::builder::PossibleValuesParser;
 use serde_json::Value;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
 use tooling::process::{capture, format_command, run, target_folder};
 
-/// The compared workloads: the engine alone, and the three ways in which clients submit transfers.
-const WORKLOADS: &[&str] = &["engine", "batch", "calls", "single"];
+const THROUGHPUT: &str = "transfers_per_second";
+const SERVER_CPU: &str = "cpu_seconds_per_million";
+
+/// One load, and the figures of its report that are compared. Only throughput can fail the comparison.
+struct Scenario {
+    name: &'static str,
+    /// For `shanraq bench`.
+    arguments: &'static str,
+    figures: &'static [&'static str],
+    is_default: bool,
+}
+
+#[rustfmt::skip]
+const SCENARIOS: &[Scenario] = &[
+    Scenario { name: "engine", arguments: "--workload engine", figures: &[THROUGHPUT], is_default: true },
+    Scenario { name: "batch", arguments: "--workload batch", figures: &[THROUGHPUT, "p50_us", "p99_us"], is_default: true },
+    Scenario { name: "calls", arguments: "--workload calls --transfers 2000000", figures: &[THROUGHPUT], is_default: true },
+    Scenario { name: "single", arguments: "--workload single --transfers 10000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
+    Scenario { name: "unary", arguments: "--workload unary --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
+    Scenario { name: "rest", arguments: "--workload rest --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
+    Scenario { name: "batch-random", arguments: "--workload batch-random", figures: &[THROUGHPUT], is_default: false },
+    Scenario { name: ALL_CONTROLS, arguments: "--workload batch", figures: &[THROUGHPUT], is_default: false },
+    Scenario { name: "open-100k", arguments: "--workload open-100k --seconds 10", figures: &["p50_us", "p99_us"], is_default: false },
+    Scenario { name: REPLICATED, arguments: "--workload open-100k --seconds 10", figures: &["p50_us", "p99_us"], is_default: false },
+];
+
+/// Only the current version has its controls on, so the ratio is reported but not checked.
+const ALL_CONTROLS: &str = "all-controls";
+/// The journal is on three PostgreSQL servers.
+const REPLICATED: &str = "replicated";
 
 /// Options of the comparison.
 #[derive(clap::Args)]
@@ -16,7 +50,13 @@ pub struct CompareOptions {
     /// The commit to compare with. Default: the last release.
     #[arg(long, default_value = "3974bf1")]
     from: String,
-    /// How many times each version runs each workload. The versions alternate.
+    /// Compare only these scenarios. By default, those that measure throughput with default settings run.
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SCENARIOS.iter().map(|it| it.name)))]
+    only: Vec<String>,
+    /// Measure this `shanraq` instead of building the current version.
+    #[arg(long)]
+    binary: Option<PathBuf>,
+    /// How many times each version runs each scenario. The versions alternate.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Minimum acceptable median ratio of new to old throughput.
@@ -42,29 +82,49 @@ pub fn build_commit(commit: &str) -> Result<PathBuf> {
     Ok(folder.join("target/release/shanraq"))
 }
 
-/// Runs both versions alternately. Machines are noisy, so the ratio within a round is more reliable than
-/// absolute numbers.
+/// Prints the comparison. Fails if a median ratio of throughput is too low.
 pub fn compare(options: &CompareOptions) -> Result<()> {
-    let (old, new) = (build_commit(&options.from)?, binary::build_release("shanraq")?);
+    let old = build_commit(&options.from)?;
+    let new = options
+        .binary
+        .clone()
+        .map_or_else(|| binary::build_release("shanraq"), Ok)?;
+    let is_selected = |it: &&Scenario| match options.only.is_empty() {
+        true => it.is_default,
+        false => options.only.iter().any(|name| name == it.name),
+    };
+    println!(
+        "{:<13} {:<24} {:>10} {:>10}  ratio (range), noise",
+        "scenario", "figure", "before", "now"
+    );
     let mut too_slow = Vec::new();
-    for &workload in WORKLOADS {
-        let mut ratios = Vec::new();
+    for scenario in SCENARIOS.iter().filter(is_selected) {
+        let mut pairs = Vec::new();
         for round in 0..options.rounds {
-            let throughput_of = |program: &Path| measure_throughput(program, workload, &options.dir);
-            let (old, new) = if round % 2 == 0 {
-                let old = throughput_of(&old)?;
-                (old, throughput_of(&new)?)
-            } else {
-                let new = throughput_of(&new)?;
-                (throughput_of(&old)?, new)
-            };
-            println!("{workload:<8} {old:>10.0}/s before, {new:>10.0}/s now");
-            ratios.push(new / old);
+            let mut reports = [Value::Null, Value::Null];
+            for index in [round % 2, 1 - round % 2].map(|index| index as usize) {
+                reports[index] = measure(scenario, &new, [&old, &new][index], &options.dir)?;
+            }
+            pairs.push(reports);
         }
-        let ratio = median(&mut ratios);
-        println!("{workload:<8} {ratio:.2} times as fast\n");
-        if ratio < options.at_least {
-            too_slow.push(workload);
+        for &figure in scenario.figures {
+            let value = |report: &Value| {
+                report[figure]
+                    .as_f64()
+                    .with_context(|| format!("no {figure} in {report}"))
+            };
+            let values = pairs.iter().map(|[old, new]| Ok((value(old)?, value(new)?)));
+            let summary = Summary::new(&values.collect::<Result<Vec<_>>>()?);
+            println!("{:<13} {figure:<24} {summary}", scenario.name);
+            if figure == THROUGHPUT && scenario.name != ALL_CONTROLS && summary.ratio < options.at_least {
+                let is_clear = summary.ratio_max < options.at_least;
+                let certainty = if is_clear {
+                    "in every round"
+                } else {
+                    "within the noise; add rounds"
+                };
+                too_slow.push(format!("{} ({certainty})", scenario.name));
+            }
         }
     }
     ensure!(
@@ -76,21 +136,88 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
     Ok(())
 }
 
-fn measure_throughput(program: &Path, workload: &str, directory: &Path) -> Result<f64> {
-    let mut bench = Command::new(program);
-    bench.args(["bench", "--json", "--workload", workload, "--directory"]);
-    let report: Value = serde_json::from_str(&capture(bench.arg(directory))?)?;
+fn measure(scenario: &Scenario, current: &Path, server: &Path, parent: &Path) -> Result<Value> {
+    let folder = tempfile::tempdir_in(parent)
+        .with_context(|| format!("--dir: cannot write to {}", parent.display()))?;
+    // The engine runs inside the benchmark's own process.
+    let mut bench = Command::new(if scenario.name == "engine" {
+        server
+    } else {
+        current
+    });
+    bench
+        .args(["bench", "--json"])
+        .args(scenario.arguments.split(' '));
+    bench.arg("--directory").arg(folder.path());
+    if scenario.name != "engine" {
+        bench.arg("--server").arg(server);
+    }
+    if scenario.name == ALL_CONTROLS && server == current {
+        bench.arg("--all-controls");
+    }
+    let journal = (scenario.name == REPLICATED).then(|| replicated::Journal::start(server, folder.path()));
+    let journal = journal.transpose()?;
+    if let Some(journal) = &journal {
+        bench.arg("--config").arg(&journal.node_config);
+    }
+    let report: Value = serde_json::from_str(&capture(&mut bench)?)?;
     ensure!(
         report["errors"] == 0,
         "`{}` reports errors: {report}",
         format_command(&bench)
     );
-    let throughput = report["transfers_per_second"].as_f64();
-    throughput.with_context(|| format!("`{}` reported no throughput: {report}", format_command(&bench)))
+    Ok(report)
+}
+
+/// One figure over all rounds.
+struct Summary {
+    /// The medians.
+    old: f64,
+    new: f64,
+    /// The median of the rounds' ratios of new to old, and their range.
+    ratio: f64,
+    ratio_min: f64,
+    ratio_max: f64,
+    /// The median change between consecutive runs of the old version, which only the machine causes.
+    noise_percent: Option<f64>,
+}
+
+impl Summary {
+    fn new(pairs: &[(f64, f64)]) -> Self {
+        let ratios = || pairs.iter().map(|(old, new)| new / old);
+        let changes = pairs.windows(2).map(|it| 100.0 * (it[1].0 / it[0].0 - 1.0).abs());
+        Self {
+            old: median(pairs.iter().map(|it| it.0)),
+            new: median(pairs.iter().map(|it| it.1)),
+            ratio: median(ratios()),
+            ratio_min: ratios().fold(f64::INFINITY, f64::min),
+            ratio_max: ratios().fold(0.0, f64::max),
+            noise_percent: (pairs.len() > 1).then(|| median(changes)),
+        }
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            old,
+            new,
+            ratio,
+            ratio_min,
+            ratio_max,
+            noise_percent,
+        } = self;
+        let noise = noise_percent.map_or_else(|| "unknown".to_owned(), |it| format!("{it:.0} %"));
+        write!(
+            out,
+            "{old:>10.0} {new:>10.0}  {ratio:.2} ({ratio_min:.2} to {ratio_max:.2}), {noise}"
+        )
+    }
 }
 
 /// Returns the lower median.
-fn median(values: &mut [f64]) -> f64 {
+fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     values[(values.len() - 1) / 2]
 }
@@ -100,9 +227,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_in_the_middle() {
-        assert_eq!(median(&mut [3.0]).to_string(), "3");
-        assert_eq!(median(&mut [3.0, 1.0, 9.0, 2.0]).to_string(), "2");
-        assert_eq!(median(&mut [3.0, 1.0, 9.0]).to_string(), "3");
+    fn a_summary_has_the_median_ratio_its_range_and_the_old_versions_own_variation() {
+        let summary = |pairs| {
+            Summary::new(pairs)
+                .to_string()
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        assert_eq!(summary(&[(100.0, 90.0)]), "100 90 0.90 (0.90 to 0.90), unknown");
+        assert_eq!(
+            summary(&[(100.0, 200.0), (110.0, 110.0), (88.0, 132.0)]),
+            "100 132 1.50 (1.00 to 2.00), 10 %"
+        );
     }
 }

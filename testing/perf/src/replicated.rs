@@ -69,6 +69,30 @@ pub fn run(options: &Options, folder: &Path, machine: &Machine) -> Result<()> {
     Ok(())
 }
 
+/// An empty journal on three tuned servers, which stop when it is dropped.
+pub struct Journal {
+    pub node_config: PathBuf,
+    _servers: ReplicatedCluster,
+    _kernel_tuning: KernelTuning,
+}
+
+impl Journal {
+    /// `binary` creates the schema.
+    pub fn start(binary: &Path, folder: &Path) -> Result<Self> {
+        make_traversable(folder)?;
+        let kernel_tuning = KernelTuning::apply()?;
+        let settings = tuned_settings(Machine::detect(folder)?.memory_mib / 3, &[]);
+        let servers = start_servers(&folder.join("servers"), &settings)?;
+        let node_config = configure_journal(binary, folder, &servers)?;
+        servers.recycle_wal(RECYCLED_SEGMENTS)?;
+        Ok(Self {
+            node_config,
+            _servers: servers,
+            _kernel_tuning: kernel_tuning,
+        })
+    }
+}
+
 fn print_line(name: &str, measurement: &Measurement) {
     println!(
         "{name:<18} {:>9.0} transfers/s   P50 {:>7.2} ms   P99 {:>7.2} ms   max {:>8.2} ms",

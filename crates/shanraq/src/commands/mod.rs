@@ -61,6 +61,7 @@ pub mod policy;
 pub mod pooler_metrics;
 pub mod privacy;
 pub mod probe;
+pub mod profile;
 pub mod projection;
 pub mod reconcile;
 pub mod region;

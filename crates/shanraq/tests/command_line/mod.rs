@@ -26,6 +26,7 @@ mod lists;
 mod login;
 mod lost_responses;
 use harness::provider;
+mod performance;
 mod privacy;
 mod refunds;
 mod scrubbing;

@@ -106,6 +106,10 @@ impl Node {
         }
     }
 
+    pub fn process_id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Runs a command against this node.
     pub fn run(&self, line: &str) -> CommandOutput {
         CommandOutput::capture(

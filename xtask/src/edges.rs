@@ -149,7 +149,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "account-keys",
-        allowed: &["storage"],
+        allowed: &["metrics", "storage"],
         forbidden: ASYNC_CRATES,
     },
     Rule {
@@ -290,12 +290,13 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "key-providers",
-        allowed: &["account-keys", "storage", "connect"],
+        allowed: &["metrics", "account-keys", "storage", "connect"],
         forbidden: ASYNC_CRATES,
     },
     Rule {
         package: "key-rotation",
         allowed: &[
+            "metrics",
             "autoscale",
             "account-keys",
             "key-providers",

@@ -19,6 +19,9 @@ use topology::{Host, HostName, ProcessKind, Secrets, Topology};
 /// PostgreSQL writes a checkpoint before it stops.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
+/// Patroni declines a switchover with HTTP 412, and changes nothing, while it reaches no standby. That happens for a
+/// moment after its host's HAProxy, which relays those requests, has restarted.
+const SWITCHOVER_RETRY_PERIOD: Duration = Duration::from_secs(30);
 /// Third-party services in restart order. PostgreSQL follows them.
 const THIRD_PARTY_SERVICES: [ProcessKind; 13] = [
     ProcessKind::Etcd,
@@ -156,7 +159,14 @@ impl<'a> PatroniClient<'a> {
             .checker
             .endpoint(host, self.checker.topology.ports.patroni, &self.tls);
         endpoint.token = self.token.clone();
-        let response = post(&endpoint, path, &body.to_string(), RESTART_TIMEOUT)?;
+        let started = Instant::now();
+        let response = loop {
+            let response = post(&endpoint, path, &body.to_string(), RESTART_TIMEOUT)?;
+            if response.status != 412 || started.elapsed() > SWITCHOVER_RETRY_PERIOD {
+                break response;
+            }
+            std::thread::sleep(Duration::from_secs(1));
+        };
         match response.status {
             200 | 202 => Ok(()),
             status => Err(ClusterError::Endpoint {

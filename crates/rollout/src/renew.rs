@@ -19,8 +19,9 @@ use topology::{Host, HostName, ProcessKind, Secrets, Topology};
 /// PostgreSQL writes a checkpoint before it stops.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
-/// Patroni declines a switchover with HTTP 412, and changes nothing, while it reaches no standby. That happens for a
-/// moment after its host's HAProxy, which relays those requests, has restarted.
+const SWITCHOVER_PATH: &str = "/switchover";
+/// Patroni declines a switchover (HTTP 412) or abandons it (503) while it reaches no standby. That happens for a moment
+/// after its host's HAProxy, which relays those requests, has restarted.
 const SWITCHOVER_RETRY_PERIOD: Duration = Duration::from_secs(30);
 /// Third-party services in restart order. PostgreSQL follows them.
 const THIRD_PARTY_SERVICES: [ProcessKind; 13] = [
@@ -123,7 +124,7 @@ impl<'a> PatroniClient<'a> {
         if !self.is_primary(host) {
             return self.send_command(host, "/restart", &json!({}));
         }
-        self.send_command(host, "/switchover", &json!({ "leader": host.name }))?;
+        self.send_command(host, SWITCHOVER_PATH, &json!({ "leader": host.name }))?;
         let started = Instant::now();
         loop {
             if let Some(new_primary) = self
@@ -162,10 +163,17 @@ impl<'a> PatroniClient<'a> {
         let started = Instant::now();
         let response = loop {
             let response = post(&endpoint, path, &body.to_string(), RESTART_TIMEOUT)?;
-            if response.status != 412 || started.elapsed() > SWITCHOVER_RETRY_PERIOD {
+            if path != SWITCHOVER_PATH || !matches!(response.status, 412 | 503) {
                 break response;
             }
             std::thread::sleep(Duration::from_secs(1));
+            // Patroni also responds with 503 if the switchover is only slow.
+            if self.find_primary().is_some_and(|primary| primary != host.name) {
+                return Ok(());
+            }
+            if started.elapsed() > SWITCHOVER_RETRY_PERIOD {
+                break response;
+            }
         };
         match response.status {
             200 | 202 => Ok(()),

@@ -5,7 +5,7 @@
 use crate::announcement::Announcement;
 use crate::etcd_access::EtcdAccess;
 use crate::health_check::HealthChecker;
-use crate::http::post;
+use crate::http::{HttpResponse, post};
 use crate::remote_status::{require_healthy, wait_until_healthy};
 use crate::{ClusterError, HostManager};
 use base64::Engine;
@@ -19,7 +19,6 @@ use topology::{Host, HostName, ProcessKind, Secrets, Topology};
 /// PostgreSQL writes a checkpoint before it stops.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
-const SWITCHOVER_PATH: &str = "/switchover";
 /// Patroni declines a switchover (HTTP 412) or abandons it (503) while it reaches no standby. That happens for a moment
 /// after its host's HAProxy, which relays those requests, has restarted.
 const SWITCHOVER_RETRY_PERIOD: Duration = Duration::from_secs(30);
@@ -122,9 +121,9 @@ impl<'a> PatroniClient<'a> {
         progress: &mut dyn FnMut(&str),
     ) -> Result<(), ClusterError> {
         if !self.is_primary(host) {
-            return self.send_command(host, "/restart", &json!({}));
+            return require_accepted(host, &self.send_command(host, "/restart", &json!({}))?);
         }
-        self.send_command(host, SWITCHOVER_PATH, &json!({ "leader": host.name }))?;
+        self.request_switchover(host)?;
         let started = Instant::now();
         loop {
             if let Some(new_primary) = self
@@ -155,16 +154,12 @@ impl<'a> PatroniClient<'a> {
             .map(|host| host.name.clone())
     }
 
-    fn send_command(&self, host: &Host, path: &str, body: &Value) -> Result<(), ClusterError> {
-        let mut endpoint = self
-            .checker
-            .endpoint(host, self.checker.topology.ports.patroni, &self.tls);
-        endpoint.token = self.token.clone();
+    fn request_switchover(&self, host: &Host) -> Result<(), ClusterError> {
         let started = Instant::now();
-        let response = loop {
-            let response = post(&endpoint, path, &body.to_string(), RESTART_TIMEOUT)?;
-            if path != SWITCHOVER_PATH || !matches!(response.status, 412 | 503) {
-                break response;
+        loop {
+            let response = self.send_command(host, "/switchover", &json!({ "leader": host.name }))?;
+            if !matches!(response.status, 412 | 503) {
+                return require_accepted(host, &response);
             }
             std::thread::sleep(Duration::from_secs(1));
             // Patroni also responds with 503 if the switchover is only slow.
@@ -172,18 +167,29 @@ impl<'a> PatroniClient<'a> {
                 return Ok(());
             }
             if started.elapsed() > SWITCHOVER_RETRY_PERIOD {
-                break response;
+                return require_accepted(host, &response);
             }
-        };
-        match response.status {
-            200 | 202 => Ok(()),
-            status => Err(ClusterError::Endpoint {
-                endpoint: format!("Patroni on {}", host.name),
-                problem: format!(
-                    "HTTP {status}: {}",
-                    String::from_utf8_lossy(&response.body).trim()
-                ),
-            }),
         }
+    }
+
+    fn send_command(&self, host: &Host, path: &str, body: &Value) -> Result<HttpResponse, ClusterError> {
+        let mut endpoint = self
+            .checker
+            .endpoint(host, self.checker.topology.ports.patroni, &self.tls);
+        endpoint.token = self.token.clone();
+        post(&endpoint, path, &body.to_string(), RESTART_TIMEOUT)
+    }
+}
+
+fn require_accepted(host: &Host, response: &HttpResponse) -> Result<(), ClusterError> {
+    match response.status {
+        200 | 202 => Ok(()),
+        status => Err(ClusterError::Endpoint {
+            endpoint: format!("Patroni on {}", host.name),
+            problem: format!(
+                "HTTP {status}: {}",
+                String::from_utf8_lossy(&response.body).trim()
+            ),
+        }),
     }
 }

@@ -334,18 +334,18 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-            #[test]
-            fn every_number_round_trips(value: u128, small: u64, shift in 0_u32..128) {
-                for value in [value >> shift, u128::from(small), u128::MAX, 0] {
-                    let mut out = RecordBytes::default();
-                    out.varint_128(value);
-    let out = out.as_slice();
-                    prop_assert_eq!(ByteReader(out).varint(), Some(value));
-                    prop_assert_eq!(ByteReader(out).varint64(), u64::try_from(value).ok());
-                    prop_assert_eq!(ByteReader(&out[..out.len() - 1]).varint(), None);
-                }
+        #[test]
+        fn every_number_round_trips(value: u128, small: u64, shift in 0_u32..128) {
+            for value in [value >> shift, u128::from(small), u128::MAX, 0] {
+                let mut out = RecordBytes::default();
+                out.varint_128(value);
+                let out = out.as_slice();
+                prop_assert_eq!(ByteReader(out).varint(), Some(value));
+                prop_assert_eq!(ByteReader(out).varint64(), u64::try_from(value).ok());
+                prop_assert_eq!(ByteReader(&out[..out.len() - 1]).varint(), None);
             }
         }
+    }
 
     #[test]
     fn the_row_of_a_failed_id_round_trips_with_or_without_a_reason() {

@@ -316,7 +316,7 @@ impl Draft {
         );
         self.body.put_varint(count as u128);
         self.event_count += count as u32;
-        let mut scratch = EventBuffer::new();
+        let mut scratch = EventBuffer::default();
         let mut metadata = events.metadata.iter().peekable();
         let mut index = 0;
         let groups = events.events.chunks(EVENTS_PER_GROUP);

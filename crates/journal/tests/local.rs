@@ -182,6 +182,24 @@ fn the_append_uses_the_prepared_segment() {
 }
 
 #[test]
+fn a_preparer_that_is_far_behind_syncs_less_often_than_it_writes() {
+    const PIECES: u64 = 128;
+    let storage = memory_storage(1);
+    let options = LocalOptions {
+        segment_bytes: PIECES * (64 << 10),
+        ..LocalOptions::default()
+    };
+    let (journal, _) = LocalJournal::open(storage.clone(), directory(), keys(), options).unwrap();
+    let operations_before = storage.operation_count();
+    assert_eq!(journal.preparer().step().unwrap(), PrepareStatus::Completed);
+    let other_operations = storage.operation_count() - operations_before - PIECES;
+    assert!(
+        other_operations <= 8,
+        "{other_operations} operations besides the writes"
+    );
+}
+
+#[test]
 fn the_next_segment_grows_twice_as_fast_as_the_one_in_use_fills() {
     let storage = memory_storage(1);
     let options = LocalOptions {

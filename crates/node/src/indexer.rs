@@ -4,7 +4,7 @@
 use crate::NodeError;
 use crate::background::{BackgroundJob, BackgroundQueues};
 use crate::priority::Priority;
-use crate::shared::{INDEX_BACKLOG_MAX, SharedState};
+use crate::shared::SharedState;
 use crate::snapshots::SnapshotPosition;
 use crossbeam_channel::{Receiver, Sender};
 use history::{HistoryError, JobResult, Writer};
@@ -45,10 +45,10 @@ impl IndexerPause {
         }
     }
 
-    fn pause(&self, indexed_height: Height) {
+    fn pause(&self, indexed_height: Height, duration: Duration) {
         self.indexer.get_or_init(std::thread::current);
         if self.wanted_height.load(Ordering::SeqCst) <= indexed_height.0 {
-            std::thread::park_timeout(PAUSE);
+            std::thread::park_timeout(duration);
         }
     }
 }
@@ -192,7 +192,7 @@ impl IndexerLoop {
         let old_lag_rows = shared
             .index_lag_rows
             .fetch_sub(indexed_records, Ordering::Relaxed);
-        let was_behind = old_backlog > INDEX_BACKLOG_MAX || shared.limits.paces_writes(old_lag_rows);
+        let was_behind = shared.paces_writes_at(old_lag_rows, old_backlog);
         shared.merge_backlog.store(merge_backlog, Ordering::Relaxed);
         if !recycled.is_empty() || was_behind {
             // Wake the sequencer only if it may be waiting for the index.
@@ -255,7 +255,7 @@ pub fn run_indexer(
         if received.is_none() && messages.is_empty() {
             shared
                 .indexer_pause
-                .pause(indexer.writer.published_position().height);
+                .pause(indexer.writer.published_position().height, PAUSE);
         }
     }
 }
@@ -296,4 +296,32 @@ fn index_block(
         ));
     }
     Ok(block.outcomes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A lost wake-up makes this test hang.
+    #[test]
+    fn a_wanted_block_prevents_or_ends_the_pause() {
+        const FOREVER: Duration = Duration::from_secs(1 << 20);
+        const BLOCKS: u64 = 10_000;
+        let (pause, indexed) = (IndexerPause::default(), AtomicU64::new(0));
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while indexed.load(Ordering::SeqCst) < BLOCKS {
+                    pause.pause(Height(indexed.load(Ordering::SeqCst)), FOREVER);
+                    indexed.store(pause.wanted_height.load(Ordering::SeqCst), Ordering::SeqCst);
+                }
+            });
+            for height in 1..=BLOCKS {
+                pause.hurry_to(Height(height));
+                while indexed.load(Ordering::SeqCst) < height {
+                    std::thread::yield_now();
+                }
+            }
+        });
+        assert_eq!(indexed.into_inner(), BLOCKS);
+    }
 }

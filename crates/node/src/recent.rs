@@ -57,12 +57,10 @@ impl<B: Clone> RecentBlocks<B> {
     /// The block at `height`, if it is cached.
     pub fn get(&self, height: Height) -> Option<B> {
         let cache = self.lock();
-        let first_height = cache.blocks.front()?.0;
-        let index = height
-            .0
-            .checked_sub(first_height.0)
-            .and_then(|index| usize::try_from(index).ok());
-        let found = index.and_then(|index| cache.blocks.get(index));
+        let found = cache.blocks.front().and_then(|(first_height, ..)| {
+            let index = height.0.checked_sub(first_height.0)?;
+            cache.blocks.get(usize::try_from(index).ok()?)
+        });
         ::metrics::Cache::RecentBlocks.count(found.map(|(_, block, _)| block.clone()))
     }
 

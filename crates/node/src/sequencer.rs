@@ -6,38 +6,43 @@
 //! Invariants: at most one block is being committed, and no reply is sent before the block whose state it saw
 //! is durable.
 
+mod actions;
 mod approvals;
+mod batch;
 mod cross_shard;
 mod dedicated_blocks;
 mod job;
 mod screening;
+mod waiting_reads;
+
+pub use batch::Batch;
 
 use crate::holds::HoldAgeTracker;
 use crate::idempotency::{self, KeyUse};
-use crate::import_locks::{ImportLocks, LockRequest};
-use crate::inbox::{QueuedWrite, READS_MAX};
+use crate::import_locks::ImportLocks;
+use crate::inbox::QueuedWrite;
 use crate::lent_ledger::LentLedger;
 use crate::outcome_pool::OutcomePool;
 use crate::reads::{DeferredReply, StateRead};
 use crate::recovery::apply_block;
-use crate::reply::{BlockTimes, ReplySender};
+use crate::reply::ReplySender;
 use crate::shared::SharedState;
-use crate::{NodeError, NodeOptions, Preconditions, Reply, Request, RequestBody, SubmitError};
+use crate::{NodeError, NodeOptions, Preconditions, Reply, SubmitError};
 use access::{Access, ChangeResult};
+use actions::{RequestAction, action_for};
 use controls::Controls;
 use cross_shard::CrossShard;
 use dedicated_blocks::DedicatedEntry;
 use journal::{Block, Draft};
 use ledger::{AccountNumber, ActorId, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
 use records::Records;
-use shards::{Envelope, Placement, Refusal, ShardId};
+use shards::{Placement, Refusal, ShardId};
 use state::{Command, Snapshot, State};
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+use waiting_reads::ABANDONED_READ_SWEEP_MIN;
 
-/// The number of waiting reads at which the sequencer starts to drop abandoned ones.
-const ABANDONED_READ_SWEEP_MIN: usize = 1_024;
 /// Pending transfers released by one command.
 const EXPIRIES_PER_COMMAND: u32 = 8_190;
 /// Scheduled transfers applied by one command. Small enough that other requests are served during a payroll
@@ -48,40 +53,6 @@ const OLD_SNAPSHOT_AGE_NS: u64 = 5_000_000_000;
 /// Once the last snapshot is old, the row threshold is divided by this. A lightly loaded node then replays
 /// seconds of blocks at restart, not an hour.
 const OLD_SNAPSHOT_DIVISOR: u64 = 16;
-
-/// A block to be committed, with everything that waits for it.
-pub struct Batch {
-    /// The height that the block will have.
-    pub height: Height,
-    /// The contents to append to the journal.
-    pub draft: Draft,
-    /// The outcomes to add to the history index.
-    pub outcomes: Vec<Outcome>,
-    /// The replies to send once the block is durable.
-    pub replies: Vec<(ReplySender, Reply)>,
-    /// Reads that saw this block's state.
-    pub reads: Vec<DeferredReply>,
-    /// The state after this block, if a snapshot is due.
-    pub snapshot: Option<Snapshot>,
-    /// Next row of history after this block.
-    pub next_row: RowNumber,
-    /// The access-control state after this block, if it changed.
-    pub access: Option<Access>,
-    /// The documents and refunds after this block, if they changed.
-    pub records: Option<Records>,
-    /// The controls after this block, if they changed.
-    pub controls: Option<Controls>,
-    /// The placement after this block, if it changed.
-    pub placement: Option<Placement>,
-    /// The messages to other shards that may be sent once the block is durable.
-    pub outgoing: Vec<Envelope>,
-    /// Whether an entry commits audit records.
-    pub has_audit_records: bool,
-    /// The timestamp of the first entry. The draft loses it when it is appended.
-    pub first_timestamp: TimestampNs,
-    /// Commit timings, set once the block is durable.
-    pub times: Option<BlockTimes>,
-}
 
 /// The result of applying another writer's final block.
 pub struct AppliedBlock {
@@ -465,64 +436,6 @@ impl<A: Archive> Sequencer<A> {
         self.next_due_at().is_some_and(|due| due <= now)
     }
 
-    /// Serves a read from the current state: immediately if everything it saw is durable, otherwise with its
-    /// block.
-    pub fn serve_read(&mut self, read: StateRead) {
-        if read.needs_block_boundary() && self.open_block_has_entries() {
-            self.block_boundary_reads.push(read);
-            return;
-        }
-        let state_height = Height(self.open_block.height.0 - 1);
-        let (response, required_height) = read.execute(
-            &mut self.state,
-            &self.history,
-            &self.account_change_heights,
-            state_height,
-        );
-        self.send_after_height(required_height, response);
-    }
-
-    /// Sends a reply once everything applied so far is durable.
-    fn send_when_durable(&mut self, response: DeferredReply) {
-        let last_applied_height =
-            Height(self.open_block.height.0 - u64::from(!self.open_block_has_entries()));
-        self.send_after_height(last_applied_height, response);
-    }
-
-    /// Sends a reply once the block at `required_height` is durable.
-    fn send_after_height(&mut self, required_height: Height, response: DeferredReply) {
-        if required_height <= self.durable_height {
-            response.send();
-        } else if self.committing_height == Some(required_height) {
-            self.reads_in_flight.push_back(response);
-        } else {
-            self.open_block.reads.push(response);
-        }
-    }
-
-    /// How many reads wait for a block to become durable.
-    pub fn reads_waiting(&self) -> usize {
-        self.reads_held_by_sequencer() + self.committing_block_reads
-    }
-
-    /// The waiting reads, excluding those attached to the block that is being committed.
-    fn reads_held_by_sequencer(&self) -> usize {
-        self.open_block.reads.len() + self.reads_in_flight.len() + self.block_boundary_reads.len()
-    }
-
-    /// Drops abandoned reads once many are waiting, which happens when a commit is slow and clients time out
-    /// and retry. It scans all waiting reads, so call it once per step.
-    pub fn drop_abandoned_reads(&mut self) {
-        if self.reads_held_by_sequencer() < self.next_sweep_at_reads {
-            return;
-        }
-        self.open_block.reads.retain(|response| !response.is_abandoned());
-        self.reads_in_flight.retain(|response| !response.is_abandoned());
-        self.block_boundary_reads.retain(|read| !read.is_abandoned());
-        self.next_sweep_at_reads =
-            (2 * self.reads_held_by_sequencer()).clamp(ABANDONED_READ_SWEEP_MIN, READS_MAX);
-    }
-
     /// Whether the open block is full and must be committed before the next write.
     pub fn is_full(&self) -> bool {
         self.open_block_events() >= self.block_events_max
@@ -727,85 +640,4 @@ struct CommandWrite {
     preconditions: Option<Box<Preconditions>>,
     deadline: Option<Instant>,
     reply: ReplySender,
-}
-
-/// What the sequencer must do for a request.
-enum RequestAction {
-    Command(Command),
-    Shards(Vec<shards::Command>),
-    /// Activate a rules version, which needs a dedicated block.
-    ActivateRules(u32),
-    AcquireLocks(LockRequest),
-    RenewLocks(u128),
-    CheckPaymentFile(ActorId, controls::Content),
-}
-
-fn action_for(request: Request) -> RequestAction {
-    let actor = request.actor;
-    let actor_number = approvals::actor_number(actor);
-    let body = match request.body {
-        RequestBody::CreateAccounts(events) => CommandBody::CreateAccounts(events),
-        RequestBody::CreateTransfers(events) => CommandBody::CreateTransfers(events),
-        RequestBody::DescribeLedger(description) => CommandBody::DescribeLedger(description),
-        RequestBody::CancelScheduled(ids) => CommandBody::CancelScheduled(ids),
-        RequestBody::Refund(events) => {
-            let body = CommandBody::CreateTransfers(events);
-            return RequestAction::Command(Command::Refund(ledger::Command { actor, body }));
-        }
-        RequestBody::PutDocuments(documents) => {
-            return RequestAction::Command(Command::Documents(records::Command { actor, documents }));
-        }
-        RequestBody::Shards(steps) => return RequestAction::Shards(steps),
-        RequestBody::ActivateRules(version) => return RequestAction::ActivateRules(version),
-        RequestBody::LockImports(request) => return RequestAction::AcquireLocks(request),
-        RequestBody::RenewImportLocks(holder) => return RequestAction::RenewLocks(holder),
-        RequestBody::ChangeAccess(changes) => {
-            let actor = actor_number;
-            return RequestAction::Command(Command::Access(access::Command { actor, changes }));
-        }
-        RequestBody::Controls(command) => {
-            let actor = actor_number;
-            return RequestAction::Command(Command::Controls(controls::Command { actor, ..*command }));
-        }
-        RequestBody::CheckPaymentFile { sha256, events } => {
-            return RequestAction::CheckPaymentFile(actor, controls::Content::PaymentFile { sha256, events });
-        }
-    };
-    RequestAction::Command(ledger::Command { actor, body }.into())
-}
-
-impl Batch {
-    fn empty(height: Height, mut draft: Draft, rules_version: u32) -> Self {
-        assert!(draft.is_empty(), "a recycled draft is cleared");
-        draft.set_rules_version(rules_version);
-        Self {
-            height,
-            draft,
-            outcomes: Vec::new(),
-            replies: Vec::new(),
-            reads: Vec::new(),
-            snapshot: None,
-            next_row: RowNumber(0),
-            access: None,
-            records: None,
-            controls: None,
-            placement: None,
-            outgoing: Vec::new(),
-            has_audit_records: false,
-            first_timestamp: TimestampNs(0),
-            times: None,
-        }
-    }
-
-    /// Sends all replies in order. Call it only once the block is durable.
-    pub fn send_replies(&mut self) {
-        for (mut sender, reply) in self.replies.drain(..) {
-            sender.times.block = self.times;
-            // If the client has gone away, its result is still in the journal.
-            sender.send(Ok(reply));
-        }
-        for response in self.reads.drain(..) {
-            response.send();
-        }
-    }
 }

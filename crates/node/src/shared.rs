@@ -223,9 +223,13 @@ impl SharedState {
 
     /// Whether heavy callers wait for the index. This is normal at full load, unlike [`Self::index_is_behind`].
     pub fn paces_writes(&self) -> bool {
-        self.limits
-            .paces_writes(self.index_lag_rows.load(Ordering::Relaxed))
-            || self.index_backlog.load(Ordering::Relaxed) > INDEX_BACKLOG_MAX
+        let lag_rows = self.index_lag_rows.load(Ordering::Relaxed);
+        self.paces_writes_at(lag_rows, self.index_backlog.load(Ordering::Relaxed))
+    }
+
+    /// [`Self::paces_writes`] for these values of `index_lag_rows` and `index_backlog`.
+    pub fn paces_writes_at(&self, lag_rows: u64, backlog: usize) -> bool {
+        self.limits.paces_writes(lag_rows) || backlog > INDEX_BACKLOG_MAX
     }
 
     /// Whether writes wait for the index.

@@ -241,9 +241,10 @@ pub async fn bind_for_setting(setting_name: &str, address: SocketAddr) -> Result
     bound.with_context(|| format!("{setting_name}: cannot listen on {address}"))
 }
 
-/// Builds a runtime like that of a node with default settings.
+/// Builds the runtime of a process that is not a node, and so has no `server.threads`.
 pub fn build_runtime() -> Result<Runtime> {
-    runtime_with_threads(Config::default().api_threads())
+    const THREADS_MAX: usize = 16;
+    runtime_with_threads(Config::default().api_threads().min(THREADS_MAX))
 }
 
 /// Builds the runtime for the API servers; the ledger has its own threads.

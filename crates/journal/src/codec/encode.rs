@@ -1,6 +1,7 @@
 //! Encodes entries as bytes. This is a hot path: every event passes through it once.
 
 use super::{account, transfer};
+use ledger::hot_path::RecordBuffer;
 use ledger::{Account, EncryptedMetadata, Transfer};
 
 /// A destination for encoded bytes.
@@ -34,61 +35,16 @@ impl ByteSink for Vec<u8> {
     }
 }
 
-/// Buffers one event during encoding, so that the output vector is extended once per event instead of once
-/// per field. An event without metadata takes at most 178 bytes.
-pub(crate) struct EventBuffer {
-    bytes: [u8; 192],
-    length: usize,
-}
+/// The fields of one event. An event without metadata takes at most 178 bytes.
+pub(crate) type EventBuffer = RecordBuffer<192>;
 
-impl EventBuffer {
-    pub(crate) fn new() -> Self {
-        Self {
-            bytes: [0; 192],
-            length: 0,
-        }
-    }
-
-    #[inline]
-    fn fixed<const N: usize>(&mut self, bytes: [u8; N]) {
-        self.bytes[self.length..self.length + N].copy_from_slice(&bytes);
-        self.length += N;
-    }
-
-    #[inline]
-    fn varint(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.bytes[self.length] = (value & 0x7f) as u8 | 0x80;
-            value >>= 7;
-            self.length += 1;
-        }
-        self.bytes[self.length] = value as u8;
-        self.length += 1;
-    }
-
-    #[inline]
-    fn varint_128(&mut self, mut value: u128) {
-        while value > u128::from(u64::MAX) {
-            self.bytes[self.length] = (value & 0x7f) as u8 | 0x80;
-            value >>= 7;
-            self.length += 1;
-        }
-        self.varint(value as u64);
-    }
-
-    /// Starts an event, reserving space for its field bitmap.
-    #[inline]
-    fn begin(&mut self) {
-        self.length = 2;
-    }
-
-    #[inline]
-    fn finish(&mut self, fields: u16, metadata: Option<&EncryptedMetadata>, out: &mut Vec<u8>) {
-        self.bytes[..2].copy_from_slice(&fields.to_le_bytes());
-        out.extend_from_slice(&self.bytes[..self.length]);
-        if let Some(ciphertext) = metadata {
-            out.put_bytes(ciphertext);
-        }
+/// Appends an event: its field bitmap, its fields and its metadata.
+#[inline]
+fn put_event(fields: u16, values: &EventBuffer, metadata: Option<&EncryptedMetadata>, out: &mut Vec<u8>) {
+    out.extend_from_slice(&fields.to_le_bytes());
+    out.extend_from_slice(values.as_slice());
+    if let Some(ciphertext) = metadata {
+        out.put_bytes(ciphertext);
     }
 }
 
@@ -111,7 +67,7 @@ pub(crate) fn put_transfer(
     out: &mut Vec<u8>,
 ) {
     let mut fields = if metadata.is_some() { transfer::METADATA } else { 0 };
-    scratch.begin();
+    scratch.clear();
     let t = value;
     field!(
         fields,
@@ -203,7 +159,7 @@ pub(crate) fn put_transfer(
         fixed(time.to_le_bytes()),
         time == 0
     );
-    scratch.finish(fields, metadata, out);
+    put_event(fields, scratch, metadata, out);
 }
 
 /// Appends an account.
@@ -214,7 +170,7 @@ pub(crate) fn put_account(
     out: &mut Vec<u8>,
 ) {
     let mut fields = if metadata.is_some() { account::METADATA } else { 0 };
-    scratch.begin();
+    scratch.clear();
     let a = value;
     let b = &a.balances;
     field!(
@@ -300,7 +256,7 @@ pub(crate) fn put_account(
         fixed(time.to_le_bytes()),
         time == 0
     );
-    scratch.finish(fields, metadata, out);
+    put_event(fields, scratch, metadata, out);
 }
 
 /// Appends a group's result codes, run-length encoded as (length, code) pairs.

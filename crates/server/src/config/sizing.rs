@@ -2,13 +2,14 @@
 
 use super::Config;
 use anyhow::{Result, ensure};
+use std::sync::LazyLock;
 
 const THREADS_MAX: usize = 1_024;
 
 /// Without a measurement, this is the smallest size.
 pub(super) fn block_cache_bytes() -> usize {
-    let memory_bytes = topology::available_memory_bytes().unwrap_or(0);
-    (memory_bytes / 256).clamp(32 << 20, 1 << 30) as usize
+    static MEMORY_BYTES: LazyLock<u64> = LazyLock::new(|| topology::available_memory_bytes().unwrap_or(0));
+    (*MEMORY_BYTES / 256).clamp(32 << 20, 1 << 30) as usize
 }
 
 impl Config {

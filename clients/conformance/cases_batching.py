@@ -1,0 +1,102 @@
+"""Cases for the batching of concurrent transfers."""
+
+import faults
+from faults import Fault, Request, problem, scripted
+from nodes import FORBIDDEN_CODE, Json, require
+from scenario import PATIENT, SECURED, SHARDED, Scenario, case, expect, new_id
+
+# While the proxy holds a response back, further calls queue up in the client.
+SLOW = Fault("slow response", delay_s=0.1)
+VERY_SLOW = Fault("very slow response", delay_s=0.5)
+BATCH_TRANSFERS_MAX = 8190
+# The limit is "about 4 MiB".
+BATCH_BYTES_MAX = 4.5 * 2**20
+
+
+def expect_only_one_fails(s: Scenario, bad: Json, **fields: object) -> None:
+    outcomes = s.transfers([*s.payments(40), bad, *s.payments(20)])
+    expect(outcomes.pop(40), "not_done", "for the bad transfer", **fields)
+    for outcome in outcomes:
+        expect(outcome, "done", "beside a bad transfer")
+
+
+@case(PATIENT)
+def concurrent_transfers_share_requests(s: Scenario) -> None:
+    s.proxy.follow(scripted(then=SLOW))
+    for outcome in s.transfers(s.payments(300)):
+        expect(outcome, "done")
+    require(len(s.proxy.requests) <= 100, f"300 concurrent transfers took {len(s.proxy.requests)} requests")
+
+
+# The sharded node has the fewest cases, so this long one runs there.
+@case(SHARDED)
+def batches_stay_within_the_limits(s: Scenario) -> None:
+    for payments in (s.payments(BATCH_TRANSFERS_MAX + 200), s.payments(1400, metadata={"note": "x" * 4000})):
+        s.proxy.follow(scripted(*[VERY_SLOW] * 2))
+        for outcome in s.transfers(payments):
+            expect(outcome, "done")
+        for request in s.proxy.requests:
+            count, size = len(request.transfers), len(request.body)
+            require(
+                count <= BATCH_TRANSFERS_MAX and size <= BATCH_BYTES_MAX, f"{count} transfers in {size} bytes"
+            )
+
+
+@case(PATIENT)
+def a_refused_transfer_does_not_fail_its_batch(s: Scenario) -> None:
+    s.proxy.follow(scripted(SLOW, SLOW))
+    expect_only_one_fails(s, s.payment(credit_account_id=new_id()), result="credit_account_not_found")
+
+
+@case(PATIENT)
+def an_invalid_transfer_does_not_fail_its_batch(s: Scenario) -> None:
+    s.proxy.follow(scripted(SLOW, SLOW))
+    expect_only_one_fails(s, s.payment(metadata={"note": "x" * 5000}))
+
+
+@case(SECURED)
+def a_forbidden_transfer_does_not_fail_its_batch(s: Scenario) -> None:
+    expect_only_one_fails(s, s.payment(code=FORBIDDEN_CODE), **s.status(403))
+
+
+@case(PATIENT)
+def a_transfer_that_needs_approval_does_not_fail_its_batch(s: Scenario) -> None:
+    large, others = s.payment(), scripted(SLOW, SLOW)
+
+    def plan(request: Request) -> Fault:
+        needs_approval = large["id"] in request.path or large["id"].encode() in request.body
+        return problem(403, "API-0060") if needs_approval else others(request)
+
+    s.proxy.follow(plan)
+    expect_only_one_fails(s, large, status=403)
+
+
+@case(PATIENT)
+def each_caller_keeps_its_own_doubt(s: Scenario) -> None:
+    """The first request is applied and its response is lost. The callers that it did not carry are not in doubt."""
+    lost = Fault("slowly dropped response", delivery=faults.Delivery.DROPPED, delay_s=0.1)
+    s.proxy.follow(scripted(lost, then=faults.FORBIDDEN))
+    payments = s.payments(20)
+    outcomes = s.transfers(payments)
+    first = s.proxy.requests[0]
+    for payment, outcome in zip(payments, outcomes, strict=True):
+        was_carried = payment["id"] in first.path or payment["id"].encode() in first.body
+        expect(outcome, "unknown" if was_carried else "not_done")
+
+
+@case(PATIENT)
+def a_batch_in_doubt_stays_in_doubt_when_it_is_split(s: Scenario) -> None:
+    """Every transfer is applied at its first attempt. The checker finds any that is then reported as not done."""
+    seen: set[str] = set()
+
+    def plan(request: Request) -> Fault:
+        ids = {transfer["id"] for transfer in request.transfers} or {request.path}
+        is_retry = bool(ids & seen)
+        seen.update(ids)
+        return faults.FORBIDDEN if is_retry else faults.DROP
+
+    s.proxy.follow(lambda request: faults.PASS if request.is_placement else plan(request))
+    for outcome in s.transfers(s.payments(20)):
+        require(
+            outcome["outcome"] != "done", "a transfer was reported as done without any successful response"
+        )

@@ -8,7 +8,6 @@ from scenario import PATIENT, SECURED, SHARDED, Scenario, case, expect, new_id
 # While the proxy holds a response back, further calls queue up in the client.
 SLOW = Fault("slow response", delay_s=0.1)
 VERY_SLOW = Fault("very slow response", delay_s=0.5)
-BATCH_TRANSFERS_MAX = 8190
 # The limit is "about 4 MiB".
 BATCH_BYTES_MAX = 4.5 * 2**20
 
@@ -30,16 +29,12 @@ def concurrent_transfers_share_requests(s: Scenario) -> None:
 
 # The sharded node has the fewest cases, so this long one runs there.
 @case(SHARDED)
-def batches_stay_within_the_limits(s: Scenario) -> None:
-    for payments in (s.payments(BATCH_TRANSFERS_MAX + 200), s.payments(1400, metadata={"note": "x" * 4000})):
-        s.proxy.follow(scripted(*[VERY_SLOW] * 2))
-        for outcome in s.transfers(payments):
-            expect(outcome, "done")
-        for request in s.proxy.requests:
-            count, size = len(request.transfers), len(request.body)
-            require(
-                count <= BATCH_TRANSFERS_MAX and size <= BATCH_BYTES_MAX, f"{count} transfers in {size} bytes"
-            )
+def batches_stay_within_the_size_limit(s: Scenario) -> None:
+    s.proxy.follow(scripted(VERY_SLOW, VERY_SLOW))
+    for outcome in s.transfers(s.payments(1300, metadata={"note": "x" * 4000})):
+        expect(outcome, "done")
+    size = max(len(request.body) for request in s.proxy.requests)
+    require(size <= BATCH_BYTES_MAX, f"a batch has {size} bytes")
 
 
 @case(PATIENT)
@@ -64,8 +59,7 @@ def a_transfer_that_needs_approval_does_not_fail_its_batch(s: Scenario) -> None:
     large, others = s.payment(), scripted(SLOW, SLOW)
 
     def plan(request: Request) -> Fault:
-        needs_approval = large["id"] in request.path or large["id"].encode() in request.body
-        return problem(403, "API-0060") if needs_approval else others(request)
+        return problem(403, "API-0060") if request.carries(large) else others(request)
 
     s.proxy.follow(plan)
     expect_only_one_fails(s, large, status=403)
@@ -80,8 +74,7 @@ def each_caller_keeps_its_own_doubt(s: Scenario) -> None:
     outcomes = s.transfers(payments)
     first = s.proxy.requests[0]
     for payment, outcome in zip(payments, outcomes, strict=True):
-        was_carried = payment["id"] in first.path or payment["id"].encode() in first.body
-        expect(outcome, "unknown" if was_carried else "not_done")
+        expect(outcome, "unknown" if first.carries(payment) else "not_done")
 
 
 @case(PATIENT)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from faults import Fault, scripted, seeded
+from faults import DROP, Fault, scripted, seeded
 from nodes import Json, require
 from scenario import LEDGER, PATIENT, RETRYING, Scenario, case, expect, new_id
 
@@ -94,6 +94,13 @@ def transactions_are_committed_once(s: Scenario) -> None:
         split = postings(s.payer, {s.payee: 2**70, fees: 3})
         expect(s.write("transaction", id=transaction_id, code=1, postings=split), "done")
     expect_totals(s, fees, credits_posted="6")
+
+
+@case(PATIENT)
+def a_transaction_is_done_after_a_lost_response(s: Scenario) -> None:
+    s.proxy.follow(scripted(DROP))
+    split = postings(s.payer, {s.payee: 5, s.account(): 3})
+    expect(s.write("transaction", id=new_id(), code=1, postings=split), "done")
 
 
 @case(PATIENT)

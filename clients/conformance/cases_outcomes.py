@@ -23,7 +23,8 @@ def transfer_in_doubt(s: Scenario, first: Fault, then: Fault) -> None:
         s.proxy.follow(scripted(first, then=then))
         payment = s.payment()
         outcome = s.transfer(payment)
-        if s.proxy.requests:
+        # A late attempt of an earlier call may have taken the first fault.
+        if s.proxy.requests and (s.bench.library.speaks_grpc or s.proxy.requests[0].carries(payment)):
             expect(outcome, "unknown", f"after {first.name}, then {then.name}", id=payment["id"])
             return
     raise CheckError("no request reached the proxy")

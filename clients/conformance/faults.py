@@ -60,6 +60,9 @@ class Request:
     def is_placement(self) -> bool:
         return self.path.startswith("/v1/placement")
 
+    def carries(self, transfer: Json) -> bool:
+        return transfer["id"] in self.path + self.body.decode()
+
     @property
     def transfers(self) -> list[Json]:
         """The transfers of a batch."""

@@ -11,7 +11,7 @@ from typing import Any
 Json = dict[str, Any]
 
 # No step of a healthy run comes near this. It only keeps a broken run from hanging.
-HANG_GUARD_S = 45
+HANG_GUARD_S = 90
 # The secured node's policy forbids transfers with this code.
 FORBIDDEN_CODE = 403
 

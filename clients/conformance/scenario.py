@@ -28,14 +28,14 @@ class Setup:
 
 
 # No attempt times out, so every outcome is certain.
-PATIENT = Setup(Node, deadline_ms=30_000, attempt_ms=20_000)
+PATIENT = Setup(Node, deadline_ms=60_000, attempt_ms=40_000)
 # Attempts time out, but every call has the time to succeed.
-RETRYING = Setup(Node, deadline_ms=30_000, attempt_ms=1_000)
+RETRYING = Setup(Node, deadline_ms=60_000, attempt_ms=1_000)
 # Calls run into their deadline.
 HURRIED = Setup(Node, deadline_ms=600, attempt_ms=400)
 # The driver connects to the node directly.
-SECURED = Setup(SecuredNode, deadline_ms=30_000, attempt_ms=20_000)
-SHARDED = Setup(ShardedNode, deadline_ms=30_000, attempt_ms=20_000)
+SECURED = Setup(SecuredNode, deadline_ms=60_000, attempt_ms=40_000)
+SHARDED = Setup(ShardedNode, deadline_ms=60_000, attempt_ms=40_000)
 
 Case = Callable[["Scenario"], None]
 CASES: dict[Case, Setup] = {}

@@ -1,4 +1,4 @@
-"""The cases that do not apply to a library or that it is known to fail, by name and with the reason. Every run lists them."""
+"""The cases that do not apply to a library, or that it is known to fail. Every run lists them with the reason."""
 
 NO_EVENTS = "the client follows the gRPC feed instead of /v1/events"
 NO_WEBHOOKS = "the client does not verify webhooks"

@@ -1,0 +1,217 @@
+//! Connects this client to the conformance suite. `clients/conformance/README.md` describes the protocol.
+
+use serde_json::{Value, json};
+use shanraq_client::ledger::{
+    Account, AccountFlags, AccountId, Amount, Code, CreateAccountResult, CreateTransferResult, LedgerId,
+    Posting, Side, TransactionHead, TransactionOutcome, Transfer, TransferFlags, TransferId,
+};
+use shanraq_client::tls::{Credentials, KeyPairPaths, TlsPaths};
+use shanraq_client::{Client, Error, Options, Query, Secret, Sides, Tls};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, io};
+
+type Failure = Box<dyn std::error::Error>;
+
+fn main() -> Result<(), Failure> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let client = runtime.block_on(Client::connect_with(&env::var("SHANRAQ_ADDRESS")?, options()?))?;
+    for line in io::stdin().lines() {
+        let request = serde_json::from_str(&line?)?;
+        let response = runtime.block_on(execute(&client, &request));
+        println!("{}", response.unwrap_or_else(|error| failed(&error)));
+    }
+    Ok(())
+}
+
+/// The client has no timeout per attempt. It detects a stalled connection with keep-alive pings.
+fn options() -> Result<Options, Failure> {
+    let path = |name| env::var_os(name).map(PathBuf::from);
+    let key_pair = path("SHANRAQ_CERTIFICATE").zip(path("SHANRAQ_CERTIFICATE_KEY"));
+    let paths = TlsPaths {
+        authorities: path("SHANRAQ_CA_FILE"),
+        own: key_pair.map(|(certificate, key)| KeyPairPaths { certificate, key }),
+        ..TlsPaths::default()
+    };
+    Ok(Options {
+        timeout: Duration::from_millis(env::var("CONFORMANCE_DEADLINE_MS")?.parse()?),
+        tls: match paths.authorities {
+            Some(_) => Tls::On(Credentials::read(paths)?),
+            None => Tls::Off,
+        },
+        key: match path("SHANRAQ_KEY_FILE") {
+            Some(file) => Some(Secret::from_file(&file)?),
+            None => env::var("SHANRAQ_KEY").ok().map(Secret::new),
+        },
+        ..Options::default()
+    })
+}
+
+async fn execute(client: &Client, request: &Value) -> Result<Value, Error> {
+    match request["op"].as_str().expect("a request has an op") {
+        "create_accounts" => create_accounts(client, request).await,
+        "transfers" => {
+            let calls = items(&request["transfers"]).map(|it| transfer(client, it, TransferFlags::empty()));
+            Ok(json!({"outcomes": futures::future::try_join_all(calls).await?}))
+        }
+        "hold" => transfer(client, &request["transfer"], TransferFlags::PENDING).await,
+        "capture" => transfer(client, request, TransferFlags::POST_PENDING_TRANSFER).await,
+        "void" => transfer(client, request, TransferFlags::VOID_PENDING_TRANSFER).await,
+        "transaction" => transaction(client, request).await,
+        "balance" => {
+            let account = AccountId(number(&request["account_id"]));
+            let totals = client.balance(account, None).await?;
+            let (credits, debits) = (totals.credits_posted.0, totals.debits_posted.0);
+            let sign = if credits < debits { "-" } else { "" };
+            Ok(json!({"outcome": "done", "balance": format!("{sign}{}", credits.abs_diff(debits))}))
+        }
+        "list" => list(client, request).await,
+        "new_ids" => {
+            let placement = client.placement().await?;
+            let new_id = |_| match request.get("beside") {
+                Some(sibling) => placement.new_id_beside(number(sibling)).to_string(),
+                None => placement.new_id().to_string(),
+            };
+            Ok(json!({"ids": (0..number::<u32>(&request["count"])).map(new_id).collect::<Vec<_>>()}))
+        }
+        op => panic!("the Rust client has no operation {op}"),
+    }
+}
+
+async fn create_accounts(client: &Client, request: &Value) -> Result<Value, Error> {
+    let flag = |name: &Value| {
+        let name = name.as_str().expect("a flag is a string").to_uppercase();
+        AccountFlags::from_name(&name).expect("the flag exists")
+    };
+    let accounts = items(&request["accounts"]).map(|account| Account {
+        id: AccountId(number(&account["id"])),
+        ledger: LedgerId(number(&account["ledger"])),
+        code: Code(number(&account["code"])),
+        flags: items(&account["flags"]).map(flag).collect(),
+        ..Account::default()
+    });
+    let replies = client.submit_accounts(accounts.collect()).await?;
+    let mut results = replies.iter().map(|reply| reply.result);
+    let refusal =
+        results.find(|it| !matches!(it, CreateAccountResult::Created | CreateAccountResult::Exists));
+    Ok(answered(refusal.map(CreateAccountResult::name)))
+}
+
+/// Books a transfer, hold, capture or void. Fails only if no id can be issued.
+async fn transfer(client: &Client, fields: &Value, flags: TransferFlags) -> Result<Value, Error> {
+    let debit_account_id = number(&fields["debit_account_id"]);
+    let id = match fields.get("id") {
+        Some(id) => number(id),
+        None => client.placement().await?.new_id_beside(debit_account_id),
+    };
+    let captures_all = flags == TransferFlags::POST_PENDING_TRANSFER && fields["amount"].is_null();
+    let transfer = Transfer {
+        id: TransferId(id),
+        debit_account_id: AccountId(debit_account_id),
+        credit_account_id: AccountId(number(&fields["credit_account_id"])),
+        amount: Amount(if captures_all {
+            u128::MAX
+        } else {
+            number(&fields["amount"])
+        }),
+        pending_id: TransferId(number(&fields["pending_id"])),
+        ledger: LedgerId(number(&fields["ledger"])),
+        code: Code(number(&fields["code"])),
+        flags,
+        ..Transfer::default()
+    };
+    let reply = match fields.get("metadata") {
+        Some(metadata) => client
+            .submit_transfers_with_metadata(vec![transfer], vec![(0, metadata.to_string())])
+            .await
+            .map(|replies| replies[0]),
+        None => client.transfer(transfer).await,
+    };
+    let mut outcome = match reply.map(|reply| reply.result) {
+        Ok(CreateTransferResult::Created | CreateTransferResult::Exists) => answered(None),
+        Ok(refusal) => answered(Some(refusal.name())),
+        Err(error) => failed(&error),
+    };
+    outcome["id"] = id.to_string().into();
+    Ok(outcome)
+}
+
+async fn transaction(client: &Client, request: &Value) -> Result<Value, Error> {
+    let head = TransactionHead {
+        id: number(&request["id"]),
+        code: Code(number(&request["code"])),
+        user_data_128: 0,
+        user_data_64: 0,
+        user_data_32: 0,
+    };
+    let postings = items(&request["postings"]).map(|posting| Posting {
+        account: AccountId(number(&posting["account_id"])),
+        ledger: LedgerId(number(&posting["ledger"])),
+        side: if posting["side"] == "debit" {
+            Side::Debit
+        } else {
+            Side::Credit
+        },
+        amount: Amount(number(&posting["amount"])),
+    });
+    let outcome = client.transaction(&head, &postings.collect::<Vec<_>>()).await?;
+    Ok(match outcome {
+        TransactionOutcome::Committed | TransactionOutcome::AlreadyCommitted => answered(None),
+        TransactionOutcome::Refused { result, .. } => answered(Some(result.name())),
+    })
+}
+
+async fn list(client: &Client, request: &Value) -> Result<Value, Error> {
+    let mut query = Query {
+        of: Some(Sides {
+            account: AccountId(number(&request["account_id"])),
+            debits: true,
+            credits: true,
+        }),
+        limit: number(&request["page_size"]),
+        oldest_first: true,
+        ..Query::default()
+    };
+    let (mut ids, mut amounts) = (Vec::new(), Vec::new());
+    loop {
+        let page = client.query_transfers(&query).await?;
+        for record in page.items {
+            ids.push(record.transfer.id.0.to_string());
+            amounts.push(record.transfer.amount.0.to_string());
+        }
+        query.page = page.next_page;
+        if query.page.is_none() {
+            return Ok(json!({"outcome": "done", "ids": ids, "amounts": amounts}));
+        }
+    }
+}
+
+fn answered(refusal: Option<&str>) -> Value {
+    match refusal {
+        Some(result) => json!({"outcome": "not_done", "result": result}),
+        None => json!({"outcome": "done"}),
+    }
+}
+
+fn failed(error: &Error) -> Value {
+    let outcome = match error {
+        Error::Unknown | Error::Protocol(_) => "unknown",
+        Error::NotDone(_) | Error::Invalid(_) | Error::Endpoint(_) | Error::NotFound(_) => "not_done",
+    };
+    json!({"outcome": outcome, "error": error.to_string()})
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+/// Reads an integer or a decimal string. An absent field is 0.
+fn number<T: TryFrom<u128>>(value: &Value) -> T {
+    let number = match value {
+        Value::Null => Some(0),
+        Value::String(text) => text.parse().ok(),
+        other => other.as_u64().map(u128::from),
+    };
+    let number = number.and_then(|number| T::try_from(number).ok());
+    number.unwrap_or_else(|| panic!("{value} is not a number in range"))
+}

@@ -1,0 +1,13 @@
+package shanraq.client;
+
+import java.math.BigInteger;
+import java.util.List;
+
+/** The write may or may not have taken effect. Repeat it with the same {@link #ids()}. */
+public final class UnknownException extends ShanraqException {
+  private static final long serialVersionUID = 1;
+
+  UnknownException(String message, List<BigInteger> ids, Throwable cause) {
+    super("the outcome is unknown, so retry with the same ids: " + message, ids, cause);
+  }
+}

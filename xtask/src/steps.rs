@@ -7,7 +7,7 @@ use crate::tier::{self, Tier};
 use crate::{dashboards, documents, edges, manifests, setup, supply_chain};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
-use e2e::{clients, guide, schemathesis};
+use e2e::{clients, guide, libraries, schemathesis};
 use std::process::Command;
 use std::time::Instant;
 use tooling::binary::{self, BuildScope};
@@ -51,6 +51,8 @@ enum Step {
     Test,
     /// Lose a whole region under load, fail over, and bring it back.
     RegionFailover,
+    /// Build the client libraries, and run their tutorials, the conformance suite and the wallet example.
+    Libraries,
     /// Send requests generated from the OpenAPI specification to a node.
     Schemathesis,
     /// Compare every kind of query over 50,000 transfers with the reference model.
@@ -188,6 +190,7 @@ fn execute(step: Step, options: &Options) -> Result<()> {
         Step::Dashboards => dashboards::check(),
         Step::Manifests => manifests::check(),
         Step::Clients => clients::run(BuildScope::Workspace),
+        Step::Libraries => libraries::run(),
         Step::Guide => guide::run(),
         Step::Scale => {
             let options = ScaleOptions {

@@ -58,19 +58,9 @@ struct Example {
 pub fn run() -> Result<()> {
     let shanraq = binary::build_debug("shanraq", BuildScope::Workspace)?;
     for page in PAGES {
-        let text = std::fs::read_to_string(workspace_root().join(page))
-            .with_context(|| format!("cannot read {page}"))?;
+        check_excerpts(page)?;
+        let text = read_page(page)?;
         let blocks = fenced_blocks(&text);
-        for block in blocks.iter().filter(|block| !block.file.is_empty()) {
-            let file = std::fs::read_to_string(workspace_root().join(block.file))
-                .with_context(|| format!("{page}:{}: cannot read {}", block.line, block.file))?;
-            ensure!(
-                file.contains(&block.text),
-                "{page}:{}: this block does not appear in {}",
-                block.line,
-                block.file
-            );
-        }
         let examples = collect_examples(&blocks, &shanraq.with_file_name("examples"));
         let mismatches = match text.contains(CUSTOM_NODE_COMMAND) {
             true => run_examples(&examples, &free_address()?, &shanraq),
@@ -90,6 +80,26 @@ pub fn run() -> Result<()> {
         println!("{page}: {} examples passed", examples.len());
     }
     Ok(())
+}
+
+/// Checks that every block of a page that names a file is an excerpt of that file.
+pub(crate) fn check_excerpts(page: &str) -> Result<()> {
+    let text = read_page(page)?;
+    for block in fenced_blocks(&text).iter().filter(|block| !block.file.is_empty()) {
+        let file = std::fs::read_to_string(workspace_root().join(block.file))
+            .with_context(|| format!("{page}:{}: cannot read {}", block.line, block.file))?;
+        ensure!(
+            file.contains(&block.text),
+            "{page}:{}: this block does not appear in {}",
+            block.line,
+            block.file
+        );
+    }
+    Ok(())
+}
+
+fn read_page(page: &str) -> Result<String> {
+    std::fs::read_to_string(workspace_root().join(page)).with_context(|| format!("cannot read {page}"))
 }
 
 /// A loopback address with a free port.

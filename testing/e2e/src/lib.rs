@@ -4,6 +4,7 @@ pub mod clients;
 pub mod guide;
 pub mod hosts;
 pub mod kubernetes;
+pub mod libraries;
 pub mod log_shipping;
 mod one_machine;
 mod operator;

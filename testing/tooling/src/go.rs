@@ -54,7 +54,7 @@ impl Module {
 }
 
 /// The machine's Go if it is new enough, and a pinned one otherwise.
-fn toolchain() -> Result<PathBuf> {
+pub fn toolchain() -> Result<PathBuf> {
     let minor_version = |go: &PathBuf| {
         let version = capture(Command::new(go).args(["env", "GOVERSION"])).ok()?;
         version.trim().split('.').nth(1)?.parse::<u32>().ok()

@@ -10,6 +10,10 @@ use std::path::{Path, PathBuf};
 /// `version`.
 pub fn install_once(name: &str, version: &str, install: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     let folder = target_folder().join(name);
+    // Steps that run at the same time may need the same tools.
+    fs::create_dir_all(target_folder())?;
+    let lock = fs::File::create(target_folder().join(format!("{}.lock", name.replace('/', "-"))))?;
+    lock.lock()?;
     let version_file = folder.join("installed.txt");
     if fs::read_to_string(&version_file).ok().as_deref() != Some(version) {
         if folder.exists() {

@@ -1,0 +1,148 @@
+//! Builds the client libraries in `clients`, runs their tutorials and the conformance suite, and runs the
+//! wallet example.
+
+use crate::guide;
+use anyhow::{Context, Result, ensure};
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tooling::binary::{self, BuildScope};
+use tooling::node::Node;
+use tooling::process::{apt_install, capture, find_program, run as run_command, workspace_root};
+use tooling::{go, python};
+
+/// The directories in `clients` that have a `build.sh`. The Rust client is built with the workspace.
+const LANGUAGES: &[&str] = &["python", "typescript", "go", "java"];
+const SUITE: &str = "clients/conformance";
+/// The TypeScript library needs Node.js 20, which is newer than Debian's.
+const NODE_JS_VERSION_MIN: u32 = 20;
+
+/// Checks every library, even after one has failed.
+pub fn run() -> Result<()> {
+    let shanraq = binary::build_debug("shanraq", BuildScope::Workspace)?;
+    let folder = tempfile::Builder::new().prefix("shanraq-libraries-").tempdir()?;
+    let checks = Checks {
+        path: provide_toolchains(&folder.path().join("bin"))?,
+        shanraq,
+    };
+    let rust_driver = checks.shanraq.with_file_name("examples/conformance_driver");
+    let mut results = vec![
+        ("the suite's lints", checks.lint_suite()),
+        ("rust", checks.run_suite("rust", &rust_driver)),
+    ];
+    for &language in LANGUAGES {
+        results.push((
+            language,
+            checks.test_library(language, &folder.path().join(language)),
+        ));
+    }
+    results.push(("the wallet example", checks.run_wallet()));
+    let failures: Vec<String> = results
+        .into_iter()
+        .filter_map(|(name, result)| Some(format!("{name}: {:#}", result.err()?)))
+        .collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+struct Checks {
+    shanraq: PathBuf,
+    /// A `PATH` with every toolchain on it.
+    path: OsString,
+}
+
+impl Checks {
+    /// Builds a command that runs in the checkout's root, without the developer's own Shanraq settings.
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("SHANRAQ_") {
+                command.env_remove(name);
+            }
+        }
+        command
+            .current_dir(workspace_root())
+            .env("PATH", &self.path)
+            .env("PYTHONDONTWRITEBYTECODE", "1");
+        command
+    }
+
+    fn lint_suite(&self) -> Result<()> {
+        let configuration = format!("--config={SUITE}/ruff.toml");
+        let runs: [(&str, &[&str]); 3] = [
+            ("ruff", &["format", "--check", "--no-cache", &configuration]),
+            ("ruff", &["check", "--no-cache", &configuration]),
+            ("mypy", &["--strict", "--cache-dir=/dev/null"]),
+        ];
+        for (tool, arguments) in runs {
+            let mut command = self.command(&python::CLIENTS.tool_path(tool)?);
+            run_command(command.args(arguments).args([SUITE, "clients/openapi_subset.py"]))?;
+        }
+        Ok(())
+    }
+
+    fn test_library(&self, language: &str, out: &Path) -> Result<()> {
+        guide::check_excerpts(&format!("clients/{language}/README.md"))?;
+        fs::create_dir_all(out)?;
+        let build = workspace_root().join("clients").join(language).join("build.sh");
+        run_command(self.command(&build).arg(out))?;
+        let node = Node::start(&self.shanraq)?;
+        let mut tutorial = self.command(&out.join("tutorial"));
+        run_command(tutorial.current_dir(out).env("SHANRAQ_ADDRESS", &node.address))?;
+        node.stop()?;
+        self.run_suite(language, &out.join("driver"))
+    }
+
+    fn run_suite(&self, name: &str, driver: &Path) -> Result<()> {
+        let mut suite = self.command(&workspace_root().join(SUITE).join("run.py"));
+        suite.args(["--seed", "1", "--binary"]).arg(&self.shanraq);
+        run_command(suite.arg(format!("--driver={name}={}", driver.display())))
+    }
+
+    fn run_wallet(&self) -> Result<()> {
+        let mut wallet = self.command(&workspace_root().join("examples/wallet/run.sh"));
+        run_command(wallet.env("SHANRAQ_BINARY", &self.shanraq))
+    }
+}
+
+/// Returns a `PATH` with Python, Go, Node.js, a JDK and Maven. The machine's own are used if they are new enough.
+/// `launchers` is a new directory for the programs that have no suitable directory of their own.
+fn provide_toolchains(launchers: &Path) -> Result<OsString> {
+    // This also installs Python itself.
+    let pinned_tools = python::CLIENTS.ensure_installed()?;
+    if find_program("javac").is_none() || find_program("mvn").is_none() {
+        apt_install(&["default-jdk-headless", "maven"])?;
+    }
+    fs::create_dir_all(launchers)?;
+    if node_js_version() < Some(NODE_JS_VERSION_MIN) || find_program("npm").is_none() {
+        write_node_js_launchers(&crate::clients::node_js_directory(&pinned_tools)?, launchers)?;
+    }
+    let go_root = capture(Command::new(go::toolchain()?).args(["env", "GOROOT"]))?;
+    let inherited = std::env::var_os("PATH").context("PATH is not set")?;
+    let directories = [launchers.to_owned(), Path::new(go_root.trim()).join("bin")]
+        .into_iter()
+        .chain(std::env::split_paths(&inherited));
+    Ok(std::env::join_paths(directories)?)
+}
+
+fn node_js_version() -> Option<u32> {
+    let version = capture(Command::new("node").arg("--version")).ok()?;
+    version.strip_prefix('v')?.split('.').next()?.parse().ok()
+}
+
+/// The Python package of Node.js has no working `npm` and `npx`, because a wheel cannot contain links.
+fn write_node_js_launchers(node_js: &Path, launchers: &Path) -> Result<()> {
+    symlink(node_js.join("bin/node"), launchers.join("node"))?;
+    for name in ["npm", "npx"] {
+        let script = node_js.join(format!("lib/node_modules/npm/bin/{name}-cli.js"));
+        let launcher = launchers.join(name);
+        fs::write(
+            &launcher,
+            format!("#!/bin/sh\nexec node '{}' \"$@\"\n", script.display()),
+        )?;
+        fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755))?;
+    }
+    Ok(())
+}

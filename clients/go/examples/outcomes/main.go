@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+
+	"shanraq"
+)
+
+func main() {
+	ctx := context.Background()
+	client := shanraq.Must(shanraq.New(shanraq.Options{}))
+	shop := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 20}))
+	anna := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{
+		Ledger: 978, Code: 20, Flags: []shanraq.AccountFlag{shanraq.AccountFlagDebitsMustNotExceedCredits},
+	}))
+
+	// Store the id with the order before the first attempt, so that a retry after a crash can use it.
+	id := shanraq.Must(client.NewIDBeside(ctx, anna))
+	_, err := client.Transfer(ctx, shanraq.NewTransfer{
+		ID: id, DebitAccountID: anna, CreditAccountID: shop, Amount: shanraq.U128(500), Ledger: 978, Code: 1,
+	})
+	if err == nil {
+		fmt.Println("paid")
+	} else if refused, ok := errors.AsType[*shanraq.RefusedError](err); ok {
+		fmt.Println("refused:", refused.Reason) // refused: exceeds_credits
+	} else if unknown, ok := errors.AsType[*shanraq.UnknownError](err); ok {
+		log.Fatalln("send the transfer again with the id", unknown.IDs[0])
+	} else {
+		log.Fatalln("nothing was booked:", err)
+	}
+}

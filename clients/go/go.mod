@@ -1,0 +1,3 @@
+module shanraq
+
+go 1.26

@@ -1,0 +1,66 @@
+// Retries the attempts of one call, and decides how it ends.
+//
+// Invariant: once a write is in doubt, only the ledger's verdict on its id can end it with a NotDoneError.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { InvalidError, NotDoneError, RefusedError, UnknownError, type ShanraqError } from "./errors.js";
+import type { Attempt, Failure } from "./transport.js";
+
+const BACKOFF_FIRST_MS = 20;
+const BACKOFF_MAX_MS = 1000;
+const LAST_ATTEMPT_MIN_MS = 200;
+
+/** The delay after a failure, where `failures` counts the ones before it. */
+export function backoffMs(failures: number, { retryAfterMs = 0 }: Failure): number {
+  const ceiling = Math.min(BACKOFF_FIRST_MS * 2 ** failures, BACKOFF_MAX_MS);
+  return Math.max(retryAfterMs, ceiling / 2) + (Math.random() * ceiling) / 2;
+}
+
+/** The error for a failure that left nothing in doubt. */
+export function notDone({ message, problem, retryable, cause }: Failure, ids?: readonly bigint[]): NotDoneError {
+  return new (problem && !retryable ? InvalidError : NotDoneError)(message, { ids, problem, cause });
+}
+
+export class Call {
+  /** The ids that the call writes. It is empty for a read, which is never in doubt. */
+  ids: readonly bigint[] = [];
+  inDoubt = false;
+  /** The time of `performance.now()` at which the call ends. */
+  readonly deadline: number;
+  /** A retry with less time than this would probably time out, and turn a definite outcome into an unknown one. */
+  readonly #attemptMinMs: number;
+
+  constructor(deadlineMs: number) {
+    this.deadline = performance.now() + deadlineMs;
+    this.#attemptMinMs = Math.min(LAST_ATTEMPT_MIN_MS, deadlineMs / 10);
+  }
+
+  get remainingMs(): number {
+    return Math.max(0, this.deadline - performance.now());
+  }
+
+  async run<T>(attempt: () => Promise<Attempt<T>>): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      const outcome = await attempt();
+      if (outcome.ok) return outcome.value;
+      this.inDoubt ||= outcome.inDoubt && this.ids.length > 0;
+      const delayMs = backoffMs(failures, outcome);
+      if (!outcome.retryable || delayMs + this.#attemptMinMs >= this.remainingMs) throw this.#error(outcome);
+      await sleep(Math.ceil(delayMs));
+    }
+  }
+
+  unknown(message: string, details: Pick<Failure, "problem" | "cause"> = {}): UnknownError {
+    const { problem, cause } = details;
+    const advice = "the outcome is unknown; repeat the call with the same ids";
+    return new UnknownError(`${advice} (${message})`, { ids: this.ids, problem, cause });
+  }
+
+  #error(failure: Failure): ShanraqError {
+    const { problem } = failure;
+    if (problem?.result !== undefined && problem.outcome === "nothing_done") {
+      return new RefusedError({ ...problem, result: problem.result }, { ids: this.ids, problem });
+    }
+    return this.inDoubt ? this.unknown(failure.message, failure) : notDone(failure, this.ids);
+  }
+}

@@ -1,0 +1,58 @@
+// Recognizes a linked chain that was already applied.
+//
+// A repeated chain returns `exists` for its first item and `linked_event_failed` for the rest. So does a different
+// chain that starts with the same item, and only a comparison with the stored records tells the two apart.
+
+import { isDeepStrictEqual } from "node:util";
+import { parse, stringify } from "./json.js";
+import type { Account, NewAccount, NewTransfer, Transfer } from "./types.js";
+
+const AMOUNT_MAX = 2n ** 128n - 1n;
+const USER_FIELDS = ["user_data_128", "user_data_64", "user_data_32", "ledger", "code"] as const;
+const TRANSFER_FIELDS = ["pending_id", "timeout", "debit_account_id", "credit_account_id", ...USER_FIELDS] as const;
+
+export type Item = (NewAccount | NewTransfer) & { id: bigint };
+export type Records = Map<bigint, Account | Transfer>;
+
+export function hasFlag({ flags }: { flags?: readonly string[] }, ...names: string[]): boolean {
+  return names.some((name) => flags?.includes(name));
+}
+
+/** Returns the results of each chain that looks repeated, with their items. */
+export function repeatedChains<R extends { result: string }>(items: Item[], results: R[]): [Item, R][][] {
+  const chains: [Item, R][][] = [[]];
+  items.forEach((item, index) => {
+    chains.at(-1)?.push([item, results[index] as R]);
+    if (!hasFlag(item, "linked")) chains.push([]);
+  });
+  const looksRepeated = (chain: [Item, R][]) =>
+    chain.length > 1 && chain.every(([, { result }], index) => result === (index ? "linked_event_failed" : "exists"));
+  return chains.filter(looksRepeated);
+}
+
+function amountMatches(item: NewTransfer, stored: Transfer, hold: Transfer | undefined): boolean {
+  const { amount } = item;
+  if (hasFlag(item, "balancing_debit", "balancing_credit")) return (amount ?? 0n) >= stored.amount;
+  if (hasFlag(item, "void_pending_transfer") && !amount) return true;
+  const postsAll = hasFlag(item, "post_pending_transfer") && (amount ?? AMOUNT_MAX) === AMOUNT_MAX;
+  return stored.amount === (postsAll ? hold?.amount : amount);
+}
+
+/** Names a field in which an item differs from its record. `records` includes the hold that it posts or voids. */
+export function difference(item: Item, stored: Account | Transfer, records: Records): string | undefined {
+  // An account can be closed after it was created.
+  const flags = stored.flags.filter((flag) => flag !== "closed" || hasFlag(item, "closed"));
+  if (!isDeepStrictEqual(new Set(flags), new Set(item.flags))) return "flags";
+  const requested: Partial<Record<(typeof TRANSFER_FIELDS)[number], bigint | number>> = item;
+  const actual: typeof requested = stored;
+  const hold = "pending_id" in stored ? (records.get(stored.pending_id) as Transfer | undefined) : undefined;
+  for (const field of TRANSFER_FIELDS) {
+    // A post or void inherits the fields that it omits, except for the timeout.
+    const inherited = field === "timeout" ? undefined : hold?.[field];
+    if (BigInt(requested[field] || inherited || 0) !== BigInt(actual[field] ?? 0)) return field;
+  }
+  if ("amount" in stored && !amountMatches(item as NewTransfer, stored, hold)) return "amount";
+  const metadata = item.metadata && parse(stringify(item.metadata));
+  if (stored.metadata_withheld === undefined && !isDeepStrictEqual(metadata, stored.metadata)) return "metadata";
+  return undefined;
+}

@@ -1,0 +1,83 @@
+// Makes time-ordered ids. Each added shard owns the ids with one 40-bit prefix, and shard 0 owns all others.
+
+import { randomInt } from "node:crypto";
+import { NotDoneError } from "./errors.js";
+import { abortable } from "./transport.js";
+import type { Schemas } from "./types.js";
+
+const COUNTER_BITS = 46n;
+const SUFFIX_BITS = 88n;
+/** An id of shard 0 has room for 39 more bits, which make a collision between processes even less likely. */
+const PROCESS_BITS = 39n;
+const PROCESS = BigInt(randomInt(2 ** Number(PROCESS_BITS)));
+
+/** A placement that was requested at most this long ago knows the owner of every issued id. */
+const OWNERS_CURRENT_MS = 500;
+const WEIGHTS_CURRENT_MS = 10_000;
+
+type Shard = Schemas["ShardPlacement"];
+
+let last = 0n;
+
+/** Returns 88 strictly increasing bits: 42 of milliseconds, and a counter that starts at random in each. */
+export function nextSuffix(nowMs: number): bigint {
+  const floor = BigInt(nowMs) << COUNTER_BITS;
+  last = floor > last ? floor + BigInt(randomInt(2 ** Number(COUNTER_BITS))) : last + 1n;
+  return last;
+}
+
+function issue(shard?: Shard): bigint {
+  const suffix = nextSuffix(Date.now());
+  return shard?.prefix ? (BigInt(`0x${shard.prefix}`) << SUFFIX_BITS) | suffix : (suffix << PROCESS_BITS) | PROCESS;
+}
+
+function chooseByWeight(shards: Shard[]): Shard | undefined {
+  let point = Math.random() * shards.reduce((sum, shard) => sum + shard.weight, 0);
+  return shards.find((shard) => (point -= shard.weight) < 0);
+}
+
+export class Ids {
+  readonly #fetch: () => Promise<Shard[]>;
+  #shards: Shard[] = [];
+  #requestedAt = -Infinity;
+  #refreshing: Promise<void> | undefined;
+
+  constructor(fetch: () => Promise<Shard[]>) {
+    this.#fetch = fetch;
+  }
+
+  /** Makes an id on the shard of `sibling`, or on a shard that is chosen by the weights. */
+  async next(sibling: bigint | undefined, timeoutMs: number): Promise<bigint> {
+    if (sibling === undefined) {
+      await this.#refresh(WEIGHTS_CURRENT_MS, timeoutMs);
+      return issue(chooseByWeight(this.#shards));
+    }
+    // Every prefix has its first bit set.
+    if (sibling >> 127n === 0n) return issue();
+    const prefix = (sibling >> SUFFIX_BITS).toString(16);
+    const owner = () => this.#shards.find((shard) => shard.prefix === prefix);
+    if (!owner()) await this.#refresh(OWNERS_CURRENT_MS, timeoutMs);
+    return issue(owner());
+  }
+
+  /** Concurrent callers share one request, but each waits only for its own timeout. */
+  async #refresh(ageMaxMs: number, timeoutMs: number): Promise<void> {
+    const now = performance.now();
+    if (now - this.#requestedAt <= ageMaxMs) return;
+    this.#refreshing ??= this.#fetch()
+      .then((shards) => {
+        this.#shards = shards;
+        this.#requestedAt = now;
+      })
+      .finally(() => (this.#refreshing = undefined));
+    const controller = new AbortController();
+    const timer = setTimeout(() => {
+      controller.abort(new NotDoneError("the deadline passed while reading the shards' placement"));
+    }, timeoutMs);
+    try {
+      await abortable(this.#refreshing, controller.signal);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}

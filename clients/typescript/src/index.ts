@@ -1,0 +1,7 @@
+export { Client, type CallOptions } from "./client.js";
+export type { ClientOptions } from "./config.js";
+export { InvalidError, NotDoneError, RefusedError, ShanraqError, UnknownError } from "./errors.js";
+export type { EventOptions } from "./events.js";
+export { JsonNumber, parse as parseJson, stringify as stringifyJson, type Json, type Metadata } from "./json.js";
+export type * from "./types.js";
+export { verifyWebhook, WebhookError, type WebhookHeaders } from "./webhooks.js";

@@ -1,0 +1,36 @@
+// The public names of the generated types. Fields have the same names as in the REST API.
+
+import type { RefusedError } from "./errors.js";
+import type { components } from "./generated.js";
+
+export type Schemas = components["schemas"];
+
+export type Account = Schemas["StoredAccount"];
+export type Balance = Schemas["Balance"];
+export type Booking = Schemas["Booking"];
+export type LedgerEvent = Schemas["Event"];
+export type Posting = Schemas["Posting"];
+export type Problem = Schemas["Problem"];
+export type Transfer = Schemas["StoredTransfer"];
+
+export type NewAccount = Schemas["NewAccount"];
+export type NewTransaction = Schemas["CreateTransaction"];
+/** Only a transfer that posts or voids a hold may omit `amount`. */
+export type NewTransfer = Schemas["NewTransfer"] | (Partial<Schemas["NewTransfer"]> & { pending_id: bigint });
+/** Without an `amount`, the whole hold is captured. */
+export type NewCapture = Partial<Schemas["NewTransfer"]> & { pending_id: bigint };
+export type NewVoid = Omit<NewCapture, "amount">;
+export type NewRefund = Omit<Schemas["CreateRefund"], "id"> & { id?: bigint; transfer_id: bigint };
+
+/** `limit` is the size of a page, and does not end the iteration. */
+export type AccountFilter = Schemas["QueryAccounts"];
+/** `limit` is the size of a page, and does not end the iteration. */
+export type TransferFilter = Schemas["QueryTransfers"];
+/** `debits: false` or `credits: false` omits that side. */
+export type AccountTransferFilter = TransferFilter & { debits?: boolean; credits?: boolean };
+
+export type AccountResult = Schemas["AccountResult"] & { id: bigint };
+export type TransferResult = Schemas["TransferResult"] & { id: bigint };
+export type TransactionResult = Schemas["TransactionResult"];
+/** The result of one item of a batch. The item is done unless `refusal` is set. */
+export type BatchResult<Result> = Result & { refusal?: RefusedError };

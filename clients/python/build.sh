@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Checks the library and the wallet example, builds the wheel, and installs it under OUT.
+set -euo pipefail
+mkdir -p "${1:?usage: build.sh OUT}"
+out=$(cd "$1" && pwd)
+cd "$(dirname "$0")"
+source tools.sh
+
+./generate.sh --check
+wallet=../../examples/wallet
+ruff format --config pyproject.toml --check . $wallet
+ruff check --config pyproject.toml . $wallet
+mypy src tests examples conformance prepare_schema.py $wallet
+pytest --quiet
+
+rm -rf "$out/dist" "$out/examples"
+pip() { python -m pip --quiet --disable-pip-version-check "$@"; }
+pip wheel --no-build-isolation --no-deps --wheel-dir "$out/dist" .
+python -m venv --clear --without-pip "$out/venv"
+pip --python "$out/venv/bin/python" install --constraint requirements-dev.txt "$out"/dist/*.whl
+cp -r examples conformance/driver.py "$out/"
+
+cat >"$out/driver" <<'END'
+#!/bin/sh
+out=$(dirname "$0")
+exec "$out/venv/bin/python" "$out/driver.py"
+END
+cat >"$out/tutorial" <<'END'
+#!/bin/sh
+set -e
+out=$(dirname "$0")
+for program in first_transfer outcomes holds paging events; do
+  "$out/venv/bin/python" "$out/examples/$program.py"
+done
+END
+chmod +x "$out/driver" "$out/tutorial"

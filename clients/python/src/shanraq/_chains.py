@@ -1,0 +1,107 @@
+"""Linked chains: their ids, and their results after a retry.
+
+An already applied chain returns `exists` for its first member and `linked_event_failed` for the others.
+So does a different chain with the same first member, and only the stored records tell the two apart.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from shanraq._results import Receipt
+from shanraq._values import decode, encode
+from shanraq.errors import NotDone
+from shanraq.models import NewAccount, NewTransfer, StoredAccount, StoredTransfer
+
+Item = NewAccount | NewTransfer
+Record = StoredAccount | StoredTransfer
+
+FULL_AMOUNT = 2**128 - 1
+
+_USER_DATA = ("user_data_128", "user_data_64", "user_data_32")
+_ACCOUNT_FIELDS = (*_USER_DATA, "ledger", "code")
+_TRANSFER_FIELDS = (
+    "pending_id",
+    "timeout",
+    "debit_account_id",
+    "credit_account_id",
+    "amount",
+    *_ACCOUNT_FIELDS,
+)
+
+
+def _chains(items: Sequence[Item]) -> Iterator[range]:
+    """Yields the indexes of each chain. An item that is not linked is a chain of one."""
+    start = 0
+    for index, item in enumerate(items):
+        if "linked" not in (item.flags or ()) or index == len(items) - 1:
+            yield range(start, index + 1)
+            start = index + 1
+
+
+def assign_ids(items: Sequence[Item], new_id: Callable[[int | None], int]) -> list[int]:
+    """Returns each item's id. Missing ones are issued so that every chain stays on one shard."""
+    ids: list[int] = []
+    for chain in _chains(items):
+        members = items[chain.start : chain.stop]
+        transfers = [it for it in members if isinstance(it, NewTransfer)]
+        siblings = [it.id for it in members]
+        siblings += [it.pending_id for it in transfers] + [it.debit_account_id for it in transfers]
+        beside = next(filter(None, siblings), 0 if transfers else None)
+        for member in members:
+            ids.append(new_id(beside) if member.id is None else member.id)
+            beside = ids[-1] if beside is None else beside
+    return ids
+
+
+def resolve_replays(
+    items: Sequence[Item], receipts: list[Receipt], lookup: Callable[[list[int]], Mapping[int, Record]]
+) -> None:
+    """Corrects `receipts` to `exists` for chains that are stored as requested, or names the difference."""
+    replays = [
+        chain
+        for chain in _chains(items)
+        if len(chain) > 1
+        and receipts[chain.start].result == "exists"
+        and all(receipts[index].result == "linked_event_failed" for index in chain[1:])
+    ]
+    ids = {receipts[index].id for chain in replays for index in chain}
+    ids |= {getattr(items[index], "pending_id", None) or 0 for chain in replays for index in chain}
+    stored = lookup(sorted(ids - {0})) if replays else {}
+    for chain in replays:
+        if receipts[chain.start].id not in stored:
+            raise NotDone("a policy hides the chain's records")
+        if any(receipts[index].id not in stored for index in chain):
+            continue
+        corrected = {}
+        for index in chain[1:]:
+            record = stored[receipts[index].id]
+            if field := _first_difference(items[index], record, stored):
+                corrected = {
+                    index: {"result": f"exists_with_different_{field}", "timestamp": record.timestamp}
+                }
+                break
+            corrected[index] = {"result": "exists", "timestamp": record.timestamp}
+        for index, update in corrected.items():
+            receipts[index] = receipts[index].model_copy(update=update)
+
+
+def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) -> str | None:
+    """Applies the ledger's rules for when a retry counts as the same account or transfer."""
+    flags = set[str](item.flags or ())
+    # An account may have been closed since it was created.
+    if flags not in (set(record.flags), set(record.flags) - {"closed"}):
+        return "flags"
+    fields = _TRANSFER_FIELDS if isinstance(item, NewTransfer) else _ACCOUNT_FIELDS
+    requested = {field: getattr(item, field) or 0 for field in fields}
+    if flags & {"post_pending_transfer", "void_pending_transfer"}:
+        hold = stored.get(requested["pending_id"], record)
+        if requested["amount"] == (FULL_AMOUNT if "post_pending_transfer" in flags else 0):
+            requested["amount"] = getattr(hold, "amount", 0)
+        for field in ("debit_account_id", "credit_account_id", *_ACCOUNT_FIELDS):
+            requested[field] = requested[field] or getattr(hold, field)
+    if flags & {"balancing_debit", "balancing_credit"}:
+        requested["amount"] = min(requested["amount"], getattr(record, "amount", 0))
+    for field in fields:
+        if requested[field] != getattr(record, field):
+            return field
+    is_same_metadata = decode(encode(item)).get("metadata") == record.metadata
+    return None if is_same_metadata or record.metadata_withheld else "metadata"

@@ -1,0 +1,71 @@
+"""Repeats attempts until a call has an outcome.
+
+Invariant: once an attempt of a write may have had an effect, only the ledger's own answer for its ids can
+end the call as anything but `Unknown`.
+"""
+
+import logging
+import random
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from shanraq.errors import Invalid, NotDone, Refused, ShanraqError, Unknown
+from shanraq.models import Problem
+
+T = TypeVar("T")
+
+BACKOFF_FIRST_S = 0.025
+BACKOFF_MAX_S = 1.0
+ATTEMPT_MIN_S = 0.1
+
+_log = logging.getLogger("shanraq")
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An attempt that did not return the expected response."""
+
+    message: str
+    had_no_effect: bool
+    is_retryable: bool = True
+    problem: Problem | None = None
+    retry_after_s: float = 0.0
+
+
+def retry(
+    attempt: Callable[[], T | Failure],
+    deadline: float,
+    written_ids: Sequence[int] = (),
+    sleep: Callable[[float], None] = time.sleep,
+) -> T:
+    """Runs a call that ends at `deadline` on the monotonic clock. A read has no `written_ids`."""
+    # An attempt without time to finish would only turn "not done" into "unknown".
+    last_start = deadline - min(ATTEMPT_MIN_S, (deadline - time.monotonic()) / 4)
+    backoff_s, is_in_doubt = BACKOFF_FIRST_S, False
+    while isinstance(outcome := attempt(), Failure):
+        is_in_doubt |= bool(written_ids) and not outcome.had_no_effect
+        delay_s = outcome.retry_after_s + random.uniform(backoff_s / 2, backoff_s)
+        if not outcome.is_retryable or time.monotonic() + delay_s >= last_start:
+            raise _final_error(outcome, written_ids, is_in_doubt)
+        _log.info("retrying in %.3f s: %s", delay_s, outcome.message)
+        sleep(delay_s)
+        backoff_s = min(backoff_s * 2, BACKOFF_MAX_S)
+    return outcome
+
+
+def _final_error(failure: Failure, ids: Sequence[int], is_in_doubt: bool) -> ShanraqError:
+    problem = failure.problem
+    if ids and problem and problem.result and failure.had_no_effect:
+        return Refused(
+            ids,
+            problem.result,
+            refused_by=problem.refused_by,
+            new_id_required=bool(problem.new_id_required),
+            problem=problem,
+        )
+    if is_in_doubt:
+        return Unknown(f"the outcome is unknown; retry with the same ids: {failure.message}", ids, problem)
+    error_type = Invalid if problem and not failure.is_retryable else NotDone
+    return error_type(failure.message, ids, problem)

@@ -1,0 +1,1028 @@
+# Generated from openapi/shanraq.json by generate.sh. Do not edit.
+
+from __future__ import annotations
+
+from typing import Any, Literal
+
+from pydantic import ConfigDict
+
+from shanraq._values import U16, U32, U64, U128, Moment, RequestModel, ResponseModel, SignedAmount
+
+
+class NewAccount(RequestModel):
+    """
+    An account to be created.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    ledger: U32
+    """
+    The account's ledger; must not be 0. Each ledger holds one currency or asset.
+    """
+    code: U16
+    """
+    A user-defined chart of accounts code; must not be 0.
+    """
+    id: U128 | None = None
+    """
+    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    debits_pending: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    debits_posted: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    credits_pending: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    credits_posted: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    flags: (
+        list[
+            Literal[
+                "linked",
+                "debits_must_not_exceed_credits",
+                "credits_must_not_exceed_debits",
+                "history",
+                "imported",
+                "closed",
+            ]
+        ]
+        | None
+    ) = None
+    """
+    Flags that control the account's behaviour.
+    """
+    timestamp: U64 | None = None
+    """
+    Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+
+
+class NewTransfer(RequestModel):
+    """
+    A transfer to be created: money moves from the debit account to the credit account.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    amount: U128
+    """
+    In minor units: 1250 for 12.50. Required unless the transfer posts or voids a hold. With `post_pending_transfer` it is the part of the hold to post, and the rest is released; 340282366920938463463374607431768211455 (2^128 - 1), or an omitted amount, posts the whole hold. With `void_pending_transfer` it must be 0 or omitted.
+    """
+    id: U128 | None = None
+    """
+    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    debit_account_id: U128 | None = None
+    """
+    The account to debit. Optional when posting or voiding a hold.
+    """
+    credit_account_id: U128 | None = None
+    """
+    The account to credit. Optional when posting or voiding a hold.
+    """
+    pending_id: U128 | None = None
+    """
+    The `pending` transfer (hold) to post or void.
+    """
+    timeout: U32 | None = None
+    """
+    With the `pending` flag: seconds until the hold expires, or 0 for never.
+    """
+    ledger: U32 | None = None
+    """
+    The ledger of both accounts. Optional when posting or voiding a hold.
+    """
+    code: U16 | None = None
+    """
+    A user-defined transfer category; must not be 0. Optional when posting or voiding a hold.
+    """
+    flags: (
+        list[
+            Literal[
+                "linked",
+                "pending",
+                "post_pending_transfer",
+                "void_pending_transfer",
+                "balancing_debit",
+                "balancing_credit",
+                "closing_debit",
+                "closing_credit",
+                "imported",
+                "scheduled",
+            ]
+        ]
+        | None
+    ) = None
+    """
+    Flags that select the kind of transfer.
+    """
+    timestamp: U64 | None = None
+    """
+    Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
+    """
+    not_before: Moment | None = None
+    """
+    The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+
+
+class CreateAccounts(RequestModel):
+    """
+    Accounts to be created, in order.
+    """
+
+    accounts: list[NewAccount]
+    """
+    The accounts.
+    """
+
+
+class CreateTransfers(RequestModel):
+    """
+    Transfers to be created, in order.
+    """
+
+    transfers: list[NewTransfer]
+    """
+    The transfers.
+    """
+
+
+class QueryAccounts(RequestModel):
+    """
+    Filters that must all match. A filter that is 0 or omitted matches everything.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+    ledger: U32 | None = None
+    """
+    The ledger.
+    """
+    code: U16 | None = None
+    """
+    The code.
+    """
+    timestamp_min: Moment | None = None
+    """
+    The earliest timestamp, inclusive. Nanoseconds since 1970, or RFC 3339.
+    """
+    timestamp_max: Moment | None = None
+    """
+    The latest timestamp, inclusive. Nanoseconds since 1970, or RFC 3339.
+    """
+    limit: U16 | None = None
+    """
+    The maximum number of results. Default: 100.
+    """
+    order: Literal["newest_first", "oldest_first"] | None = None
+    """
+    The sort order. Default: `newest_first`.
+    """
+    page: str | None = None
+    """
+    The `next_page` value of the previous page.
+    """
+
+
+class QueryTransfers(RequestModel):
+    """
+    Filters that must all match. A filter that is 0 or omitted matches everything.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+    ledger: U32 | None = None
+    """
+    The ledger.
+    """
+    code: U16 | None = None
+    """
+    The code.
+    """
+    timestamp_min: Moment | None = None
+    """
+    The earliest timestamp, inclusive. Nanoseconds since 1970, or RFC 3339.
+    """
+    timestamp_max: Moment | None = None
+    """
+    The latest timestamp, inclusive. Nanoseconds since 1970, or RFC 3339.
+    """
+    limit: U16 | None = None
+    """
+    The maximum number of results. Default: 100.
+    """
+    order: Literal["newest_first", "oldest_first"] | None = None
+    """
+    The sort order. Default: `newest_first`.
+    """
+    page: str | None = None
+    """
+    The `next_page` value of the previous page.
+    """
+
+
+class Totals(ResponseModel):
+    """
+    An account's four running totals.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+
+
+class StoredAccount(ResponseModel):
+    """
+    The current state of an account.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The account's id.
+    """
+    ledger: int
+    """
+    The account's ledger.
+    """
+    code: int
+    """
+    The account's code in the chart of accounts.
+    """
+    flags: list[str]
+    """
+    Flags that control the account's behaviour.
+    """
+    timestamp: U64
+    """
+    When the account was created, in nanoseconds since 1970.
+    """
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+    balance: SignedAmount
+    """
+    The posted total of the normal side minus that of the other side, in minor units. It can be negative.
+    """
+    available: SignedAmount
+    """
+    The balance minus the holds that would reduce it.
+    """
+    normal_side: str
+    """
+    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+    """
+    user_data_128: U128
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: int
+    """
+    For your own reference, such as a place.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    metadata_withheld: str | None = None
+    """
+    Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
+    """
+    name: str | None = None
+    """
+    The account's name, if it has one.
+    """
+    aliases: list[str] | None = None
+    """
+    Further search terms, if it has any.
+    """
+
+
+class AccountPage(ResponseModel):
+    """
+    A page of accounts.
+    """
+
+    accounts: list[StoredAccount]
+    """
+    The accounts.
+    """
+    next_page: str | None = None
+    """
+    Pass this as `page` to get the next page. Absent on the last page.
+    """
+    has_more: bool | None = None
+    """
+    In a search: whether further accounts match.
+    """
+
+
+class AccountResult(ResponseModel):
+    """
+    The result of creating one account.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    The result code. `created` and `exists` both mean that the account exists as requested.
+    """
+    timestamp: U64
+    """
+    When the event was applied, in nanoseconds since 1970.
+    """
+    id: U128 | None = None
+    """
+    The id derived from the Idempotency-Key.
+    """
+
+
+class Balance(ResponseModel):
+    """
+    An account's totals at a point in time.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_id: U128
+    """
+    The account.
+    """
+    timestamp: U64
+    """
+    The timestamp of the account's last entry up to that time, or 0 if there is none.
+    """
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+    balance: SignedAmount
+    """
+    The posted total of the normal side minus that of the other side, in minor units. It can be negative.
+    """
+    available: SignedAmount
+    """
+    The balance minus the holds that would reduce it.
+    """
+    normal_side: str
+    """
+    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+    """
+
+
+class TransferResult(ResponseModel):
+    """
+    The result of creating one transfer. `created` and `exists` include the totals of both accounts.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    The result code. `created` and `exists` both mean that the transfer was applied exactly once.
+    """
+    timestamp: U64
+    """
+    When the event was applied, in nanoseconds since 1970.
+    """
+    debit_account: Totals | None = None
+    credit_account: Totals | None = None
+    id: U128 | None = None
+    """
+    The assigned id, if the client did not choose one.
+    """
+    reason: str | None = None
+    """
+    With `id_already_failed`: the reason for the original failure, if known.
+    """
+    refused_by: str | None = None
+    """
+    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    """
+
+
+class Posting(RequestModel):
+    """
+    One debit or credit of a transaction.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_id: U128
+    """
+    The account.
+    """
+    ledger: U32
+    """
+    The account's ledger.
+    """
+    side: Literal["debit", "credit"]
+    """
+    Whether the posting debits or credits the account.
+    """
+    amount: U128
+    """
+    In minor units; must be greater than 0.
+    """
+
+
+class CreateTransaction(RequestModel):
+    """
+    A transaction between any number of accounts. Debits must equal credits in every ledger.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    postings: list[Posting]
+    """
+    The debits and credits.
+    """
+    code: U16
+    """
+    A user-defined transaction category; must not be 0.
+    """
+    id: U128 | None = None
+    """
+    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+
+
+class TransactionResult(ResponseModel):
+    """
+    The result of creating a transaction.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    `committed`, `already_committed`, or the reason why no money moved.
+    """
+    id: U128
+    """
+    The transaction's id.
+    """
+    transfers: list[TransferResult]
+    """
+    The transfers that the transaction was split into, in order.
+    """
+    failed_transfer: int | None = None
+    """
+    The zero-based index of the transfer that made the transaction fail.
+    """
+
+
+class Problem(ResponseModel):
+    """
+    An error response (RFC 9457).
+    """
+
+    type: str
+    """
+    A URN that names the kind of problem.
+    """
+    title: str
+    """
+    A human-readable summary of the kind of problem.
+    """
+    status: int
+    """
+    The HTTP status.
+    """
+    code: str
+    """
+    A stable error code. Clients should match on this field.
+    """
+    detail: str
+    """
+    A human-readable explanation of this error.
+    """
+    outcome: str
+    """
+    `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
+    """
+    proposal: str | None = None
+    """
+    The number of the pending proposal that holds the request.
+    """
+    pointer: str | None = None
+    """
+    A JSON pointer to the invalid field (RFC 6901).
+    """
+    parameter: str | None = None
+    """
+    The invalid parameter.
+    """
+    header: str | None = None
+    """
+    The invalid header.
+    """
+    state: str | None = None
+    """
+    The transfer exists but is still scheduled.
+    """
+    not_before: str | None = None
+    """
+    The due time of that transfer, in nanoseconds since 1970.
+    """
+    result: str | None = None
+    """
+    For a refused or conflicting transfer: the result code, such as `exceeds_credits`.
+    """
+    refused_by: str | None = None
+    """
+    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    """
+    new_id_required: bool | None = None
+    """
+    Whether the transfer's id is used up, so that another attempt needs a new one.
+    """
+    line: int | None = None
+    """
+    The 1-based line of the JSON syntax error.
+    """
+    column: int | None = None
+    """
+    The 1-based column of the JSON syntax error.
+    """
+    retry_after_ms: int | None = None
+    """
+    How many milliseconds to wait before retrying.
+    """
+
+
+class CreateRefund(RequestModel):
+    """
+    A partial or full refund.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The id of the refund, chosen by the client. A retry with the same id books nothing more.
+    """
+    amount: U128
+    """
+    In minor units. Together, a transfer's refunds never exceed the amount that it posted.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+
+
+class Booking(ResponseModel):
+    """
+    A transfer that the ledger has accepted.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The id of the transfer, or of the transaction that reverses another.
+    """
+    status: str
+    """
+    What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided hold.
+    """
+    timestamp: U128
+    """
+    When the transfer was applied or scheduled, in nanoseconds since 1970.
+    """
+    repeated: bool
+    """
+    Whether an earlier request had already done this.
+    """
+    amount: U128 | None = None
+    """
+    For a refund or the reversal of a transfer: the amount refunded, in minor units.
+    """
+
+
+class HoldStatus(ResponseModel):
+    """
+    What became of a hold.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    state: str
+    """
+    `open` while the amount is reserved.
+    """
+    expires_at: U128 | None = None
+    """
+    When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
+    """
+    resolved_at: U128 | None = None
+    """
+    When the hold was posted, voided or expired, in nanoseconds since 1970.
+    """
+    resolved_by: U128 | None = None
+    """
+    The id of the transfer that posted or voided the hold.
+    """
+    posted_amount: U128 | None = None
+    """
+    The part of the hold that was posted, in minor units. The rest was released.
+    """
+
+
+class RefundStatus(ResponseModel):
+    """
+    The refunds of a transfer, as far as you may read them.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    refunded: U128
+    """
+    The sum of the refunds, in minor units.
+    """
+    refundable: U128
+    """
+    How much more can be refunded, in minor units.
+    """
+    ids: list[U128]
+    """
+    The ids of up to 1,000 refunds, oldest first.
+    """
+
+
+class ShardPlacement(ResponseModel):
+    """
+    One shard's ids.
+    """
+
+    weight: int
+    """
+    Its share of new customers, relative to the other shards' weights.
+    """
+    prefix: str | None = None
+    """
+    The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids.
+    """
+
+
+class AccountResults(ResponseModel):
+    """
+    The results of creating accounts.
+    """
+
+    results: list[AccountResult]
+    """
+    One for each account, in order.
+    """
+
+
+class StoredTransfer(ResponseModel):
+    """
+    An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    kind: str
+    """
+    `expiry` means that the hold `pending_id` timed out and was released; `id` is then 0.
+    """
+    id: U128
+    """
+    The transfer's id.
+    """
+    debit_account_id: U128
+    """
+    The debited account.
+    """
+    credit_account_id: U128
+    """
+    The credited account.
+    """
+    amount: U128
+    """
+    The amount moved or held, in minor units.
+    """
+    pending_id: U128
+    """
+    The hold that this transfer posted or voided, or 0 for none.
+    """
+    timeout: int
+    """
+    Seconds until a hold expires, or 0 for never.
+    """
+    ledger: int
+    """
+    The ledger of both accounts.
+    """
+    code: int
+    """
+    The user-defined transfer category.
+    """
+    flags: list[str]
+    """
+    Flags that select the kind of transfer.
+    """
+    timestamp: U64
+    """
+    When the event was applied, in nanoseconds since 1970.
+    """
+    user_data_128: U128
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: int
+    """
+    For your own reference, such as a place.
+    """
+    debit_account: Totals | None = None
+    credit_account: Totals | None = None
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    metadata_withheld: str | None = None
+    """
+    Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
+    """
+    hold: HoldStatus | None = None
+    refunds: RefundStatus | None = None
+    refund_of: U128 | None = None
+    """
+    The transfer that this one refunds.
+    """
+
+
+class TransferPage(ResponseModel):
+    """
+    A page of transfers.
+    """
+
+    transfers: list[StoredTransfer]
+    """
+    The transfers.
+    """
+    next_page: str | None = None
+    """
+    Pass this as `page` to get the next page. Absent on the last page.
+    """
+    scheduled: list[str] | None = None
+    """
+    In a lookup: the ids that are omitted because their transfers are still scheduled.
+    """
+
+
+class TransferResults(ResponseModel):
+    """
+    The results of creating transfers.
+    """
+
+    results: list[TransferResult]
+    """
+    One for each transfer, in order.
+    """
+
+
+class Placement(ResponseModel):
+    """
+    Which shard owns which ids.
+    """
+
+    shards: list[ShardPlacement]
+    """
+    Ordered by number. A ledger without added shards has shard 0.
+    """
+
+
+class EventData(ResponseModel):
+    """
+    The subject of an event. Its type determines the fields.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    transfer: StoredTransfer | None = None
+    """
+    The transfer or expiry, with the totals of its accounts after it.
+    """
+    transfer_id: U128 | None = None
+    """
+    The scheduled transfer that failed.
+    """
+    result: str | None = None
+    """
+    Why it failed, such as `exceeds_credits`.
+    """
+    proposal_id: U128 | None = None
+    """
+    The proposal's number. In `proposal.created`, it is absent once 1,000 later proposals have finished.
+    """
+    import_id: U128 | None = None
+    """
+    The id of the upload's receipt.
+    """
+    status: str | None = None
+    """
+    How the upload ended: `complete`, `failed` or `interrupted`.
+    """
+    counts: dict[str, int] | None = None
+    """
+    The number of its payments with each outcome, such as `paid` or `refused`.
+    """
+
+
+class Event(ResponseModel):
+    """
+    Something that has happened in the ledger.
+    """
+
+    id: str
+    """
+    The same whenever the event is read or delivered. Use it to recognize a repeat.
+    """
+    type: str
+    """
+    Such as `transfer.booked` or `hold.expired`. Later versions may add types.
+    """
+    timestamp: str
+    """
+    When it happened, in RFC 3339 with nanoseconds.
+    """
+    cursor: str
+    """
+    The `cursor` that continues after this event. A test event has an empty one.
+    """
+    data: EventData
+    """
+    What it is about.
+    """
+
+
+class EventPage(ResponseModel):
+    """
+    A page of events.
+    """
+
+    events: list[Event]
+    """
+    Oldest first. The page may be empty.
+    """
+    cursor: str
+    """
+    The `cursor` for the next request.
+    """
+    has_more: bool
+    """
+    Whether the next request may have events without waiting.
+    """

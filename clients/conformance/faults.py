@@ -124,10 +124,10 @@ def scripted(*faults: Fault, then: Fault = PASS) -> Plan:
 def seeded(seed: int, faults: Sequence[Fault] = TRANSIENT, first: Sequence[Fault] = ()) -> Plan:
     """Injects `first`, and then all the faults again and again in a random order.
 
-    Every third attempt at the same request passes, so that a client's backoff stays short.
+    Every third attempt at the same request or transfer passes, so that a client's backoff stays short.
     """
     generator = random.Random(seed)
-    attempts: Counter[tuple[str, bytes]] = Counter()
+    attempts: Counter[str] = Counter()
 
     def shuffled() -> Iterator[Fault]:
         yield from first
@@ -137,7 +137,8 @@ def seeded(seed: int, faults: Sequence[Fault] = TRANSIENT, first: Sequence[Fault
     deck = shuffled()
 
     def plan(request: Request) -> Fault:
-        attempts[request.path, request.body] += 1
-        return PASS if attempts[request.path, request.body] % 3 == 0 else next(deck)
+        keys = [transfer["id"] for transfer in request.transfers] or [request.path + request.body.decode()]
+        attempts.update(keys)
+        return PASS if any(attempts[key] % 3 == 0 for key in keys) else next(deck)
 
     return plan

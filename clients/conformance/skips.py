@@ -1,4 +1,4 @@
-"""The cases that do not apply to a library, or that it is known to fail. Every run lists them with the reason."""
+"""The cases that do not apply to a library. Every run lists them with the reason."""
 
 NO_EVENTS = "the client follows the gRPC feed instead of /v1/events"
 NO_WEBHOOKS = "the client does not verify webhooks"
@@ -10,7 +10,6 @@ SKIPPED = {
     "rust": {
         "a_batch_in_doubt_stays_in_doubt_when_it_is_split": REST_ONLY,
         "a_changed_key_file_is_read_again": "the client reads its key once",
-        "a_forbidden_transfer_does_not_fail_its_batch": "KNOWN FAULT: every caller in the batch gets the error",
         "a_missing_id_is_made_once": NO_IDS,
         "a_retry_delay_past_the_deadline_ends_the_call_at_once": "a write waits for its deadline",
         "a_transfer_that_needs_approval_does_not_fail_its_batch": REST_ONLY,
@@ -31,7 +30,6 @@ SKIPPED = {
         "refunds_are_booked_once": "gRPC has no refunds",
         "requests_carry_their_timeout": REST_ONLY,
         "the_retry_after_header_is_honoured": "gRPC has no Retry-After header",
-        "transactions_are_committed_once": "KNOWN FAULT: the lookup after a replayed chain is not retried",
         "unknown_fields_and_flags_are_tolerated": REST_ONLY,
         "webhooks_that_are_forged_or_old_are_rejected": NO_WEBHOOKS,
         "webhooks_with_a_valid_signature_are_accepted": NO_WEBHOOKS,

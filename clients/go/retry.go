@@ -147,6 +147,8 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	timeout := min(time.Until(deadline), requestTimeoutMax)
 	timeout -= min(timeout/10, retryTimeMin)
 	outgoing.Header.Set("Request-Timeout", fmt.Sprintf("%dms", max(timeout.Milliseconds(), 1)))
+	// A proposal for a shared batch could later book transfers that were reported as not done.
+	outgoing.Header.Set("Shanraq-Propose", "false")
 	if r.body != nil {
 		outgoing.Header.Set("Content-Type", "application/json")
 	}

@@ -26,6 +26,7 @@ pub use service::number::Uint64;
 pub use service::settings::{SettingsStatus, SharedSettingsStatus};
 pub use service::stages::stage_names;
 pub use service::trace::{RequestLogContext, TraceId};
+pub use service::webhooks::WebhookConfig;
 pub use service::{diagnostics, incident_views, monitoring, region_map, scaling_views};
 pub use traces::TraceOptions;
 

@@ -9,14 +9,14 @@ mod row;
 pub(crate) use row::{Operation, RequiredNode, RequiredShard, ResponseKind, RestBinding};
 
 use auth::action::{
-    self, ACCOUNTS, ACCOUNTS_AND_TRANSFERS, ALL_TARGETS, Action, LEDGERS_AND_ACCOUNTS, Permission,
-    SpecialCredential, TRANSFERS,
+    self, ACCOUNTS, ACCOUNTS_AND_TRANSFERS, Action, LEDGERS_AND_ACCOUNTS, Permission, SpecialCredential,
+    TRANSFERS,
 };
 use axum::http::Method;
 
 use Permission::{
-    CloseBooks, Compliance, ManageAccess, ManageAccounts, Nothing, Operate, OwnAccess, Post, Privacy,
-    ReadAccess, ReadAudit, ReadBooks, ReadControls, Review, Watch,
+    CloseBooks, Compliance, ManageAccess, ManageAccounts, ManageWebhooks, Nothing, Operate, OwnAccess, Post,
+    Privacy, ReadAccess, ReadAudit, ReadBooks, ReadControls, Review, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
 use RequiredShard::{Any, Named, OwnerOfTransfer};
@@ -48,7 +48,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 164] = [
+pub(crate) static OPERATIONS: [Operation; 172] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -211,9 +211,35 @@ pub(crate) static OPERATIONS: [Operation; 164] = [
         .rest(RestBinding::new("GET", "/v1/ledgers/{ledger}/trial-balance", Schema("TrialBalance"))
             .parameters(&["LedgerId"]))
         .grpc("TrialBalance"),
-    Operation::new(AnyNode, ReadBooks, "feed", "Stream all final blocks from a given height, then follow new ones.")
-        .on_shard(Named).with_targets(ALL_TARGETS)
+    Operation::from_action(AnyNode, action::FEED, "Stream all final blocks from a given height, then follow new ones.")
+        .on_shard(Named)
         .grpc("Feed"),
+    Operation::from_action(AnyNode, action::LIST_EVENTS, "List the events after a cursor, oldest first, or wait for the next one.")
+        .on_shard(Named).long_running()
+        .rest(RestBinding::new("GET", "/v1/events", Schema("EventPage"))
+            .parameters(&["EventCursor", "EventsSince", "EventTypes", "EventLimit", "EventWait"])),
+    Operation::new(Writer, ManageWebhooks, "createWebhook", "Register an endpoint for the events that you may read.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/webhooks", Schema("StoredWebhook"))
+            .request_body("CreateWebhook").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Writer, ManageWebhooks, "listWebhooks", "List your webhooks, or everybody's as an operator.")
+        .rest(RestBinding::new("GET", "/v1/webhooks", Schema("WebhookList"))),
+    Operation::new(Writer, ManageWebhooks, "getWebhook", "Get a webhook with its recent deliveries.")
+        .rest(RestBinding::new("GET", "/v1/webhooks/{id}", Schema("StoredWebhook")).parameters(&["WebhookId"]).error_statuses(&[404])),
+    Operation::new(Writer, ManageWebhooks, "testWebhook", "Send a test event, and get the outcome.")
+        .changes_state().long_running()
+        .rest(RestBinding::new("POST", "/v1/webhooks/{id}/test", Schema("WebhookAttempt")).parameters(&["WebhookId"]).error_statuses(&[404])),
+    Operation::new(Writer, ManageWebhooks, "replayWebhook", "Continue a webhook's delivery from an earlier or a later point.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/webhooks/{id}/replay", Schema("StoredWebhook"))
+            .request_body("ReplayWebhook").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["WebhookId"]).error_statuses(&[404])),
+    Operation::new(Writer, ManageWebhooks, "rotateWebhookSecret", "Replace a webhook's signing secret.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/webhooks/{id}/rotate", Schema("StoredWebhook"))
+            .request_body("RotateWebhookSecret").max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["WebhookId"]).error_statuses(&[404])),
+    Operation::new(Writer, ManageWebhooks, "removeWebhook", "Stop a webhook's delivery, and remove it.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/webhooks/{id}/remove", Schema("StoredWebhook")).parameters(&["WebhookId"]).error_statuses(&[404])),
     Operation::new(AnyNode, Nothing, "health", "Check that the process is responding.")
         .on_shard(Any)
         .rest(RestBinding::new("GET", "/healthz", Schema("Health"))),

@@ -218,6 +218,7 @@ async fn run(
         activity: Arc::default(),
         control_checks: Arc::new(ControlChecks::new(address.is_none_or(|it| it.ip().is_loopback()))),
         health_cache: Arc::default(),
+        deliveries: Default::default(),
         import_workers: Workers::default(),
         statement_workers: Workers::default(),
         observer: Arc::new(RequestObserver::new(tracer.clone())),
@@ -245,11 +246,15 @@ async fn run(
     let compliance_work =
         (!config.is_read_only).then(|| AbortOnDrop(tokio::spawn(state.gateway.compliance_work())));
     let control_checks = AbortOnDrop(tokio::spawn(state.clone().check_controls_periodically()));
+    let deliveries = AbortOnDrop(tokio::spawn(crate::rest::webhooks::deliver_webhooks(
+        state.clone(),
+    )));
     let result = tokio::select! {
         result = api_acceptor.run_if_bound(api_listener, &graceful) => result,
         result = member_acceptor.run_if_bound(member_listener, &graceful) => result,
         () = shutdown => Ok(()),
     };
+    drop(deliveries);
     stop_sender.send_replace(true);
     if tokio::time::timeout(config.drain_timeout, graceful.shutdown())
         .await

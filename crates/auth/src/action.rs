@@ -39,6 +39,8 @@ pub enum Permission {
     CloseBooks,
     /// Export and erase a person's data, and manage legal holds, retention and account keys.
     Privacy,
+    /// Manage one's own webhooks. With `Operate`, also list and remove those of others.
+    ManageWebhooks,
 }
 
 impl Permission {
@@ -62,6 +64,7 @@ impl Permission {
             Self::Compliance => "compliance",
             Self::CloseBooks => "close_books",
             Self::Privacy => "privacy",
+            Self::ManageWebhooks => "manage_webhooks",
         }
     }
 }
@@ -198,3 +201,9 @@ pub const SCHEDULED_TRANSFERS: Action =
 pub const APPROVE_PROPOSAL: Action = Action::new(Permission::Approve, "approveProposal");
 /// Also decides who sees the proposals of other users.
 pub const GET_APPROVAL_RULES: Action = Action::new(Permission::Review, "getApprovalRules");
+/// Its prohibitions also apply to [`LIST_EVENTS`].
+pub const FEED: Action = Action::new(Permission::ReadBooks, "feed").with_targets(ALL_TARGETS);
+/// Also decides what a webhook receives.
+pub const LIST_EVENTS: Action = Action::new(Permission::ReadBooks, "listEvents")
+    .with_targets(TRANSFERS)
+    .equivalent_to(&FEED);

@@ -136,6 +136,7 @@ impl Gateway {
                 Proof::Key(key) => (actor.number, key.id.as_str()),
                 Proof::Certificate => (actor.number, "certificate"),
                 Proof::Token(_) => (actor.number, "token"),
+                Proof::Webhook => (actor.number, "webhook"),
             },
             // The probe reaches only its own ledger, several times a second.
             (_, Some(Identity::Monitor(_))) if outcome == OK => return,

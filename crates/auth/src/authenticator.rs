@@ -24,6 +24,8 @@ const TOKEN_HEADER: HeaderName = HeaderName::from_static("shanraq-token");
 const NETWORK_HEADER: HeaderName = HeaderName::from_static("shanraq-network");
 /// Stands for the monitoring key in place of a user's number.
 const MONITOR_ACTOR: &str = "monitor";
+/// Stands for a webhook in place of a key id.
+const WEBHOOK_KEY: &str = "webhook";
 /// Proves that the sender holds the data keys.
 const MEMBER_PROOF_HEADER: HeaderName = HeaderName::from_static(connect::MEMBER_HEADER);
 
@@ -185,6 +187,10 @@ impl Gateway {
                 ..
             } => set_header(KEY_HEADER, &key.id),
             Identity::User {
+                proof: Proof::Webhook,
+                ..
+            } => set_header(KEY_HEADER, WEBHOOK_KEY),
+            Identity::User {
                 proof: Proof::Token(claims),
                 ..
             } => {
@@ -269,6 +275,7 @@ fn forwarded_identity(
         .and_then(|key| key.to_str().ok())
         .filter(|key_id| !key_id.is_empty());
     let proof = match (key_id, token) {
+        (Some(WEBHOOK_KEY), _) => Some(Proof::Webhook),
         (Some(id), _) => access.key(id).cloned().map(Proof::Key),
         (None, Some(token)) => {
             let json = BASE64URL_NOPAD.decode(token.as_bytes()).unwrap_or_default();

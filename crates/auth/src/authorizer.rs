@@ -117,6 +117,7 @@ pub(crate) fn current_user<'a>(
                 .ok_or_else(revoked_error)?;
             (None, Some(claims.ends))
         }
+        Proof::Webhook => (None, None),
         Proof::Certificate if actor.kind == ActorKind::Program => (None, None),
         Proof::Certificate => return Err(AuthError::Unauthenticated("a key is required")),
     };

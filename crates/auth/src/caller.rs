@@ -48,6 +48,8 @@ pub enum Proof {
     Key(Arc<Key>),
     Certificate,
     Token(Arc<TokenClaims>),
+    /// The node itself reads events for one of the user's webhooks.
+    Webhook,
 }
 
 /// The claims of a verified token from an identity provider.

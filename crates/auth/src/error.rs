@@ -43,6 +43,9 @@ pub enum AuthError {
     /// The resource of the given kind does not exist, or is hidden from the caller.
     #[error("the {0} does not exist")]
     NotFound(&'static str),
+    /// An event cursor names a block that this journal does not have.
+    #[error("the cursor is unknown")]
+    UnknownCursor,
     /// The cluster has not activated the rules version that the request needs.
     #[error("the rules version is not active")]
     RulesNotActive,

@@ -53,7 +53,9 @@ pub struct Gateway {
     pub(crate) privacy: Arc<privacy::Service>,
     /// The card numbers that were stored, and those that were refused.
     pub(crate) card_numbers_found: [AtomicU64; 2],
-    is_in_cluster: bool,
+    /// Serializes changes to webhooks, each of which reads a document and replaces it.
+    pub(crate) webhook_changes: tokio::sync::Mutex<()>,
+    pub(crate) is_in_cluster: bool,
     observer: Observer,
 }
 
@@ -82,6 +84,7 @@ impl Gateway {
             compliance: Arc::new(compliance::Service::new(node.clone(), crate::PROBE_LEDGER)),
             privacy: Arc::new(privacy::Service::new(node.clone())),
             card_numbers_found: Default::default(),
+            webhook_changes: Default::default(),
             node,
             is_in_cluster: member_name.is_some(),
             observer,

@@ -27,6 +27,7 @@ mod probed;
 mod revocations;
 mod sharding;
 mod users;
+mod webhooks;
 
 pub use action::{Action, Permission};
 pub use approvals::VisibleProposal;
@@ -43,3 +44,4 @@ pub use probed::{PROBE_LEDGER, probe_accounts, probe_transfer_id};
 pub use revocations::{Revocations, revocations};
 pub use sharding::ShardPort;
 pub use users::*;
+pub use webhooks::{Webhook, WebhookProgress};

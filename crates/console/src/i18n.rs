@@ -18,7 +18,7 @@ macro_rules! t {
 
 macro_rules! sources {
     ($language:literal) => {
-        sources!($language: "common", "money", "overview", "payment-files", "security", "controls", "compliance", "privacy", "operations", "diagnostics", "incidents", "reference")
+        sources!($language: "common", "money", "overview", "payment-files", "security", "controls", "compliance", "privacy", "operations", "diagnostics", "incidents", "reference", "webhooks")
     };
     ($language:literal: $($area:literal),+) => {
         &[$(include_str!(concat!("../locales/", $language, "/", $area, ".ftl"))),+]

@@ -4,7 +4,9 @@ use crate::i18n::Language;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
-use crate::{assets, compliance, controls, money, operations, overview, payment_files, reference, security};
+use crate::{
+    assets, compliance, controls, money, operations, overview, payment_files, reference, security, webhooks,
+};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -38,7 +40,10 @@ const GROUPS: [(Option<&str>, &[&[NavItem]]); 7] = [
     (Some("group-controls"), &[controls::NAVIGATION]),
     (Some("group-security"), &[security::NAVIGATION]),
     (Some("group-operations"), &[operations::NAVIGATION]),
-    (Some("group-developers"), &[reference::NAVIGATION]),
+    (
+        Some("group-developers"),
+        &[webhooks::NAVIGATION, reference::NAVIGATION],
+    ),
 ];
 
 pub(crate) fn navigation_items() -> impl Iterator<Item = &'static NavItem> {

@@ -35,6 +35,7 @@ mod security;
 mod session;
 mod ui;
 mod visitor;
+mod webhooks;
 
 use axum::Router;
 use axum::extract::Request;
@@ -59,6 +60,7 @@ pub fn router() -> Router {
         .merge(controls::routes())
         .merge(compliance::routes())
         .merge(operations::routes())
+        .merge(webhooks::routes())
         .merge(reference::routes())
         .merge(session::routes())
         .route("/console/{*unknown}", get(not_found))

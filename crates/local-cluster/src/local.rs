@@ -527,6 +527,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         pre_promote: None,
         tls12_issuers: Vec::new(),
         privacy: None,
+        webhooks: None,
         public_url: (mode == HostMode::Loopback)
             .then(|| format!("http://localhost:{}", free_localhost_port())),
         // The traffic never leaves this machine.

@@ -4,12 +4,12 @@
 permit (principal in Role::"viewer", action in Action::"read_books", resource);
 
 @id("role-teller")
-permit (principal in Role::"teller", action in [Action::"read_books", Action::"post"], resource);
+permit (principal in Role::"teller", action in [Action::"read_books", Action::"post", Action::"manage_webhooks"], resource);
 
 @id("role-accountant")
 permit (
     principal in Role::"accountant",
-    action in [Action::"read_books", Action::"post", Action::"manage_accounts", Action::"close_books"],
+    action in [Action::"read_books", Action::"post", Action::"manage_accounts", Action::"close_books", Action::"manage_webhooks"],
     resource
 );
 
@@ -21,7 +21,7 @@ permit (
 );
 
 @id("role-operator")
-permit (principal in Role::"operator", action in [Action::"watch", Action::"operate"], resource);
+permit (principal in Role::"operator", action in [Action::"watch", Action::"operate", Action::"manage_webhooks"], resource);
 
 @id("role-security-officer")
 permit (

@@ -19,6 +19,10 @@ pub enum Collection {
     ImportReceipts = 3,
     /// Whether a ledger's writes wait for the partner region. The key is the ledger's number.
     LedgerDurability = 4,
+    /// An endpoint that receives events. The key is the webhook's number.
+    Webhooks = 5,
+    /// How far a webhook's delivery has come. The key is the webhook's number.
+    WebhookProgress = 6,
 }
 
 impl Collection {
@@ -30,6 +34,8 @@ impl Collection {
             Self::PaymentMapping,
             Self::ImportReceipts,
             Self::LedgerDurability,
+            Self::Webhooks,
+            Self::WebhookProgress,
         ]
         .into_iter()
         .find(|collection| *collection as u8 == code)

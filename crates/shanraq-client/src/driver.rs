@@ -28,6 +28,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial backoff after a broken connection. It doubles up to `BACKOFF_MAX`.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The error code of a request that no role or policy permits.
+const NOT_ALLOWED: &str = "API-0019";
 /// A delay long enough that the timer does not fire until it is reset.
 const NEVER: Duration = Duration::from_secs(86_400);
 /// The maximum number of calls dequeued at once.
@@ -325,6 +327,13 @@ impl Driver {
     fn on_failure(&mut self, mut batch: Batch, failure: &v1::Failure) {
         batch.in_doubt |= failure.outcome_unknown;
         failure.message.clone_into(&mut self.last_error);
+        // A policy may forbid only one caller's transfer, and halving finds it in few requests.
+        if failure.code == NOT_ALLOWED
+            && let Some(second_half) = batch.split_off_half()
+        {
+            self.retry_later(second_half);
+            return self.retry_later(batch);
+        }
         match Code::from(i32::try_from(failure.grpc_code).unwrap_or(i32::MAX)) {
             Code::ResourceExhausted | Code::Unavailable => {
                 self.pause_for(Duration::from_millis(u64::from(failure.retry_after_ms.max(1))));

@@ -7,6 +7,7 @@
 //! the caller before a restart, or from a proxy that sent the request twice.
 
 use crate::Error;
+use crate::error::is_auth_error;
 use crate::reads::{AccountRecord, TransferRecord, decode_account_record, decode_transfer_record};
 use crate::work::Metadata;
 use connect::grpc::Channel;
@@ -20,9 +21,10 @@ use std::time::Duration;
 use wire::v1;
 use wire::v1::ledger_client::LedgerClient;
 
-/// The time limit for a lookup. It may run past the call's deadline, because the chain's own response has
-/// already arrived.
+/// The time limit for a lookup, including its retries. It may run past the call's deadline, because the chain's own
+/// response has already arrived.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+const LOOKUP_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The properties of accounts and transfers that chain detection needs.
 trait Event {
@@ -194,7 +196,7 @@ pub(crate) fn has_replayed_account_chain(events: &[Account], replies: &[AccountR
 
 /// Returns `replies` with every event of an already applied transfer chain reported as `exists`.
 pub(crate) async fn resolve_replayed_chains(
-    mut grpc: LedgerClient<Channel>,
+    grpc: LedgerClient<Channel>,
     transfers: &[Transfer],
     metadata: &Metadata,
     mut replies: Vec<TransferReply>,
@@ -206,11 +208,11 @@ pub(crate) async fn resolve_replayed_chains(
         .map(|index| &transfers[index]);
     // A post or void inherits omitted fields from its pending transfer, so look that up too.
     let ids = events.flat_map(|event| [event.id.0, event.pending_id.0]);
-    let stored = lookup_transfers(&mut grpc, distinct_ids(ids)).await?;
+    let stored = lookup_transfers(&grpc, distinct_ids(ids)).await?;
     let stored_transfers = stored.values().map(|record| &record.transfer);
     let accounts =
         stored_transfers.flat_map(|transfer| [transfer.debit_account_id.0, transfer.credit_account_id.0]);
-    let accounts = lookup_accounts(&mut grpc, distinct_ids(accounts)).await?;
+    let accounts = lookup_accounts(&grpc, distinct_ids(accounts)).await?;
     let balances = |account: AccountId| {
         accounts
             .get(&account.0)
@@ -244,7 +246,7 @@ pub(crate) async fn resolve_replayed_chains(
 
 /// Like [`resolve_replayed_chains`], for accounts.
 pub(crate) async fn resolve_replayed_account_chains(
-    mut grpc: LedgerClient<Channel>,
+    grpc: LedgerClient<Channel>,
     accounts: &[Account],
     metadata: &Metadata,
     mut replies: Vec<AccountReply>,
@@ -254,7 +256,7 @@ pub(crate) async fn resolve_replayed_account_chains(
         .iter()
         .flat_map(Clone::clone)
         .map(|index| accounts[index].id.0);
-    let stored = lookup_accounts(&mut grpc, distinct_ids(ids)).await?;
+    let stored = lookup_accounts(&grpc, distinct_ids(ids)).await?;
     let find_difference = |index: usize, record: &AccountRecord| {
         ledger::first_account_difference(&accounts[index], &record.account).or_else(|| {
             let is_same_metadata = metadata_matches(metadata, index, record.metadata_json.as_deref());
@@ -284,13 +286,13 @@ fn distinct_ids(ids: impl Iterator<Item = u128>) -> Vec<u128> {
 }
 
 async fn lookup_transfers(
-    grpc: &mut LedgerClient<Channel>,
+    grpc: &LedgerClient<Channel>,
     ids: Vec<u128>,
 ) -> Result<HashMap<u128, TransferRecord>, Error> {
     let mut transfers = HashMap::with_capacity(ids.len());
     for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-        let response = grpc.lookup_transfers(lookup_request(ids)).await;
-        for item in response.map_err(|_| Error::Unknown)?.into_inner().transfers {
+        let send = |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_transfers(request).await };
+        for item in look_up(grpc, ids, send).await?.transfers {
             let record = decode_transfer_record(item)?;
             transfers.insert(record.transfer.id.0, record);
         }
@@ -299,13 +301,13 @@ async fn lookup_transfers(
 }
 
 async fn lookup_accounts(
-    grpc: &mut LedgerClient<Channel>,
+    grpc: &LedgerClient<Channel>,
     ids: Vec<u128>,
 ) -> Result<HashMap<u128, AccountRecord>, Error> {
     let mut accounts = HashMap::with_capacity(ids.len());
     for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-        let response = grpc.lookup_accounts(lookup_request(ids)).await;
-        for item in response.map_err(|_| Error::Unknown)?.into_inner().accounts {
+        let send = |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_accounts(request).await };
+        for item in look_up(grpc, ids, send).await?.accounts {
             let record = decode_account_record(item)?;
             accounts.insert(record.account.id.0, record);
         }
@@ -313,11 +315,25 @@ async fn lookup_accounts(
     Ok(accounts)
 }
 
-fn lookup_request(ids: &[u128]) -> tonic::Request<v1::LookupRequest> {
-    let ids = ids.iter().map(|id| (*id).into()).collect();
-    let mut request = tonic::Request::new(v1::LookupRequest { ids });
-    request.set_timeout(LOOKUP_TIMEOUT);
-    request
+/// Repeats a lookup until it succeeds, is denied, or runs out of time.
+async fn look_up<T, F: Future<Output = Result<tonic::Response<T>, tonic::Status>>>(
+    grpc: &LedgerClient<Channel>,
+    ids: &[u128],
+    send: impl Fn(LedgerClient<Channel>, tonic::Request<v1::LookupRequest>) -> F,
+) -> Result<T, Error> {
+    let attempts = async {
+        loop {
+            let ids = ids.iter().map(|id| (*id).into()).collect();
+            let mut request = tonic::Request::new(v1::LookupRequest { ids });
+            request.set_timeout(LOOKUP_TIMEOUT);
+            match send(grpc.clone(), request).await {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(status) if is_auth_error(&status) => return Err(Error::Unknown),
+                Err(_) => tokio::time::sleep(LOOKUP_RETRY_INTERVAL).await,
+            }
+        }
+    };
+    tokio::time::timeout(LOOKUP_TIMEOUT, attempts).await.unwrap_or(Err(Error::Unknown))
 }
 
 #[cfg(test)]

@@ -228,7 +228,8 @@ impl Connector {
 
     /// Switches the connector to HTTP/1.1, optionally through a proxy.
     #[cfg(feature = "objects")]
-    pub(crate) fn for_http1(self, proxy: Option<Proxy>) -> Self {
+    #[must_use]
+    pub fn for_http1(self, proxy: Option<Proxy>) -> Self {
         Self {
             proxy,
             client_config: Credentials::client_config,

@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run a ledger", &["up", "serve", "config", "keys"]),
     ("Accounts and payments", &["account", "transfer", "ledger", "import", "payment-file", "statement", "trial-balance", "export"]),
+    ("Events", &["webhook"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
     ("Audit and controls", &["audit", "approval", "case"]),
     ("Compliance", &["screening", "limit", "aml", "reconcile", "period", "compliance"]),

@@ -44,6 +44,7 @@ pub mod tools;
 mod topology;
 mod traces;
 mod updates;
+mod webhooks;
 
 pub use self::autoscale::Autoscale;
 pub use address::host_port;
@@ -84,3 +85,4 @@ pub use topology::{
 };
 pub use traces::Traces;
 pub use updates::UpdateFeed;
+pub use webhooks::Webhooks;

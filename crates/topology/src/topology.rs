@@ -91,6 +91,9 @@ pub struct Topology {
     /// Where the nodes keep the account keys. Default: nowhere, so privacy cannot be enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub privacy: Option<crate::Privacy>,
+    /// Where the nodes may send webhooks. Default: nowhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub webhooks: Option<crate::Webhooks>,
     /// Where pgBackRest stores PostgreSQL's WAL and backups. Default: pgBackRest is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pgbackrest: Option<PgBackRest>,

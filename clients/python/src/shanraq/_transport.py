@@ -102,6 +102,8 @@ class Transport(ProcessLocal):
             return Failure(f"cannot connect to {address}: {error}", True, is_retryable)
         self._untrusted.discard(address)
         headers["Request-Timeout"] = _request_timeout(deadline - time.monotonic(), request.wait_s)
+        # A proposal for a shared batch could later book transfers that were reported as not done.
+        headers["Shanraq-Propose"] = "false"
         is_reusable = False
         try:
             with cancellation.watching(connection) if cancellation else nullcontext():

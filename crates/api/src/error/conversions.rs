@@ -34,6 +34,10 @@ impl From<AuthError> for ApiError {
             }
             AuthError::NotFound(resource) => Self::NotFound(resource),
             AuthError::PlacementRefused(reason) => Self::ShardsRefused(reason),
+            AuthError::UnknownCursor => Self::invalid_parameter(
+                "cursor",
+                "is from another ledger, or from events that a restore or a failover discarded; continue with `since`",
+            ),
             AuthError::NoRegions => Self::NoRegions,
             AuthError::RulesNotActive => Self::RulesNotActive,
             AuthError::DeadlineExceeded => Self::DeadlineExceeded,

@@ -506,6 +506,7 @@ pub(crate) async fn metrics(State(state): State<ApiState>, headers: HeaderMap) -
     let mut exposition = Exposition::for_accept_header(accept.unwrap_or_default());
     state.gateway.write_node_metrics(&mut exposition);
     state.write_control_metrics(&mut exposition);
+    state.deliveries.write_metrics(&mut exposition);
     state.metrics.write(&mut exposition);
     if let Some(cluster) = &state.cluster {
         cluster

@@ -11,6 +11,7 @@ mod cases;
 mod compliance;
 mod deserializer;
 mod diagnostics;
+mod events;
 pub(crate) mod handlers;
 mod incidents;
 pub(crate) mod login;
@@ -28,6 +29,7 @@ mod statements;
 mod transfers;
 mod values;
 mod views;
+pub(crate) mod webhooks;
 
 use crate::error::ApiError;
 use crate::error::is_grpc;
@@ -62,7 +64,7 @@ async fn no_such_path(headers: HeaderMap) -> Response {
 /// Fuzzing entry point: parses a body as the routes do. `kind` selects the route and may have any value. Must
 /// not panic on any input.
 pub(crate) fn fuzz(kind: u8, bytes: &[u8]) {
-    let _: Option<ApiError> = match kind % 8 {
+    let _: Option<ApiError> = match kind % 9 {
         0 => requests::parse_accounts(bytes).err(),
         1 => requests::parse_transfers(bytes).err(),
         2 => requests::parse_ids(bytes).err(),
@@ -74,6 +76,13 @@ pub(crate) fn fuzz(kind: u8, bytes: &[u8]) {
             .and_then(|update| update.fill_omitted(None))
             .err(),
         7 => requests::parse_transfer(bytes).err(),
+        8 => {
+            for line in String::from_utf8_lossy(bytes).lines() {
+                events::fuzz(line);
+                webhooks::fuzz(line);
+            }
+            None
+        }
         _ => params::fuzz(bytes),
     }
     .inspect(|error| {

@@ -11,6 +11,7 @@
 mod compliance_parameters;
 mod control_parameters;
 mod derived;
+mod event_parameters;
 mod examples;
 mod fields;
 mod node_schemas;
@@ -283,6 +284,7 @@ fn parameters() -> Value {
     }));
     parameters.extend(control_parameters::all());
     parameters.extend(compliance_parameters::all());
+    parameters.extend(event_parameters::all());
     parameters.extend(into_members(file_parameters()));
     parameters.extend(into_members(diagnostics_parameters()));
     for (name, schema) in request_schemas::filter_fields(page_token(Kind::Transfers)) {

@@ -2,8 +2,8 @@
 
 use super::login::{issuers, page, passkeys, sign_on};
 use super::{
-    access, accounts, approvals, audit, cases, compliance, diagnostics, handlers, login, monitoring,
-    payment_files, privacy, schedule, statements, transfers,
+    access, accounts, approvals, audit, cases, compliance, diagnostics, events, handlers, login, monitoring,
+    payment_files, privacy, schedule, statements, transfers, webhooks,
 };
 use crate::operations::{Operation, RestBinding};
 use crate::service::state::ApiState;
@@ -54,6 +54,14 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "listLedgers" => on(method, handlers::list_ledgers),
         "describeLedger" => on(method, handlers::describe_ledger),
         "trialBalance" => on(method, handlers::trial_balance),
+        "listEvents" => on(method, events::list),
+        "createWebhook" => on(method, webhooks::create),
+        "listWebhooks" => on(method, webhooks::list),
+        "getWebhook" => on(method, webhooks::get),
+        "testWebhook" => on(method, webhooks::test),
+        "replayWebhook" => on(method, webhooks::replay),
+        "rotateWebhookSecret" => on(method, webhooks::rotate_secret),
+        "removeWebhook" => on(method, webhooks::remove),
         "health" => on(method, handlers::health),
         "deepHealth" => on(method, handlers::deep_health),
         "ready" => on(method, handlers::ready),

@@ -3,6 +3,7 @@
 use crate::service::bounds::LiveBounds;
 use crate::service::monitoring::{Monitoring, Standalone};
 use crate::service::settings::SharedSettingsStatus;
+use crate::service::webhooks::WebhookConfig;
 use connect::Tls;
 use connect::tls::Listener;
 use identity::local::RelyingParty;
@@ -58,6 +59,8 @@ pub struct ApiConfig {
     pub console: Option<axum::Router>,
     /// How the node reaches other shards. Default: it cannot.
     pub shards: Option<ShardsConfig>,
+    /// Where webhooks may be sent. Default: nowhere.
+    pub webhooks: WebhookConfig,
 }
 
 /// Where the other shards of a ledger run.
@@ -119,6 +122,7 @@ impl Default for ApiConfig {
             enables_audit: false,
             console: None,
             shards: None,
+            webhooks: WebhookConfig::default(),
         }
     }
 }

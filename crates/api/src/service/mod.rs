@@ -30,4 +30,5 @@ pub(crate) mod stages;
 pub(crate) mod state;
 pub(crate) mod time;
 pub(crate) mod trace;
+pub(crate) mod webhooks;
 pub(crate) mod workers;

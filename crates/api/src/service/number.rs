@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 /// A 64-bit number. Responses have it as a decimal string; requests may also have it as an integer.
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 pub struct Uint64(pub u64);
 
 impl Serialize for Uint64 {

@@ -11,6 +11,7 @@ use crate::service::control_checks::ControlChecks;
 use crate::service::idempotency::idempotency_key;
 use crate::service::metrics::Metrics;
 use crate::service::shard_network::ShardNetwork;
+use crate::service::webhooks::Deliveries;
 use crate::service::workers::Workers;
 use auth::{Gateway, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
@@ -48,6 +49,7 @@ pub(crate) struct ApiServices {
     /// For payment files. An upload may wait for another's locks, so statements have their own workers.
     pub import_workers: Workers,
     pub statement_workers: Workers,
+    pub deliveries: Deliveries,
     /// Becomes true when the listener stops, which ends long-lived streams.
     pub stopping: watch::Receiver<bool>,
     /// Set if the node is a cluster member.

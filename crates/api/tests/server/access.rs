@@ -404,10 +404,16 @@ async fn grpc_accepts_the_same_keys() {
 /// The permissions of each built-in role, restated independently of the policies.
 const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
     ("viewer", &["read_books"]),
-    ("teller", &["read_books", "post"]),
+    ("teller", &["read_books", "post", "manage_webhooks"]),
     (
         "accountant",
-        &["read_books", "post", "manage_accounts", "close_books"],
+        &[
+            "read_books",
+            "post",
+            "manage_accounts",
+            "close_books",
+            "manage_webhooks",
+        ],
     ),
     (
         "compliance_officer",
@@ -420,7 +426,7 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("approver", &["read_books", "review", "approve"]),
-    ("operator", &["watch", "operate"]),
+    ("operator", &["watch", "operate", "manage_webhooks"]),
     (
         "security_officer",
         &[
@@ -449,6 +455,7 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
             "read_books",
             "post",
             "manage_accounts",
+            "manage_webhooks",
             "watch",
             "operate",
             "read_access",

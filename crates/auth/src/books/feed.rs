@@ -200,19 +200,7 @@ impl<'a> BlockFilter<'a> {
 
     async fn readable_entries(mut self, block: &Block) -> Result<Vec<FeedEntry>, AuthError> {
         let mut entries = Vec::new();
-        // Entries that only record an idempotency key, or that change users, policies, documents or controls, are not
-        // part of the feed. Nor are the steps of the cross-shard protocol: a transfer is in the feed of its home shard.
-        let belongs_in_feed = |entry: &&Entry| {
-            !node::is_marker_command(&entry.command)
-                && !matches!(
-                    entry.command,
-                    state::Command::Access(_)
-                        | state::Command::Documents(_)
-                        | state::Command::Controls(_)
-                        | state::Command::Shard(_)
-                )
-        };
-        for entry in block.entries.iter().filter(belongs_in_feed) {
+        for entry in block.entries.iter().filter(|entry| belongs_in_feed(entry)) {
             let bodies = self.readable_runs(entry).await?;
             entries.extend(bodies.into_iter().map(|(offset, body)| FeedEntry {
                 timestamp: TimestampNs(entry.timestamp.0 + offset),
@@ -392,7 +380,15 @@ fn split_into_runs<T>(events: Vec<Option<T>>, to_body: impl Fn(Vec<T>) -> FeedBo
         .collect()
 }
 
-fn produces_row(command: &CommandBody, transfer: &Transfer, result: CreateTransferResult) -> bool {
+/// Entries that only record an idempotency key, or that change users, policies, documents or controls, are not part of
+/// the feed. Nor are the steps of the cross-shard protocol: a transfer is in the feed of its home shard.
+pub(super) fn belongs_in_feed(entry: &Entry) -> bool {
+    use state::Command::{Access, Controls, Documents, Shard};
+    !node::is_marker_command(&entry.command)
+        && !matches!(entry.command, Access(_) | Documents(_) | Controls(_) | Shard(_))
+}
+
+pub(super) fn produces_row(command: &CommandBody, transfer: &Transfer, result: CreateTransferResult) -> bool {
     let is_only_accepted = matches!(command, CommandBody::CreateTransfers(_))
         && transfer.flags.contains(TransferFlags::SCHEDULED);
     result == CreateTransferResult::Created && !is_only_accepted
@@ -425,7 +421,16 @@ fn row_timestamps(entry: &Entry) -> Vec<TimestampNs> {
 /// The history rows that a block produced, in event order.
 async fn block_rows(gateway: &Gateway, block: &Block) -> Result<Vec<TransferView>, AuthError> {
     let timestamps: Vec<TimestampNs> = block.entries.iter().flat_map(row_timestamps).collect();
-    let (Some(first), Some(last)) = (timestamps.first(), timestamps.last()) else {
+    rows_between(gateway, timestamps.first(), timestamps.last()).await
+}
+
+/// This shard's history rows in an inclusive range of time, oldest first. There are none without both bounds.
+pub(super) async fn rows_between(
+    gateway: &Gateway,
+    first: Option<&TimestampNs>,
+    last: Option<&TimestampNs>,
+) -> Result<Vec<TransferView>, AuthError> {
+    let (Some(first), Some(last)) = (first, last) else {
         return Ok(Vec::new());
     };
     let mut query = Filter {

@@ -116,7 +116,7 @@ fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, ReadError> {
 }
 
 /// Returns `None` if the receipt is not from `only_from`.
-fn read_receipt(
+pub(super) fn read_receipt(
     node: &Node,
     id: u128,
     document: &Document,

@@ -83,23 +83,29 @@ impl Node {
 }
 
 impl ChangeFeed {
+    /// Waits until the next block is final and may be shown. Returns false if the node shuts down first. Cancel safe.
+    pub async fn wait_for_next(&mut self) -> bool {
+        let next_height = self.next_height;
+        for limit in self
+            .publishable_height
+            .iter_mut()
+            .chain([&mut self.durable_height])
+        {
+            if limit.wait_for(|height| *height >= next_height).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
     /// The next block. Cancel safe.
     ///
     /// # Errors
     /// [`ReadError::HistoryUnreadable`] if the journal cannot be read; the next call retries the same block.
     pub async fn next(&mut self) -> Option<Result<Arc<Block>, ReadError>> {
         let height = self.next_height;
-        if let Some(publishable) = &mut self.publishable_height {
-            publishable
-                .wait_for(|publishable| *publishable >= height)
-                .await
-                .ok()?;
-        }
+        self.wait_for_next().await.then_some(())?;
         loop {
-            self.durable_height
-                .wait_for(|durable| *durable >= height)
-                .await
-                .ok()?;
             let sources = self.sources.clone();
             match run_blocking(move || sources.find(height)).await {
                 // The node has shut down, so the block will never appear.

@@ -84,6 +84,15 @@ impl Node {
         .await
     }
 
+    /// The last block of this shard that begins at or before `at`, or the first block if there is none.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn height_at(&self, at: TimestampNs) -> Result<Height, ReadError> {
+        let mut search = self.start_search();
+        run_blocking(move || search.height_at(at)).await
+    }
+
     fn start_search(&self) -> JournalSearch {
         JournalSearch {
             sources: self.block_sources(),

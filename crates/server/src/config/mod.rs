@@ -20,7 +20,7 @@ use backup::archiving::ArchiveConfig;
 use backup::data_directory::absolute_path;
 use backup::settings::BackupSettings;
 use connect::Tls;
-use connect::tls::{KeyPairPaths, TlsTable};
+use connect::tls::{Credentials, KeyPairPaths, TlsPaths, TlsTable};
 use journal_postgres::PostgresOptions;
 use node::NodeOptions;
 use serde::Deserialize;
@@ -49,6 +49,8 @@ pub struct Config {
     pub archive: Option<ArchiveConfig>,
     /// Where the account keys are kept. If unset, privacy cannot be enabled.
     pub privacy: Option<topology::Privacy>,
+    /// Where webhooks may be sent. Default: nowhere.
+    pub webhooks: topology::Webhooks,
     /// Initial authentication settings.
     pub access: AccessConfig,
     /// Logging to standard error.
@@ -243,6 +245,14 @@ impl Config {
             (Some(_), None) => bail!("server.key: is required with server.certificate"),
             (None, Some(_)) => bail!("server.certificate: is required with server.key"),
         };
+        if let Some(ca_file) = &mut self.webhooks.ca_file {
+            *ca_file = config_file.with_file_name("").join(&ca_file);
+            let paths = TlsPaths {
+                authorities: Some(ca_file.clone()),
+                ..TlsPaths::default()
+            };
+            Credentials::read(paths).context("webhooks.ca_file")?;
+        }
         self.loaded_tls = TlsConfig::read(self.tls.as_mut(), api_key_pair, config_file)?;
         let tls = self.loaded_tls.outbound_tls();
         if let Some(postgres) = &mut self.journal.postgres {
@@ -282,6 +292,7 @@ impl Config {
             traces.check()?;
         }
         topology::check_tls12_issuers("access.tls12_issuers", &self.access.tls12_issuers)?;
+        self.webhooks.check()?;
         let positive_settings = [
             ("server.default_timeout_ms", self.server.default_timeout_ms),
             ("server.timeout_max_ms", self.server.timeout_max_ms),
@@ -441,6 +452,11 @@ impl Config {
             console: Some(web_console::router()),
             relying_party: self.server.public_url.clone(),
             tls12_issuers: self.access.tls12_issuers.clone(),
+            webhooks: api::WebhookConfig {
+                allow: self.webhooks.allow.clone(),
+                ca_file: self.webhooks.ca_file.clone(),
+                allow_tls12: self.webhooks.allow_tls12,
+            },
             collectors: CertificateExpiry::from_config(self)
                 .into_iter()
                 .chain([ComponentCpu::collector()])

@@ -85,3 +85,4 @@ pub mod up;
 pub mod user;
 pub mod user_schedule;
 pub mod verify;
+pub mod webhook;

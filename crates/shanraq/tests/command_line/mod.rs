@@ -33,3 +33,4 @@ mod scrubbing;
 mod shards;
 mod sign_on;
 mod support;
+mod webhooks;

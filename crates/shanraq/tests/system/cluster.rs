@@ -5,6 +5,7 @@
 mod incidents;
 mod supervision;
 mod unattended;
+mod webhooks;
 use crate::support::webhook;
 
 use harness::deadlines::{OutputWithTimeout as _, back_off};

@@ -62,7 +62,7 @@ silent_after_ms = 1200
 [log]
 level = \"info\"
 format = \"ecs\"
-{access}{archive}{privacy}{traces}{tls}",
+{access}{archive}{privacy}{webhooks}{traces}{tls}",
         advertise = host_port(host, topology.ports.node),
         compression = if topology.link().compression {
             "compression = true\n"
@@ -75,6 +75,7 @@ format = \"ecs\"
             topology.archive.as_ref().map(Archive::for_node).as_ref()
         ),
         privacy = optional_table("privacy", topology.privacy.as_ref()),
+        webhooks = optional_table("webhooks", topology.webhooks.as_ref()),
         traces = optional_table("traces", topology.traces.as_ref()),
         public = public_url_line(topology),
         data = directories.node().display(),

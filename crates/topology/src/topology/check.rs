@@ -44,6 +44,7 @@ impl Topology {
         crate::monitor::check(self)?;
         self.archive.iter().try_for_each(crate::Archive::check)?;
         crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
+        self.webhooks.as_ref().map(crate::Webhooks::check).transpose()?;
         self.logs.iter().try_for_each(LogStore::check)?;
         self.traces.iter().try_for_each(Traces::check)?;
         crate::autoscale::check(self)?;

@@ -6,6 +6,7 @@
 mod driver;
 mod mutate;
 mod seeds;
+mod stored_formats;
 mod targets;
 
 pub use driver::{Failure, Report, TargetStats, fuzz, replay_input};

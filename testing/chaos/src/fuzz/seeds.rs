@@ -7,7 +7,7 @@ use ledger::{
 };
 
 /// The default time at which commands are applied.
-const NOW: TimestampNs = TimestampNs(1_700_000_000_000_000_000);
+pub const NOW: TimestampNs = TimestampNs(1_700_000_000_000_000_000);
 
 /// Commands that create accounts, a ledger description, and every kind of transfer that leaves state behind.
 fn commands(transfer_count: u32) -> Vec<Command> {
@@ -58,7 +58,7 @@ fn is_empty_transfer_batch(body: &CommandBody) -> bool {
 
 /// Every third transfer is pending, except that every ninth posts the previous pending one. Some have user
 /// data.
-fn transfer(number: u32) -> Transfer {
+pub fn transfer(number: u32) -> Transfer {
     let n = u128::from(number);
     let plain = Transfer {
         id: TransferId(n << 64 | n),
@@ -167,7 +167,7 @@ pub fn evidence_files() -> Vec<Vec<u8>> {
 
 /// A request body for each route, prefixed with a byte that selects the route.
 pub fn rest_bodies() -> Vec<Vec<u8>> {
-    let bodies: [&str; 7] = [
+    let bodies: [&str; 9] = [
         r#"{"accounts":[{"id":"1","ledger":1,"code":1,"flags":["linked","history"],"metadata":{"a":[1,null]}},
             {"id":2,"ledger":1,"code":1,"user_data_128":"7","user_data_64":8,"user_data_32":9}]}"#,
         r#"{"transfers":[{"id":"18446744073709551616","debit_account_id":"1","credit_account_id":2,"amount":"100",
@@ -181,6 +181,8 @@ pub fn rest_bodies() -> Vec<Vec<u8>> {
             "order":"oldest_first","page":"1","user_data_64":"5"}"#,
         r#"{"name":"Euro","currency":"EUR","scale":2}"#,
         "at=2026-11-22T10:00:00Z&limit=10",
+        r#"{"debit_account_id":"1","credit_account_id":2,"amount":"100","ledger":1,"code":1,"metadata":null}"#,
+        "b1f-ffffffffffffffff-00000000000000a1.t188f000000000000\nhttp://127.0.0.1:9/a?b\nFri, 31 Dec 2399 23:59:59 GMT",
     ];
     let with_route_prefix = |(route, body): (usize, &str)| {
         let route = u8::try_from(route).expect("there are fewer than 256 routes");

@@ -1,6 +1,6 @@
 //! The fuzz targets: every parser of untrusted input.
 
-use super::seeds;
+use super::{seeds, stored_formats};
 use ledger::Ledger;
 
 /// A parser under test, with its seed corpus.
@@ -163,6 +163,33 @@ pub fn targets() -> Vec<Target> {
             },
             dictionary: CSV_TOKENS,
             parse: |bytes| drop(autoscale::read_csv(bytes, &autoscale::CsvOptions::default())),
+        },
+        stored_formats::TARGET,
+        Target {
+            name: "aml-csv",
+            seeds: || {
+                vec![b"timestamp,sender,receiver,amount\n2027-01-01 00:00:00,A,B,10.50\n2027-01-01 00:05:00,B,A,9\n".to_vec()]
+            },
+            dictionary: CSV_TOKENS,
+            parse: |bytes| {
+                drop(aml::backtest_csv(
+                    bytes,
+                    &aml::Rules::default(),
+                    &aml::CsvOptions::default(),
+                ))
+            },
+        },
+        Target {
+            name: "aml-rules",
+            seeds: || {
+                vec![
+                    serde_json::json!(aml::Rules::default().with_defaults())
+                        .to_string()
+                        .into(),
+                ]
+            },
+            dictionary: JSON_TOKENS,
+            parse: |bytes| drop(serde_json::from_slice::<aml::Rules>(bytes).map(|rules| rules.validate())),
         },
         Target {
             name: "mapping",

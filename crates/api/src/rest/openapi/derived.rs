@@ -11,7 +11,7 @@ use crate::rest::values::{
 };
 use crate::rest::views::{Decimal, SignedDecimal};
 use crate::rest::{accounts, payment_files, transfers};
-use crate::rest::{approvals, audit, cases, incidents, regions, statements};
+use crate::rest::{approvals, audit, cases, events, incidents, regions, statements, webhooks};
 use crate::service::{activity, diagnostics, incident_views, monitoring, region_map, scaling_views};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -50,6 +50,7 @@ pub(super) fn all() -> Map<String, Value> {
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
         persons::ErasePerson, persons::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
         crate::rest::shards::SetShardWeight, crate::rest::shards::IssueIds,
+        webhooks::CreateWebhook, webhooks::ReplayWebhook, webhooks::RotateWebhookSecret,
     );
     all.extend(schemas!(settings.for_serialize();
         access::explain::PolicyExplanation, activity::Activity, monitoring::ClusterMap, monitoring::Backups,
@@ -71,7 +72,7 @@ pub(super) fn all() -> Map<String, Value> {
         privacy::PrivacyStatus, persons::PersonStatus, persons::ErasureList,
         diagnostics::LogVolume, incident_views::IncidentList, incident_views::IncidentDetails,
         incident_views::IncidentReport, scaling_views::Autoscaling, crate::rest::shards::ShardList,
-        crate::rest::shards::Placement, crate::rest::shards::IssuedIds,
+        crate::rest::shards::Placement, crate::rest::shards::IssuedIds, events::EventPage, webhooks::WebhookList,
     ));
     all
 }

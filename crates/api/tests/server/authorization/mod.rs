@@ -6,6 +6,7 @@ pub mod bank;
 mod compliance;
 mod controls_report;
 mod effects;
+mod events;
 mod idempotency;
 mod non_interference;
 mod one_person;

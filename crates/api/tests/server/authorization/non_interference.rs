@@ -682,6 +682,17 @@ impl Transcript<'_> {
         }
     }
 
+    /// Like the feed, events reveal times and heights. Those are in their ids and cursors.
+    async fn record_events(&mut self) {
+        let status = self.bank.get(self.key, "/v1/events").await.status;
+        self.record("listEvents", &status.to_string());
+        if status == 200 {
+            for event in super::events::existing(self.bank, self.key, "").await {
+                self.record("listEvents", &format!("{} {}", event["type"], event["data"]));
+            }
+        }
+    }
+
     /// Statements and receipts contain dates and random ids, so only their sizes are compared.
     async fn record_files(&mut self) {
         let (bank, mapping) = (self.bank, json!({ "mapping": payments::demo::MAPPING_TOML }));
@@ -802,6 +813,7 @@ async fn hidden_data_changes_no_response() {
             transcript.record_single_operations().await;
             transcript.record_reads().await;
             transcript.record_feed().await;
+            transcript.record_events().await;
             transcript.record_files().await;
             transcript.record_other_operations(&specification).await;
             (transcript.lines, mask_times_and_heights(all_transfers.text()))

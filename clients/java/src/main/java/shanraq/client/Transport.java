@@ -75,6 +75,8 @@ final class Transport {
     }
     // The node gives up slightly earlier, so that its verdict can still arrive.
     builder.header("Request-Timeout", timeoutMs - Math.min(timeoutMs / 10, 100) + "ms");
+    // A proposal for a shared batch could later book transfers that were reported as not done.
+    builder.header("Shanraq-Propose", "false");
     var body = request.body() == null ? null : new TrackedBody(request.body());
     if (body != null) {
       builder.header("Content-Type", "application/json").POST(body);

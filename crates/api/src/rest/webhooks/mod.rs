@@ -1,0 +1,313 @@
+//! Handlers that manage webhooks.
+
+mod delivery;
+mod sender;
+
+pub(crate) use delivery::deliver_webhooks;
+pub(super) use sender::fuzz;
+
+use super::deserializer::from_body;
+use super::events::{self, Event};
+use super::handlers::{BufferedRequest, RestResult, json_response};
+use super::params;
+use super::values::{List, ShortText, Uint64};
+use super::views::Decimal;
+use crate::error::{ApiError, ErrorLocation};
+use crate::service::call::Call;
+use crate::service::state::ApiState;
+use crate::service::webhooks::WebhookAttempt;
+use auth::action::LIST_EVENTS;
+use auth::{EventQuery, Webhook, WebhookProgress};
+use axum::extract::{Path, RawQuery, Request, State};
+use ledger::ActorId;
+use node::SystemClock;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const BATCH_MAX: u32 = 500;
+const OVERLAP_HOURS_MAX: u32 = 720;
+const HOUR_NS: u64 = 3_600_000_000_000;
+
+/// Webhooks, without their secrets and deliveries.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct WebhookList {
+    /// Your own, or everybody's for an operator.
+    webhooks: Vec<StoredWebhook>,
+}
+
+/// An endpoint that receives events.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct StoredWebhook {
+    /// The webhook's number.
+    id: Decimal,
+    /// Where events are sent.
+    url: String,
+    /// The user whose rights filter the events. Absent if authentication was disabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    owner: Option<String>,
+    /// The event types that it receives. Empty means all.
+    types: Vec<String>,
+    /// The most events in one request.
+    batch_max: u32,
+    /// In nanoseconds since 1970.
+    created: Uint64,
+    /// `active`, `failing`, `disabled` after a 410 response, or `removed`.
+    state: &'static str,
+    /// Why delivery is stuck.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+    /// Since when this writer has seen it stuck, in nanoseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failing_since: Option<Uint64>,
+    /// The last stored position of the delivery. `GET /v1/events` and a replay accept it.
+    cursor: String,
+    /// The signing secret. It is shown only when it is new.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secret: Option<String>,
+    /// The current writer's last 100 requests, newest first. Only `getWebhook` returns them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deliveries: Option<Vec<WebhookAttempt>>,
+}
+
+impl StoredWebhook {
+    fn new(state: &ApiState, id: u128, webhook: Webhook) -> Result<Self, ApiError> {
+        let progress = state.gateway.webhook_progress(id, &webhook)?;
+        let (problem, since) = state.deliveries.with_log(id, |log| log.problem.clone()).unzip();
+        let access = state.gateway.access();
+        Ok(Self {
+            id: Decimal(id),
+            url: webhook.url,
+            owner: access.actor(ActorId(webhook.owner)).map(|it| it.name.clone()),
+            types: webhook.types,
+            batch_max: webhook.batch_max,
+            created: Uint64(webhook.created_at),
+            state: match problem {
+                _ if progress.is_gone => "disabled",
+                Some(_) => "failing",
+                None => "active",
+            },
+            problem,
+            failing_since: since.map(Uint64),
+            cursor: progress.cursor,
+            secret: None,
+            deliveries: None,
+        })
+    }
+
+    fn with_secret(state: &ApiState, id: u128, webhook: Webhook) -> Result<Self, ApiError> {
+        let secret = Some(webhook.secret.clone());
+        Ok(Self {
+            secret,
+            ..Self::new(state, id, webhook)?
+        })
+    }
+}
+
+fn invalid(field: &str, detail: impl Into<String>) -> ApiError {
+    ApiError::invalid_field(ErrorLocation::Pointer(format!("/{field}")), detail)
+}
+
+fn wake(state: &ApiState, id: u128) {
+    state.deliveries.with_log(id, |log| log.wake.notify_one());
+}
+
+/// Checks a starting point against the journals, and replaces `now` with the position that it stands for.
+async fn resolve_start(
+    state: &ApiState,
+    call: &Call,
+    cursor: Option<&str>,
+    since: Option<&str>,
+) -> Result<String, ApiError> {
+    let shards = events::all_shards(state);
+    let start =
+        events::start(cursor, since, shards.len()).map_err(|(field, detail)| invalid(field, detail))?;
+    let request = auth::Request {
+        action: &LIST_EVENTS,
+        ..call.auth_request()
+    };
+    let query = EventQuery {
+        types: &[],
+        limit: 1,
+        wait: Duration::ZERO,
+    };
+    let page = events::read(state, request, &shards, &start, query).await?;
+    Ok(if start.contains("now") { page.cursor } else { start })
+}
+
+/// A new webhook. It receives the events from now on.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CreateWebhook {
+    /// Where to send events. Its origin must be on the operator's allow-list.
+    url: String,
+    /// The event types to send. Default: all.
+    types: Option<List<ShortText, 32>>,
+    /// The most events in one request, up to 500. Above 1, every body is an `events.batch`. Default: 1.
+    batch_max: Option<u32>,
+}
+
+pub(super) async fn create(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
+    let body: CreateWebhook = from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
+    let url = body.url.trim().to_owned();
+    sender::allowed_url(&state.config.webhooks, &url).map_err(|detail| invalid("url", detail))?;
+    let types: Vec<String> = body.types.map(List::collect).unwrap_or_default();
+    events::check_types(&types).map_err(|detail| invalid("types", detail))?;
+    let batch_max = body.batch_max.unwrap_or(1);
+    if !(1..=BATCH_MAX).contains(&batch_max) {
+        return Err(invalid("batch_max", format!("must be from 1 to {BATCH_MAX}")));
+    }
+    let webhook = Webhook {
+        owner: call.caller.actor_id().0,
+        url,
+        types,
+        batch_max,
+        created_at: SystemClock::wall_clock_now().0,
+        secret: sender::new_secret(),
+        previous_secret: None,
+        start: WebhookProgress {
+            generation: 0,
+            cursor: resolve_start(&state, &call, Some("now"), None).await?,
+            is_gone: false,
+        },
+    };
+    let id = state
+        .gateway
+        .create_webhook(call.auth_request(), &webhook)
+        .await?;
+    json_response(&StoredWebhook::with_secret(&state, id, webhook)?)
+}
+
+pub(super) async fn list(State(state): State<ApiState>, RawQuery(query): RawQuery, call: Call) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    let webhooks = state.gateway.webhooks(call.auth_request())?.into_iter();
+    let webhooks = webhooks.map(|(id, it)| StoredWebhook::new(&state, id, it));
+    json_response(&WebhookList {
+        webhooks: webhooks.collect::<Result<_, _>>()?,
+    })
+}
+
+pub(super) async fn get(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    let id = params::path_id(&id)?;
+    let webhook = state.gateway.webhook(call.auth_request(), id)?;
+    json_response(&StoredWebhook {
+        deliveries: Some(state.deliveries.with_log(id, |log| log.attempts.clone().into())),
+        ..StoredWebhook::new(&state, id, webhook)?
+    })
+}
+
+pub(super) async fn test(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    let id = params::path_id(&id)?;
+    let webhook = state.gateway.webhook(call.auth_request(), id)?;
+    state
+        .gateway
+        .require_webhook_owner(call.auth_request(), &webhook)?;
+    let sender = sender::Sender::new(&state.config.webhooks, &webhook.url).await;
+    let sender = sender.map_err(|detail| ApiError::invalid_parameter("id", detail))?;
+    let (attempt, _) = sender
+        .send(&webhook, &[Event::test(SystemClock::wall_clock_now())])
+        .await;
+    state.deliveries.record(id, attempt.clone());
+    if attempt.error.is_none() {
+        wake(&state, id);
+    }
+    json_response(&attempt)
+}
+
+/// Where delivery continues. Give exactly one field.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReplayWebhook {
+    /// Continue after this cursor. `now` skips all earlier events.
+    cursor: Option<String>,
+    /// Continue with the first event from this time on, in RFC 3339 or nanoseconds since 1970.
+    since: Option<String>,
+}
+
+pub(super) async fn replay(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    call: Call,
+    request: Request,
+) -> RestResult {
+    let id = params::path_id(&id)?;
+    let body: ReplayWebhook = from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
+    if body.cursor.is_none() && body.since.is_none() {
+        return Err(invalid("since", "is missing; give it or `cursor`"));
+    }
+    let cursor = resolve_start(&state, &call, body.cursor.as_deref(), body.since.as_deref()).await?;
+    let restart = |webhook: &mut Webhook| {
+        webhook.start.generation += 1;
+        webhook.start.cursor = cursor;
+    };
+    let webhook = state
+        .gateway
+        .change_webhook(call.auth_request(), id, restart)
+        .await?;
+    wake(&state, id);
+    json_response(&StoredWebhook::new(&state, id, webhook)?)
+}
+
+/// The replacement of a signing secret.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RotateWebhookSecret {
+    /// For how many hours the old secret signs as well, up to 720. Default: 24.
+    overlap_hours: Option<u32>,
+}
+
+pub(super) async fn rotate_secret(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    call: Call,
+    request: Request,
+) -> RestResult {
+    let id = params::path_id(&id)?;
+    let body: RotateWebhookSecret = from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
+    let hours = body.overlap_hours.unwrap_or(24);
+    if hours > OVERLAP_HOURS_MAX {
+        return Err(invalid(
+            "overlap_hours",
+            format!("must be at most {OVERLAP_HOURS_MAX}"),
+        ));
+    }
+    let now = SystemClock::wall_clock_now().0;
+    let rotate = |webhook: &mut Webhook| {
+        let old = std::mem::replace(&mut webhook.secret, sender::new_secret());
+        webhook.previous_secret = (hours > 0).then(|| (old, now + u64::from(hours) * HOUR_NS));
+    };
+    let webhook = state
+        .gateway
+        .change_webhook(call.auth_request(), id, rotate)
+        .await?;
+    wake(&state, id);
+    json_response(&StoredWebhook::with_secret(&state, id, webhook)?)
+}
+
+pub(super) async fn remove(
+    State(state): State<ApiState>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    call: Call,
+) -> RestResult {
+    params::parse_query(query.as_deref(), &[])?;
+    let id = params::path_id(&id)?;
+    let webhook = state.gateway.remove_webhook(call.auth_request(), id).await?;
+    wake(&state, id);
+    json_response(&StoredWebhook {
+        state: "removed",
+        ..StoredWebhook::new(&state, id, webhook)?
+    })
+}

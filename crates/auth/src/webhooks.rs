@@ -1,0 +1,200 @@
+//! Stores webhooks and their delivery progress as encrypted documents, and decides who may manage them.
+//!
+//! A webhook reads events as its owner, under the owner's current roles and policies.
+
+use crate::action::LIST_EVENTS;
+use crate::books::decrypt;
+use crate::caller::Proof;
+use crate::{AuthError, Caller, Gateway, Identity, Permission, Request};
+use ledger::{ActorId, TimestampNs};
+use node::ReadError;
+use records::Collection;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
+
+const WEBHOOKS_MAX: usize = 100;
+/// Older versions cannot read the webhooks' collections.
+const WEBHOOKS_SINCE: u32 = ledger::PRIVACY_SINCE;
+
+/// An endpoint that receives events. Its JSON form is stored in the journal, and `null` stands for a removed one.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Webhook {
+    /// The owner's actor id. 0 if authentication was disabled.
+    pub owner: u128,
+    pub url: String,
+    /// Empty selects all event types.
+    pub types: Vec<String>,
+    /// The most events in one request.
+    pub batch_max: u32,
+    /// In nanoseconds since 1970.
+    pub created_at: u64,
+    pub secret: String,
+    /// The secret before the last rotation, and the time until which it signs too.
+    pub previous_secret: Option<(String, u64)>,
+    /// Where delivery starts. Each replay replaces it.
+    pub start: WebhookProgress,
+}
+
+/// How far delivery has come. Its JSON form is stored in the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookProgress {
+    /// The number of replays. Progress from before the last one is ignored.
+    pub generation: u64,
+    pub cursor: String,
+    /// The endpoint answered 410 Gone, which stops delivery until a replay.
+    pub is_gone: bool,
+}
+
+impl Gateway {
+    fn read_document<T: DeserializeOwned>(
+        &self,
+        collection: Collection,
+        key: u128,
+    ) -> Result<Option<T>, AuthError> {
+        let records = self.node.records();
+        let Some(document) = records.document(collection, key) else {
+            return Ok(None);
+        };
+        let json = decrypt(&self.node, &document.value)?;
+        Ok(serde_json::from_slice(&json).or(Err(ReadError::HistoryUnreadable))?)
+    }
+
+    async fn write_document(
+        &self,
+        request: Request<'_>,
+        collection: Collection,
+        key: u128,
+        value: Option<&impl Serialize>,
+    ) -> Result<(), AuthError> {
+        self.require_rules(WEBHOOKS_SINCE)?;
+        let json = serde_json::to_vec(&value).expect("strings and numbers serialize to JSON");
+        self.put_documents(request, vec![self.document(collection, key, &json)])
+            .await
+    }
+
+    /// The ids of all webhooks, including removed ones, in ascending order.
+    fn webhook_ids(&self) -> Vec<u128> {
+        let records = self.node.records();
+        let documents = records.documents_after(Collection::Webhooks, TimestampNs(0));
+        let mut ids: Vec<u128> = documents.map(|(id, _)| id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// A webhook for the node's own use in deliveries.
+    pub fn webhook_for_delivery(&self, id: u128) -> Result<Option<Webhook>, AuthError> {
+        self.read_document(Collection::Webhooks, id)
+    }
+
+    /// All webhooks, for the node's own use in deliveries.
+    pub fn webhooks_for_delivery(&self) -> Result<Vec<(u128, Webhook)>, AuthError> {
+        let read = |id| Some(self.webhook_for_delivery(id).transpose()?.map(|it| (id, it)));
+        self.webhook_ids().into_iter().filter_map(read).collect()
+    }
+
+    /// The caller as whom a webhook reads. It has no network address and no second factor.
+    #[must_use]
+    pub fn webhook_caller(&self, webhook: &Webhook) -> Caller {
+        let identity = match self.node.access().actor(ActorId(webhook.owner)) {
+            Some(actor) => Identity::User {
+                actor: actor.clone(),
+                proof: Proof::Webhook,
+            },
+            None => Identity::Anonymous,
+        };
+        Caller::new(identity, Ipv4Addr::UNSPECIFIED.into())
+    }
+
+    /// The last stored progress of a webhook.
+    pub fn webhook_progress(&self, id: u128, webhook: &Webhook) -> Result<WebhookProgress, AuthError> {
+        let stored: Option<WebhookProgress> = self.read_document(Collection::WebhookProgress, id)?;
+        let current = stored.filter(|it| it.generation == webhook.start.generation);
+        Ok(current.unwrap_or_else(|| webhook.start.clone()))
+    }
+
+    /// Stores the position from which the next writer resumes.
+    pub async fn store_webhook_progress(
+        &self,
+        request: Request<'_>,
+        id: u128,
+        progress: &WebhookProgress,
+    ) -> Result<(), AuthError> {
+        self.write_document(request, Collection::WebhookProgress, id, Some(progress))
+            .await
+    }
+
+    /// The caller's own webhooks, or everybody's for an operator.
+    pub fn webhooks(&self, request: Request<'_>) -> Result<Vec<(u128, Webhook)>, AuthError> {
+        let caller = request.caller;
+        self.admit(caller, request.action)?;
+        let mut actions = self.authorizer.actions.iter();
+        let is_operator =
+            actions.any(|it| it.permission == Permission::Operate && self.admit(caller, it).is_ok());
+        let mut webhooks = self.webhooks_for_delivery()?;
+        webhooks.retain(|(_, it)| is_operator || it.owner == caller.actor_id().0);
+        Ok(webhooks)
+    }
+
+    /// One of [`Self::webhooks`].
+    pub fn webhook(&self, request: Request<'_>, id: u128) -> Result<Webhook, AuthError> {
+        let found = self.webhooks(request)?.into_iter().find(|(it, _)| *it == id);
+        Ok(found.ok_or(AuthError::NotFound("webhook"))?.1)
+    }
+
+    /// Fails unless the caller owns the webhook. A key that may not read events must not obtain them this way either.
+    pub fn require_webhook_owner(&self, request: Request<'_>, webhook: &Webhook) -> Result<(), AuthError> {
+        if webhook.owner != request.caller.actor_id().0 {
+            return Err(AuthError::Forbidden("only the webhook's owner may do this"));
+        }
+        self.admit(request.caller, &LIST_EVENTS)
+    }
+
+    /// Stores a new webhook of the caller, and returns its id.
+    pub async fn create_webhook(&self, request: Request<'_>, webhook: &Webhook) -> Result<u128, AuthError> {
+        let _only_change = self.webhook_changes.lock().await;
+        self.admit(request.caller, request.action)?;
+        self.require_webhook_owner(request, webhook)?;
+        self.check_for_card_number("the URL", &webhook.url)?;
+        let all = self.webhooks_for_delivery()?;
+        let twin = (all.iter()).find(|(_, it)| (it.owner, &it.url) == (webhook.owner, &webhook.url));
+        if let Some((id, _)) = twin {
+            let detail = format!("your webhook {id} already has this URL; rotate its secret if you lack it");
+            return Err(AuthError::invalid_field("/url", detail));
+        }
+        if all.len() >= WEBHOOKS_MAX {
+            let detail =
+                format!("the ledger has reached its limit of {WEBHOOKS_MAX} webhooks; remove one first");
+            return Err(AuthError::invalid_field("/url", detail));
+        }
+        let id = self.webhook_ids().last().map_or(1, |last| last + 1);
+        self.write_document(request, Collection::Webhooks, id, Some(webhook))
+            .await?;
+        Ok(id)
+    }
+
+    /// Changes one of the caller's own webhooks, and returns the result.
+    pub async fn change_webhook(
+        &self,
+        request: Request<'_>,
+        id: u128,
+        change: impl FnOnce(&mut Webhook),
+    ) -> Result<Webhook, AuthError> {
+        let _only_change = self.webhook_changes.lock().await;
+        let mut webhook = self.webhook(request, id)?;
+        self.require_webhook_owner(request, &webhook)?;
+        change(&mut webhook);
+        self.write_document(request, Collection::Webhooks, id, Some(&webhook))
+            .await?;
+        Ok(webhook)
+    }
+
+    /// Removes one of [`Self::webhooks`], and returns it.
+    pub async fn remove_webhook(&self, request: Request<'_>, id: u128) -> Result<Webhook, AuthError> {
+        let _only_change = self.webhook_changes.lock().await;
+        let webhook = self.webhook(request, id)?;
+        self.write_document(request, Collection::Webhooks, id, None::<&Webhook>)
+            .await?;
+        Ok(webhook)
+    }
+}

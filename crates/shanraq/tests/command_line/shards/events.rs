@@ -1,0 +1,39 @@
+//! Events and webhooks cover all shards.
+
+use super::{Ids, send};
+use crate::command_line::webhooks::start_allowing;
+use crate::support::endpoint::Endpoint;
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn each_transfer_is_one_event_even_on_shards_that_were_added_later() {
+    let (endpoint, directory) = (Endpoint::listen(), tempfile::tempdir().unwrap());
+    let node = start_allowing(directory.path(), &[&endpoint]);
+    node.run_ok(&format!("webhook add {}", endpoint.origin));
+    let mut cursor = node.get("/v1/events?cursor=now")["cursor"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let (ids, mut booked) = (Ids::grow(&node), Vec::new());
+    for (number, shards) in (10..).zip([[1, 0], [0, 2], [2, 1], [1, 2], [0, 1]]) {
+        assert_eq!(send(&node, "", &[ids.transfer(number, shards, 5)]), ["created"]);
+        booked.push(ids.on(shards[0], number).parse::<u128>().unwrap());
+    }
+    let mut listed = Vec::new();
+    while listed.len() < booked.len() {
+        let page = node.get(&format!("/v1/events?limit=2&wait=5&cursor={cursor}"));
+        // Continuing from the first event checks the cursors within a page.
+        let first = &page["events"][0];
+        listed.push(
+            first["data"]["transfer"]["id"]
+                .as_str()
+                .unwrap()
+                .parse::<u128>()
+                .unwrap(),
+        );
+        first["cursor"].as_str().unwrap().clone_into(&mut cursor);
+    }
+    assert_eq!(listed, booked);
+    booked.iter().for_each(|id| drop(endpoint.wait_for_transfer(*id)));
+    assert_eq!(endpoint.transfer_ids().len(), booked.len());
+}

@@ -30,8 +30,8 @@ pub struct Webhook {
     /// In nanoseconds since 1970.
     pub created_at: u64,
     pub secret: String,
-    /// The secret before the last rotation, and the time until which it signs too.
-    pub previous_secret: Option<(String, u64)>,
+    /// Earlier secrets, oldest first, each with the time until which it signs too.
+    pub previous_secrets: Vec<(String, u64)>,
     /// Where delivery starts. Each replay replaces it.
     pub start: WebhookProgress,
 }

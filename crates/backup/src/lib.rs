@@ -17,6 +17,7 @@ pub mod replay_list;
 pub mod restore_target;
 pub mod restored_access;
 mod restored_privacy;
+mod restored_webhooks;
 pub mod settings;
 pub mod shard_set;
 pub mod timestamp;

@@ -4,6 +4,7 @@
 use crate::archive_timeline::non_empty_timelines;
 use crate::copying::{Cut, progress_bar};
 use crate::restored_privacy::PrivacyHistory;
+use crate::restored_webhooks::WebhookHistory;
 use access::{Access, Change, ChangeResult};
 use anyhow::{Context, Result, anyhow};
 use archive::{ArchiveError, Chain, Store};
@@ -20,6 +21,7 @@ pub struct AccessHistory {
     /// Whether approval, the audit trail or a compliance control was ever set.
     uses_controls: bool,
     privacy: PrivacyHistory,
+    webhooks: WebhookHistory,
     pub added_shards: usize,
 }
 
@@ -29,6 +31,7 @@ impl AccessHistory {
         self.uses_controls |= sets_controls(entry);
         replay_access_entry(&mut self.access, entry);
         self.privacy.add(entry);
+        self.webhooks.add(entry);
         self.added_shards += usize::from(crate::shard_set::added_prefix(entry).is_some());
     }
 }
@@ -93,7 +96,7 @@ pub fn latest_access(
         !history.privacy.privacy.is_unused() || later_changes.entries.values().any(PrivacyHistory::needs);
     for (timeline, extent) in non_empty_timelines(store, &chain.timeline().ledger)? {
         if timeline == *chain.timeline()
-            || !(restored.requires_authentication() || uses_privacy)
+            || !(restored.requires_authentication() || uses_privacy || !history.webhooks.is_empty())
             || extent
                 .last_readable
                 .is_some_and(|end| end.timestamp < restore_time)
@@ -133,7 +136,7 @@ pub fn latest_access(
     Ok(latest)
 }
 
-/// The changes to access and data protection after a given time.
+/// The changes to access, data protection and webhooks after a given time.
 #[derive(Default)]
 struct LaterChanges {
     restore_time: TimestampNs,
@@ -158,7 +161,8 @@ impl LaterChanges {
                         discarded.any(|it| it.command.first_rules_version() == ledger::COMPLIANCE_SINCE);
                     let is_later = |entry: &Entry| {
                         let is_access = with_access && matches!(entry.command, Command::Access(_));
-                        (is_access || PrivacyHistory::needs(entry)) && entry.timestamp > self.restore_time
+                        (is_access || PrivacyHistory::needs(entry) || WebhookHistory::needs(entry))
+                            && entry.timestamp > self.restore_time
                     };
                     let later: Vec<Entry> = block.entries.into_iter().filter(is_later).collect();
                     self.entries
@@ -223,6 +227,9 @@ pub fn append_revocations(
     if !draft.is_empty() {
         journal.append(term, &mut draft).context("--to")?;
     }
+    latest
+        .webhooks
+        .append_changes(&restored.webhooks, journal, term)?;
     latest.privacy.append_to(journal, term)?;
     Ok(change_count)
 }

@@ -40,7 +40,13 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Report => large_history::report(args).await,
         Workload::Reads => crate::reads::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
-        Workload::Engine => tokio::task::block_in_place(|| engine::run(args)),
+        Workload::Engine => {
+            ensure!(
+                args.server.is_none() && !args.all_controls,
+                "--workload engine runs no server, so --server and --all-controls do not apply"
+            );
+            tokio::task::block_in_place(|| engine::run(args))
+        }
     }
 }
 

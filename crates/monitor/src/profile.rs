@@ -47,17 +47,31 @@ type ThreadTimes = (String, [u64; 2]);
 /// The process does not exist or exits, or `perf` fails.
 pub fn profile(process_id: u32, duration: Duration, recording: Option<&Path>) -> Result<Profile> {
     let (before, started) = (read_threads(process_id)?, Instant::now());
-    match recording {
-        Some(file) => record(process_id, duration, file)?,
-        None => std::thread::sleep(duration),
-    }
-    let after = read_threads(process_id).context("the process exited during the profile")?;
-    let seconds = started.elapsed().as_secs_f64();
+    // perf takes a second or more to start and stop, which must not dilute the threads' percentages.
+    let (after, seconds, recorded) = std::thread::scope(|scope| {
+        let perf = recording.map(|file| scope.spawn(move || record(process_id, duration, file)));
+        std::thread::sleep(duration);
+        let (after, seconds) = (read_threads(process_id), started.elapsed().as_secs_f64());
+        (
+            after,
+            seconds,
+            perf.map(|it| it.join().expect("recording does not panic")),
+        )
+    });
+    ensure!(is_running(process_id), "the process exited during the profile");
+    let after = after?;
+    recorded.transpose()?;
     Ok(Profile {
         seconds,
         threads: thread_usage(&before, after, seconds),
         functions: recording.map(report).transpose()?.unwrap_or_default(),
     })
+}
+
+/// A process that has exited stays in `/proc` until its parent has waited for it.
+fn is_running(process_id: u32) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{process_id}/status"));
+    status.is_ok_and(|text| !text.contains("\nState:\tZ"))
 }
 
 fn read_threads(process_id: u32) -> Result<HashMap<std::ffi::OsString, ThreadTimes>> {
@@ -179,6 +193,17 @@ mod tests {
             )
         });
         assert_eq!(rows.collect::<Vec<_>>(), ["sequencer 1 75 0", "api 2 30 5"]);
+    }
+
+    #[test]
+    fn a_process_that_has_exited_is_reported_even_before_it_is_reaped() {
+        let mut child = Command::new("true").spawn().unwrap();
+        while is_running(child.id()) {
+            std::thread::yield_now();
+        }
+        let error = profile(child.id(), Duration::ZERO, None).unwrap_err();
+        assert!(error.to_string().contains("exited"), "{error}");
+        child.wait().unwrap();
     }
 
     #[test]

@@ -291,7 +291,8 @@ async fn lookup_transfers(
 ) -> Result<HashMap<u128, TransferRecord>, Error> {
     let mut transfers = HashMap::with_capacity(ids.len());
     for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-        let send = |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_transfers(request).await };
+        let send =
+            |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_transfers(request).await };
         for item in look_up(grpc, ids, send).await?.transfers {
             let record = decode_transfer_record(item)?;
             transfers.insert(record.transfer.id.0, record);
@@ -306,7 +307,8 @@ async fn lookup_accounts(
 ) -> Result<HashMap<u128, AccountRecord>, Error> {
     let mut accounts = HashMap::with_capacity(ids.len());
     for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-        let send = |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_accounts(request).await };
+        let send =
+            |mut grpc: LedgerClient<Channel>, request| async move { grpc.lookup_accounts(request).await };
         for item in look_up(grpc, ids, send).await?.accounts {
             let record = decode_account_record(item)?;
             accounts.insert(record.account.id.0, record);
@@ -333,7 +335,9 @@ async fn look_up<T, F: Future<Output = Result<tonic::Response<T>, tonic::Status>
             }
         }
     };
-    tokio::time::timeout(LOOKUP_TIMEOUT, attempts).await.unwrap_or(Err(Error::Unknown))
+    tokio::time::timeout(LOOKUP_TIMEOUT, attempts)
+        .await
+        .unwrap_or(Err(Error::Unknown))
 }
 
 #[cfg(test)]

@@ -176,7 +176,9 @@ impl Batch {
 
     /// Moves the second half of a batch of several callers into a request of its own.
     pub(crate) fn split_off_half(&mut self) -> Option<Self> {
-        let (RequestBody::Transfers(transfers, _), Waiters::Batched(waiters)) = (&mut self.body, &mut self.waiters) else {
+        let (RequestBody::Transfers(transfers, _), Waiters::Batched(waiters)) =
+            (&mut self.body, &mut self.waiters)
+        else {
             return None;
         };
         let half = Some(transfers.len() / 2).filter(|half| *half > 0)?;

@@ -43,6 +43,20 @@ impl Limits {
         self.api_connections.unwrap_or(5_000) as usize
     }
 
+    /// The open files of a service. A node may hold the connections of several balancers.
+    pub(crate) fn open_files_max(&self) -> usize {
+        (13 * self.api_connections_max()).max(65_536)
+    }
+
+    pub(crate) fn postgres_connections_max(&self) -> usize {
+        self.postgres_connections.unwrap_or(200) as usize
+    }
+
+    /// The SQL readers' share of a server's connections.
+    pub(crate) fn reader_connections_max(&self) -> usize {
+        self.postgres_connections_max() / 2
+    }
+
     /// Rejects limits that would block all clients, or keep a service from starting.
     pub(crate) fn check(&self) -> Result<(), TopologyError> {
         for (name, limit, range) in [

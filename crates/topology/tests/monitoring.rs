@@ -182,7 +182,7 @@ fn every_ledger_operation_counts_toward_the_right_slo() {
         let class = match permission {
             _ if row.contains(".long_running()") => continue,
             "Post" | "ManageAccounts" => &write_operations,
-            "ReadBooks" if !row.contains("\"feed\"") => &read_operations,
+            "ReadBooks" if !row.contains("action::FEED") => &read_operations,
             _ => continue,
         };
         for name in operation_labels(row) {

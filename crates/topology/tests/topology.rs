@@ -302,6 +302,8 @@ fn a_larger_host_gets_its_connections_and_workers() {
     for line in [
         "maxconn 23000\n",
         "max_connections: 600\n",
+        "connection limit 300 ",
+        "LimitNOFILE=260000\n",
         "max_parallel_workers: 8\n",
         "max_parallel_workers_per_gather: 4\n",
     ] {

@@ -145,10 +145,10 @@ fn transfer_cause(
     }
     let has = |flag| transfer.flags.contains(flag);
     let kind = match () {
-        () if is_due => APPLIED,
         () if has(TransferFlags::PENDING) => PLACED,
         () if has(TransferFlags::POST_PENDING_TRANSFER) => POSTED,
         () if has(TransferFlags::VOID_PENDING_TRANSFER) => VOIDED,
+        () if is_due => APPLIED,
         () => BOOKED,
     };
     let row_timestamp = match has(TransferFlags::IMPORTED) {

@@ -306,6 +306,10 @@ impl Config {
             ("node.index_lag_rows_max", self.node.index_lag_rows_max),
             ("server.slow_write_ms", self.server.slow_write_ms),
             ("server.slow_read_ms", self.server.slow_read_ms),
+            (
+                "node.block_cache_bytes",
+                self.node.block_cache_bytes.unwrap_or(1) as u64,
+            ),
             ("node.slow_block_ms", self.node.slow_block_ms),
             ("node.index_flush_rows", u64::from(self.node.index_flush_rows)),
         ];

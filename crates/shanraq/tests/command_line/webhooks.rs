@@ -1,5 +1,6 @@
 //! Webhooks on a standalone node, with endpoints on loopback.
 
+use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::login::CliUser;
 use crate::command_line::support::{Node, eventually, shanraq};
 use crate::support::endpoint::{Endpoint, STALL};
@@ -90,14 +91,15 @@ fn a_stalled_endpoint_does_not_hold_up_another_that_takes_batches() {
     stalled.respond_with(STALL);
     let (_directory, node) = ledger(&[&stalled, &working]);
     secret_of(&node, &format!("add {}", stalled.origin));
-    let secret = secret_of(&node, &format!("add {} --batch-max 100", working.origin));
+    let secret = secret_of(&node, &format!("add {} --batch-max 500", working.origin));
     book(&node, 1..=2_000);
     assert_eq!(working.wait_for_transfer(2_000), (1..=2_000).collect::<Vec<_>>());
     let batches = working.deliveries();
+    assert!(batches[0].events().len() > 100);
     assert!(
         batches
             .iter()
-            .all(|it| it.events().len() == 100 && it.is_signed_with(&secret))
+            .all(|it| it.body.len() < 100_000 && it.is_signed_with(&secret))
     );
     eventually(|| !stalled.deliveries().is_empty());
     assert!(
@@ -131,13 +133,14 @@ fn nothing_is_sent_to_an_origin_that_is_not_on_the_allow_list() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn a_rotation_signs_with_both_secrets_unless_the_overlap_is_zero() {
+fn a_rotation_signs_with_the_earlier_secrets_too_unless_the_overlap_is_zero() {
     let endpoint = Endpoint::listen();
     let (_directory, node) = ledger(&[&endpoint]);
     let mut secrets = vec![secret_of(&node, &format!("add {}", endpoint.origin))];
     for (options, expected) in [
         ("", &[true, true][..]),
-        (" --overlap-hours 0", &[false, false, true]),
+        ("", &[true, true, true]),
+        (" --overlap-hours 0", &[false, false, false, true]),
     ] {
         secrets.push(secret_of(&node, &format!("rotate 1{options}")));
         node.run_ok("webhook test 1");
@@ -247,4 +250,31 @@ fn an_endpoint_sees_only_what_its_owner_may_read_now() {
     assert_eq!(endpoint.wait_for_transfer(3), [2, 3]);
     assert_eq!(call(&other, "POST", "/v1/webhooks/1/remove", json!({})).0, 404);
     assert_eq!(call(&operator, "POST", "/v1/webhooks/1/remove", json!({})).0, 200);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_restore_keeps_later_removals_and_rotations_but_no_later_webhook() {
+    let (endpoint, fixture) = (Endpoint::listen(), ArchiveFixture::new());
+    let config = format!("[webhooks]\nallow = [{:?}]\n", endpoint.origin);
+    let node = fixture.serve_with("data", &config);
+    let add = |path: &str| secret_of(&node, &format!("add {}/{path}", endpoint.origin));
+    let (leaked, _) = (add("rotated"), add("removed"));
+    let target = node.get("/status")["height"].as_str().unwrap().to_owned();
+    let secret = secret_of(&node, "rotate 1 --overlap-hours 0");
+    node.run_ok("webhook remove 2");
+    add("later");
+    fixture.wait_for_archive(&node);
+    drop(node);
+    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    let restored = fixture.restore("new", &["--height", &target]);
+    assert!(
+        restored.code == 0 && restored.stderr.contains("webhook 3 was added after"),
+        "{restored:?}"
+    );
+    let node = fixture.serve_with("new", &config);
+    assert_eq!(node.get("/v1/webhooks")["webhooks"].as_array().unwrap().len(), 1);
+    node.run_ok("webhook test 1");
+    let delivery = endpoint.deliveries().pop().unwrap();
+    assert!(delivery.is_signed_with(&secret) && !delivery.is_signed_with(&leaked));
 }

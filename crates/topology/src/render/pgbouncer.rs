@@ -11,12 +11,10 @@ use crate::address::host_port;
 use crate::scram::verifier;
 use crate::{Host, Role, Secrets, Topology};
 
-/// The total number of sessions that all poolers may open on one server. The reader role is limited to 100
-/// (`roles.sql`), and some readers connect directly.
-const SERVER_SESSIONS_MAX: usize = 80;
-
 /// The PgBouncer configuration of a host. None of its timeouts interrupts a query.
 pub fn config(topology: &Topology, host: &Host) -> String {
+    // All poolers together leave a fifth of the reader role's sessions to those who connect directly.
+    let server_sessions_max = topology.limits.reader_connections_max() * 4 / 5;
     let text = format!(
         ";; {HEADER}
 [databases]
@@ -44,11 +42,11 @@ log_disconnections = 0
         address = host.address,
         replicas = topology.ports.balancer_replicas,
         port = topology.ports.pooler,
-        sessions = SERVER_SESSIONS_MAX
+        sessions = server_sessions_max
             / topology
                 .hosts_with(Role::Pooler)
                 .count()
-                .clamp(1, SERVER_SESSIONS_MAX),
+                .clamp(1, server_sessions_max),
         run = host.directories.run.display(),
         users = host.directories.config.join("userlist.txt").display(),
     );

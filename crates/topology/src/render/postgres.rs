@@ -7,7 +7,7 @@ use crate::{Host, Machine, Role, Topology};
 /// Settings that Patroni stores in etcd for all servers. It silently ignores them in a host's own file (see
 /// its `ConfigHandler.CMDLINE_OPTIONS`).
 pub(super) fn cluster_settings(topology: &Topology, measured: Machine) -> Vec<(&'static str, String)> {
-    let connections = topology.limits.postgres_connections.unwrap_or(200).to_string();
+    let connections = topology.limits.postgres_connections_max().to_string();
     let fixed = [
         ("wal_level", "replica"),
         ("hot_standby", "on"),

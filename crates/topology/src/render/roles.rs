@@ -13,7 +13,11 @@ pub fn sql(topology: &Topology, secrets: &Secrets) -> String {
     let roles = [
         ("shanraq_owner", &secrets.owner, 20),
         ("shanraq_writer", &secrets.writer, 40),
-        ("shanraq_reader", &secrets.reader, 100),
+        (
+            "shanraq_reader",
+            &secrets.reader,
+            topology.limits.reader_connections_max(),
+        ),
         ("shanraq_projector", &secrets.projector, 40),
         ("shanraq_fence", &secrets.fence, 10),
     ];

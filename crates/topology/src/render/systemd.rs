@@ -131,6 +131,7 @@ fn unit_metadata(kind: ProcessKind) -> (&'static str, &'static str, &'static str
 
 fn unit_text(topology: &Topology, host: &Host, spec: &ProcessSpec) -> String {
     let (description, kind, after) = unit_metadata(spec.kind);
+    let open_files = topology.limits.open_files_max();
     let mounts = mount_dependencies(spec.kind, &host.directories);
     let sandbox = crate::isolation::unit_settings(topology, host, spec.kind);
     let environment = spec.environment.iter();
@@ -191,7 +192,7 @@ User={user}
     text + &format!(
         "Restart=always
 RestartSec=500ms
-LimitNOFILE=65536
+LimitNOFILE={open_files}
 LimitCORE=0
 {LOG_RATE_LIMIT}
 NoNewPrivileges=yes

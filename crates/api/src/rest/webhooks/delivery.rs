@@ -20,6 +20,10 @@ const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
 const EVENTS_PER_PAGE: usize = 500;
 /// Events were filtered when they were read, so older ones are read again under the current policies.
 const PAGE_AGE_MAX: Duration = Duration::from_secs(1);
+/// Within the smallest default body limit of common web frameworks, which is 100 kB.
+const BATCH_BYTES_MAX: usize = 96_000;
+/// More than an event needs beside its data and cursor.
+const ENVELOPE_BYTES: usize = 160;
 const IDLE_WAIT: Duration = Duration::from_secs(20);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(60);
 /// After a failover, the endpoint gets the events of about this long again.
@@ -72,6 +76,19 @@ fn backoff(failures: u32, jitter: f64, retry_after: Option<Duration>) -> Duratio
     let delay = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     let delay = delay.min(BACKOFF_MAX).mul_f64(0.75 + jitter / 4.0);
     delay.max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX))
+}
+
+/// Splits events into the contents of requests.
+fn batches(mut rest: &[events::Event], count_max: u32) -> impl Iterator<Item = &[events::Event]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = rest.iter().take(count_max as usize).take_while(|event| {
+            bytes += event.data.get().len() + event.cursor.len() + ENVELOPE_BYTES;
+            bytes <= BATCH_BYTES_MAX
+        });
+        let count = fitting.count().max(1);
+        rest.split_off(..count)
+    })
 }
 
 /// Why a step stopped, and how long to wait before the next one.
@@ -179,7 +196,7 @@ impl Delivery {
 
     async fn send_page(&mut self, webhook: &Webhook, page: events::EventPage) -> Result<(), Stall> {
         let read_at = Instant::now();
-        for events in page.events.chunks(webhook.batch_max as usize) {
+        for events in batches(&page.events, webhook.batch_max) {
             let sender = match self.sender.take() {
                 Some(sender) => sender,
                 None => (Sender::new(&self.state.config.webhooks, &webhook.url).await)

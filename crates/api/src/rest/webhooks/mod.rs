@@ -27,6 +27,7 @@ use std::time::Duration;
 
 const BATCH_MAX: u32 = 500;
 const OVERLAP_HOURS_MAX: u32 = 720;
+const PREVIOUS_SECRETS_MAX: usize = 4;
 const HOUR_NS: u64 = 3_600_000_000_000;
 
 /// Webhooks, without their secrets and deliveries.
@@ -164,7 +165,7 @@ pub(super) async fn create(State(state): State<ApiState>, call: Call, request: R
         batch_max,
         created_at: SystemClock::wall_clock_now().0,
         secret: sender::new_secret(),
-        previous_secret: None,
+        previous_secrets: Vec::new(),
         start: WebhookProgress {
             generation: 0,
             cursor: resolve_start(&state, &call, Some("now"), None).await?,
@@ -214,11 +215,19 @@ pub(super) async fn test(
     state
         .gateway
         .require_webhook_owner(call.auth_request(), &webhook)?;
-    let sender = sender::Sender::new(&state.config.webhooks, &webhook.url).await;
-    let sender = sender.map_err(|detail| ApiError::invalid_parameter("id", detail))?;
-    let (attempt, _) = sender
-        .send(&webhook, &[Event::test(SystemClock::wall_clock_now())])
-        .await;
+    let event = Event::test(SystemClock::wall_clock_now());
+    let attempt = match sender::Sender::new(&state.config.webhooks, &webhook.url).await {
+        Ok(sender) => sender.send(&webhook, &[event]).await.0,
+        Err(problem) => WebhookAttempt {
+            started: Uint64(SystemClock::wall_clock_now().0),
+            message_id: event.id,
+            kind: event.kind,
+            event_count: 1,
+            duration_ms: 0,
+            status: None,
+            error: Some(problem),
+        },
+    };
     state.deliveries.record(id, attempt.clone());
     if attempt.error.is_none() {
         wake(&state, id);
@@ -256,6 +265,7 @@ pub(super) async fn replay(
         .gateway
         .change_webhook(call.auth_request(), id, restart)
         .await?;
+    state.deliveries.with_log(id, |log| log.problem = None);
     wake(&state, id);
     json_response(&StoredWebhook::new(&state, id, webhook)?)
 }
@@ -264,7 +274,7 @@ pub(super) async fn replay(
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RotateWebhookSecret {
-    /// For how many hours the old secret signs as well, up to 720. Default: 24.
+    /// For how many hours the old secret signs as well, up to 720. 0 ends all earlier secrets. Default: 24.
     overlap_hours: Option<u32>,
 }
 
@@ -286,7 +296,11 @@ pub(super) async fn rotate_secret(
     let now = SystemClock::wall_clock_now().0;
     let rotate = |webhook: &mut Webhook| {
         let old = std::mem::replace(&mut webhook.secret, sender::new_secret());
-        webhook.previous_secret = (hours > 0).then(|| (old, now + u64::from(hours) * HOUR_NS));
+        let (previous, ends_at) = (&mut webhook.previous_secrets, now + u64::from(hours) * HOUR_NS);
+        // After repeated attempts, the endpoint most likely still has the oldest secret.
+        previous.retain(|(_, until)| now < *until && hours > 0);
+        previous.truncate(PREVIOUS_SECRETS_MAX - 1);
+        previous.extend((hours > 0).then_some((old, ends_at)));
     };
     let webhook = state
         .gateway

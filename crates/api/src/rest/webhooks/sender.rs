@@ -115,7 +115,7 @@ impl Sender {
         let (message_id, kind, body) = message(webhook, events);
         let (started, now) = (Instant::now(), SystemClock::wall_clock_now().0);
         let timestamp_s = now / 1_000_000_000;
-        let previous = webhook.previous_secret.iter().filter(|(_, until)| now < *until);
+        let previous = webhook.previous_secrets.iter().filter(|(_, until)| now < *until);
         let secrets = std::iter::once(&webhook.secret).chain(previous.map(|(secret, _)| secret));
         let signatures: Vec<_> = secrets
             .map(|it| signature(it, &message_id, timestamp_s, &body))

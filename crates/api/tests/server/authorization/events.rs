@@ -221,3 +221,18 @@ async fn an_upload_ends_with_one_event_that_a_restricted_reader_does_not_see() {
     .ok();
     assert_eq!(types(&existing(&bank, &reader, "").await), ["transfer.booked"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scheduled_hold_is_not_reported_as_moved_money() {
+    let bank = Bank::with_accounts().await;
+    let due = SystemTime::UNIX_EPOCH.elapsed().unwrap() + Duration::from_millis(100);
+    let fields = json!({ "flags": ["pending"], "not_before": due.as_nanos().to_string() });
+    assert_eq!(
+        bank.book(&bank.root_key, &[transfer(1, 1, 2, 5, fields)]).await,
+        "created"
+    );
+    assert_eq!(
+        types(&follow(&bank, &bank.root_key, "", 1).await),
+        ["hold.placed"]
+    );
+}

@@ -52,7 +52,16 @@ async def measure(binary: str, rate: str, batch_max: str, directory: Path) -> No
     origin = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     config = directory / "node.toml"
     config.write_text(f'[webhooks]\nallow = ["{origin}"]\n', encoding="utf-8")
-    serve = ["serve", "--json", "--listen", "127.0.0.1:0", "--config", str(config), "--dir", str(directory / "data")]
+    serve = [
+        "serve",
+        "--json",
+        "--listen",
+        "127.0.0.1:0",
+        "--config",
+        str(config),
+        "--dir",
+        str(directory / "data"),
+    ]
     node = await asyncio.create_subprocess_exec(binary, *serve, stdout=asyncio.subprocess.PIPE)
     try:
         assert node.stdout is not None

@@ -137,6 +137,8 @@ export class Transport {
     // The node gives up slightly earlier than the client, so that its verdict still arrives.
     const nodeMs = Math.ceil(Math.max(1, timeoutMs * 0.9, timeoutMs - 100));
     const headers: http.OutgoingHttpHeaders = { "Request-Timeout": `${Math.min(nodeMs, REQUEST_TIMEOUT_MAX_MS)}ms` };
+    // A proposal for a shared batch could later book transfers that were reported as not done.
+    headers["Shanraq-Propose"] = "false";
     if (request.body !== undefined) headers["Content-Type"] = "application/json";
     // `trim` also removes a byte order mark.
     const token = (await this.#config.token())?.trim();

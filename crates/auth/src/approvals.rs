@@ -32,10 +32,11 @@ pub struct VisibleProposal {
     pub approver_part: Option<String>,
 }
 
-pub(crate) fn wants_proposal(headers: &HeaderMap) -> Result<bool, AuthError> {
+pub(crate) fn wants_proposal(headers: &HeaderMap) -> Result<Option<bool>, AuthError> {
     match headers.get("shanraq-propose").map(|value| value.as_bytes()) {
-        None | Some(b"false") => Ok(false),
-        Some(b"true") => Ok(true),
+        None => Ok(None),
+        Some(b"false") => Ok(Some(false)),
+        Some(b"true") => Ok(Some(true)),
         Some(_) => Err(AuthError::InvalidHeader {
             name: PROPOSE_HEADER,
             detail: "must be true or false",
@@ -52,7 +53,7 @@ impl Gateway {
     /// otherwise take the refusal as final and might pay again in another way.
     pub(crate) fn proposer(&self, caller: &Caller) -> Option<Proposer> {
         let is_person = caller.actor()?.kind == ActorKind::Person;
-        ((is_person || caller.wants_proposal) && self.node.is_approval_enabled()).then(|| Proposer {
+        (caller.wants_proposal.unwrap_or(is_person) && self.node.is_approval_enabled()).then(|| Proposer {
             api_key: caller
                 .key()
                 .filter(|key| key.session.is_none())
@@ -118,7 +119,7 @@ impl Gateway {
     ) -> Result<(), AuthError> {
         // The approval books nothing by itself, so this is safe for a program that did not ask for it.
         let mut caller = request.caller.clone();
-        caller.wants_proposal = true;
+        caller.wants_proposal = Some(true);
         self.submit_to_controls(
             Request {
                 caller: &caller,

@@ -18,8 +18,8 @@ pub struct Caller {
     pub client_ip: IpAddr,
     /// Whether another node forwarded the request.
     pub is_forwarded: bool,
-    /// Whether the client asked that a request which needs approval becomes a proposal.
-    pub wants_proposal: bool,
+    /// Whether the client asked that a request which needs approval becomes a proposal. `None` if it did not say.
+    pub wants_proposal: Option<bool>,
     /// What the request's audit record will say. `None` while the audit trail is off.
     pub audit_notes: Option<Arc<crate::AuditNotes>>,
     /// The durability that the request asked for and got. `None` without regions.
@@ -79,7 +79,7 @@ impl Caller {
             identity,
             client_ip,
             is_forwarded: false,
-            wants_proposal: false,
+            wants_proposal: None,
             audit_notes: None,
             durability: None,
         }

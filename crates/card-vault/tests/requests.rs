@@ -1,6 +1,7 @@
 //! The REST API.
 
 use crate::support::{Fixture, MASTERCARD, VISA};
+use connect::http::HttpRequest;
 use harness::deadlines::OutputWithTimeout;
 use harness::postgres::{StopMode, binary_path};
 use serde_json::json;
@@ -254,6 +255,28 @@ fn misplaced_numbers_are_refused_and_reach_no_log_and_no_table() {
         let hex = storage::hex(VISA.as_bytes());
         for secret in [&VISA[..15], MASTERCARD, "4111/1111", &hex, &key[17..]] {
             assert!(!text.contains(secret), "{secret} is in {text}");
+        }
+    }
+}
+
+#[test]
+fn no_damaged_body_causes_an_internal_error_or_echoes_a_number() {
+    let fixture = Fixture::initialized();
+    let (key, vault) = (fixture.create_key(ALL), fixture.serve());
+    let token = vault.tokenize(&key, MASTERCARD).unwrap();
+    for (operation, body) in [
+        ("tokenize", json!({ "number": VISA })),
+        ("detokenize", json!({ "token": token, "reason": "case 7" })),
+        ("delete", json!({ "token": token })),
+    ] {
+        let body = body.to_string();
+        for index in 0..body.len() {
+            for replacement in ["", "\"", "é", "\\u0000", "\\ud800"] {
+                let damaged = [&body[..index], replacement, &body[index + 1..]].concat();
+                let (status, text) =
+                    vault.send(&key, &format!("/v1/{operation}"), HttpRequest::Post(&damaged));
+                assert!(status < 500 && !text.contains(VISA), "{damaged}: {status} {text}");
+            }
         }
     }
 }

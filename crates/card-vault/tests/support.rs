@@ -170,7 +170,7 @@ pub struct Process {
 }
 
 impl Process {
-    fn send(&self, key: &str, path: &str, request: HttpRequest<'_>) -> (u16, String) {
+    pub fn send(&self, key: &str, path: &str, request: HttpRequest<'_>) -> (u16, String) {
         let options = http::Options {
             tls: self.tls.clone(),
             token: if key.is_empty() {

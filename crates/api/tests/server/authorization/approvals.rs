@@ -427,3 +427,25 @@ async fn an_approver_neither_sees_nor_approves_transfers_that_policies_hide() {
         "API-0019"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_can_decline_a_proposal() {
+    let bank = Bank::with_accounts().await;
+    let [first, _] = enable_approval(&bank).await;
+    let bearer = format!("Bearer {first}");
+    let headers = [
+        ("authorization", bearer.as_str()),
+        ("content-type", "application/json"),
+        ("shanraq-propose", "false"),
+    ];
+    let body = json!({ "transfers": [transfer(1, 1, 2, 1_001, json!({}))] }).to_string();
+    let problem = bank
+        .server
+        .send("POST", "/v1/transfers", &headers, body.as_bytes())
+        .await
+        .problem(403);
+    assert_eq!(
+        (&problem["code"], &problem["proposal"]),
+        (&json!("API-0060"), &Value::Null)
+    );
+}

@@ -37,7 +37,7 @@ const INSPECT: &str = "(link) => new Promise((done) => {
 })";
 
 /// A link without its ids and the values of its parameters.
-fn pattern(link: &str) -> String {
+pub fn pattern(link: &str) -> String {
     let (path, query) = link.split_once('?').unwrap_or((link, ""));
     let is_id = |segment: &str| segment.contains(|c: char| c.is_ascii_digit());
     let segments = path

@@ -9,6 +9,7 @@ mod diagnostics;
 mod failures;
 mod flows;
 mod forms;
+mod fuzz;
 mod payment_files;
 mod privacy;
 mod support;

@@ -13,7 +13,7 @@ REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
 NULLABLE += ["DescribeAccounts", "ExplainPolicy", "SetPaymentMapping"]
 # In these, an empty query parameter counts as absent, as a form sends it.
-FORM_PATHS = ("/v1/accounts/{id}/statement", "/v1/payment-files")
+FORM_PATHS = ("/v1/events", "/v1/accounts/{id}/statement", "/v1/payment-files")
 DIGITS = "[0-9]"
 
 
@@ -53,3 +53,10 @@ def before_load_schema(context, raw_schema):
         if path.startswith(FORM_PATHS):
             for operation in methods.values():
                 operation["parameters"] = [or_empty(raw_schema, reference) for reference in operation["parameters"]]
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    """A valid wait for events would take up to a minute."""
+    if case.path == "/v1/events" and str((case.query or {}).get("wait")) in map(str, range(1, 61)):
+        case.query["wait"] = 0

@@ -53,6 +53,12 @@ for name in UNUSED:
 for schema in schemas.values():
     annotate(schema)
 schemas["Event"]["properties"]["timestamp"]["format"] = "date-time"
+# The API tells an omitted amount from 0, but a Go struct cannot.
+schemas["NewTransfer"]["properties"]["amount"]["description"] = (
+    "In minor units: 1250 for 12.50. With `post_pending_transfer` it is the part of the hold to post, and "
+    "the rest is released; [FullAmount] posts the whole hold, and the library rejects 0 or an omitted "
+    "amount. With `void_pending_transfer` it must be 0 or omitted."
+)
 for name in RECORDS:
     schemas[name]["properties"]["raw"] = {
         "description": "The JSON as it was received, including fields that this library does not know.",

@@ -2,25 +2,29 @@ package shanraq
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
 )
 
 const (
-	batchItemsMax      = 8190
-	batchBytesMax      = 4 << 20
-	batchesInFlightMax = 4
+	batchItemsMax = 8190
+	batchBytesMax = 4 << 20
+	// Each further token that waits allows one more sender, because its transfers cannot join the others.
+	sendersForOneToken = 4
+	sendersMax         = 64
 )
 
 // batcher combines the attempts of concurrent calls into one request. It never retries: each call has its own retry
 // loop, and therefore its own deadline and doubt. A transfer waits only while all senders are busy.
+//
+// All transfers of a batch have the same credentials.
 type batcher struct {
-	send func(context.Context, [][]byte) ([]TransferResult, *failure)
+	send func(context.Context, credentials, [][]byte) ([]TransferResult, *failure)
 
 	mutex   sync.Mutex
-	queue   []*queuedTransfer
+	queues  map[credentials][]*queuedTransfer
+	turns   []credentials // The keys of queues, in the order in which they are served.
 	senders int
 }
 
@@ -35,11 +39,17 @@ type queuedTransfer struct {
 }
 
 // attempt sends one transfer once. ctx must have a deadline.
-func (b *batcher) attempt(ctx context.Context, body []byte) (TransferResult, *failure) {
+func (b *batcher) attempt(ctx context.Context, caller credentials, body []byte) (TransferResult, *failure) {
 	transfer := &queuedTransfer{ctx: ctx, body: body, done: make(chan struct{})}
 	b.mutex.Lock()
-	b.queue = append(b.queue, transfer)
-	if b.senders < batchesInFlightMax {
+	if b.queues == nil {
+		b.queues = map[credentials][]*queuedTransfer{}
+	}
+	if len(b.queues[caller]) == 0 {
+		b.turns = append(b.turns, caller)
+	}
+	b.queues[caller] = append(b.queues[caller], transfer)
+	if b.senders < min(sendersForOneToken+len(b.turns)-1, sendersMax) {
 		b.senders++
 		go b.drain()
 	}
@@ -57,30 +67,38 @@ func (b *batcher) attempt(ctx context.Context, body []byte) (TransferResult, *fa
 }
 
 func (b *batcher) drain() {
-	for batch := b.take(); len(batch) > 0; batch = b.take() {
-		b.sendBatch(batch)
+	for caller, batch := b.take(); len(batch) > 0; caller, batch = b.take() {
+		b.sendBatch(caller, batch)
 	}
 }
 
-// take removes the next batch from the queue. If there is none, the calling sender must end.
-func (b *batcher) take() []*queuedTransfer {
+// take removes the next batch from its queue. If there is none, the calling sender must end.
+func (b *batcher) take() (credentials, []*queuedTransfer) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
+	if len(b.turns) == 0 {
+		b.senders--
+		return credentials{}, nil
+	}
+	caller := b.turns[0]
+	b.turns = b.turns[1:]
+	queue := b.queues[caller]
 	count, size := 0, 0
-	for ; count < min(len(b.queue), batchItemsMax); count++ {
-		if size += len(b.queue[count].body); size > batchBytesMax && count > 0 {
+	for ; count < min(len(queue), batchItemsMax); count++ {
+		if size += len(queue[count].body); size > batchBytesMax && count > 0 {
 			break
 		}
 	}
-	if count == 0 {
-		b.senders--
+	if count == len(queue) {
+		delete(b.queues, caller)
+	} else {
+		b.queues[caller] = queue[count:]
+		b.turns = append(b.turns, caller)
 	}
-	batch := slices.Clone(b.queue[:count])
-	b.queue = slices.Delete(b.queue, 0, count)
-	return batch
+	return caller, queue[:count:count]
 }
 
-func (b *batcher) sendBatch(batch []*queuedTransfer) {
+func (b *batcher) sendBatch(caller credentials, batch []*queuedTransfer) {
 	var bodies [][]byte
 	var latest time.Time
 	b.mutex.Lock()
@@ -98,7 +116,7 @@ func (b *batcher) sendBatch(batch []*queuedTransfer) {
 	}
 
 	ctx, cancel := context.WithDeadline(context.Background(), latest)
-	results, failed := b.send(ctx, bodies)
+	results, failed := b.send(ctx, caller, bodies)
 	cancel()
 	if failed != nil && !failed.inDoubt {
 		b.mutex.Lock()
@@ -108,7 +126,7 @@ func (b *batcher) sendBatch(batch []*queuedTransfer) {
 		b.mutex.Unlock()
 		if size := partSize(failed, len(batch)); size < len(batch) {
 			for part := range slices.Chunk(batch, size) {
-				b.sendBatch(part)
+				b.sendBatch(caller, part)
 			}
 			return
 		}
@@ -125,7 +143,7 @@ func (b *batcher) sendBatch(batch []*queuedTransfer) {
 func partSize(failed *failure, count int) int {
 	invalid, ok := failed.err.(*InvalidError)
 	switch {
-	case !ok || invalid.Status == http.StatusUnauthorized:
+	case !ok || failed.isUnauthenticated():
 		return count
 	case invalid.Proposal != "":
 		// Halving would leave a proposal behind at every level.
@@ -134,8 +152,9 @@ func partSize(failed *failure, count int) int {
 	return (count + 1) / 2
 }
 
-func (c *Client) attemptTransfers(ctx context.Context, bodies [][]byte) ([]TransferResult, *failure) {
+func (c *Client) attemptTransfers(ctx context.Context, caller credentials, bodies [][]byte) ([]TransferResult, *failure) {
 	r, complete := createRequest("transfers", bodies)
+	r.credentials = caller
 	reply, failed := attempt(ctx, c, r, complete)
 	return reply.Results, failed
 }

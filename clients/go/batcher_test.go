@@ -17,7 +17,7 @@ func busyBatcher(t *testing.T) (submit func(context.Context, string) *string, re
 	var mutex sync.Mutex
 	var sizes []int
 	gate := make(chan struct{})
-	b := &batcher{send: func(_ context.Context, bodies [][]byte) (results []TransferResult, _ *failure) {
+	b := &batcher{send: func(_ context.Context, _ credentials, bodies [][]byte) (results []TransferResult, _ *failure) {
 		<-gate
 		if string(bodies[0]) != "blocker" {
 			mutex.Lock()
@@ -37,14 +37,14 @@ func busyBatcher(t *testing.T) (submit func(context.Context, string) *string, re
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, time.Minute)
 			defer cancel()
-			result, failed := b.attempt(ctx, []byte(body))
+			result, failed := b.attempt(ctx, credentials{}, []byte(body))
 			if *answer = string(result.Result); failed != nil {
 				*answer = "in doubt: " + strconv.FormatBool(failed.inDoubt)
 			}
 		}()
 		return answer
 	}
-	for range batchesInFlightMax {
+	for range sendersForOneToken {
 		submit(t.Context(), "blocker")
 		synctest.Wait()
 	}

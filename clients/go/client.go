@@ -26,8 +26,9 @@ type Options struct {
 	// 127.0.0.1:7400.
 	Addresses []string
 
-	// Token returns the bearer token for an attempt, and may be called concurrently. Of Token, KeyFile and Key, the
-	// first that is set is used. The environment is used only if none is set.
+	// Token returns the bearer token for an attempt. It gets the context of the call, may be called concurrently, and
+	// should cache its tokens: only transfers with equal tokens share a request. Of Token, KeyFile and Key, the first
+	// that is set is used. The environment is used only if none is set.
 	Token func(context.Context) (string, error)
 	// KeyFile contains an API key, and is read for every attempt (SHANRAQ_KEY_FILE).
 	KeyFile string
@@ -61,11 +62,12 @@ type Client struct {
 	addresses      []string
 	failovers      atomic.Uint64 // Selects the current address.
 	token          func(context.Context) (string, error)
+	tokenPerCaller bool // False for a key, which is read once for a whole batch.
 	transport      *http.Transport
 	deadline       time.Duration
 	attemptTimeout time.Duration
 	placement      placementCache
-	batcher        batcher
+	batcher        *batcher
 }
 
 // New checks the configuration. It does not connect.
@@ -80,8 +82,9 @@ func New(options Options) (*Client, error) {
 		return nil, errors.New("shanraq: Deadline and AttemptTimeout must not be negative")
 	}
 	client := &Client{
-		addresses: addresses,
-		token:     token,
+		addresses:      addresses,
+		token:          token,
+		tokenPerCaller: options.Token != nil,
 		// A bare transport uses no proxy and follows no redirects. Over HTTP/1.1, it repeats a POST only if none of
 		// it was sent, so every attempt that can take effect is visible to the retry loop.
 		transport: &http.Transport{
@@ -94,7 +97,7 @@ func New(options Options) (*Client, error) {
 		attemptTimeout: cmp.Or(options.AttemptTimeout, 3*time.Second),
 		placement:      placementCache{lock: make(chan struct{}, 1)},
 	}
-	client.batcher.send = client.attemptTransfers
+	client.batcher = &batcher{send: client.attemptTransfers}
 	return client, nil
 }
 

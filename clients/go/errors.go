@@ -47,9 +47,15 @@ type RefusedError struct {
 func (e *RefusedError) Error() string { return "the ledger refused the request: " + string(e.Reason) }
 
 // InvalidError reports a request that a retry cannot fix: it is malformed, is not permitted, or names no record.
+// Status is 0 if the library rejected the request without sending it.
 type InvalidError struct{ Problem }
 
-func (e *InvalidError) Error() string { return e.describe() }
+func (e *InvalidError) Error() string {
+	if e.Status == 0 {
+		return e.Detail
+	}
+	return e.describe()
+}
 
 func (p *Problem) describe() string {
 	return fmt.Sprintf("HTTP %d, %s: %s", p.Status, p.Code, p.Detail)

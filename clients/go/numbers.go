@@ -63,6 +63,9 @@ func (n *Uint128) UnmarshalText(text []byte) (err error) {
 
 var maxUint128 = Uint128{math.MaxUint64, math.MaxUint64}
 
+// FullAmount is 2^128 - 1. As the Amount of a transfer that posts a hold, it posts the whole hold.
+var FullAmount = maxUint128
+
 // Uint64 is a timestamp in nanoseconds since 1970, or user data.
 type Uint64 uint64
 

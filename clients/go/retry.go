@@ -27,6 +27,7 @@ const (
 type request struct {
 	method, path string
 	body         []byte
+	credentials  credentials
 	// wait is how long the node may hold the request, in addition to the attempt's timeout.
 	wait time.Duration
 }
@@ -130,9 +131,8 @@ func attempt[T any](ctx context.Context, c *Client, r request, complete func(T) 
 func (c *Client) exchange(ctx context.Context, address string, r request) ([]byte, *failure) {
 	ctx, cancel := context.WithTimeout(ctx, c.attemptTimeout+r.wait)
 	defer cancel()
-	token, err := c.token(ctx)
-	if err != nil {
-		return nil, &failure{err: fmt.Errorf("cannot get credentials: %w", err)}
+	if failed := r.credentials.resolve(ctx, c.token); failed != nil {
+		return nil, failed
 	}
 
 	var connected atomic.Bool
@@ -152,7 +152,7 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	if r.body != nil {
 		outgoing.Header.Set("Content-Type", "application/json")
 	}
-	if token != "" {
+	if token := r.credentials.token; token != "" {
 		outgoing.Header.Set("Authorization", "Bearer "+token)
 	}
 

@@ -62,7 +62,7 @@ func TestARefundIsRefusedThroughAProblemDocument(t *testing.T) {
 func TestARefusedConnectionHasNoEffect(t *testing.T) {
 	client, node := script(t, drop)
 	node.Close()
-	_, failed := client.attemptTransfers(t.Context(), [][]byte{[]byte("{}")})
+	_, failed := client.attemptTransfers(t.Context(), credentials{}, [][]byte{[]byte("{}")})
 	equal(t, failed.inDoubt, false)
 	equal(t, failed.permanent, false)
 }

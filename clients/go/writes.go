@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 )
@@ -14,10 +16,19 @@ func (c *Client) CreateAccount(ctx context.Context, account NewAccount) (Uint128
 }
 
 // Transfer books a transfer and returns its id, which it makes if there is none. Concurrent calls share requests.
+//
+// If the transfer posts a hold with an Amount of 0, it is not sent, and the error wraps an [InvalidError].
 func (c *Client) Transfer(ctx context.Context, transfer NewTransfer) (Uint128, error) {
+	if err := checkPosts(transfer); err != nil {
+		return transfer.ID, err
+	}
+	return c.transfer(ctx, transfer)
+}
+
+func (c *Client) transfer(ctx context.Context, transfer NewTransfer) (Uint128, error) {
 	// These flags affect the other transfers of a request.
 	if slices.Contains(transfer.Flags, TransferFlagLinked) || slices.Contains(transfer.Flags, TransferFlagImported) {
-		return only(c.CreateTransfers(ctx, []NewTransfer{transfer}))
+		return only(c.createTransfers(ctx, []NewTransfer{transfer}))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.deadline)
 	defer cancel()
@@ -27,7 +38,7 @@ func (c *Client) Transfer(ctx context.Context, transfer NewTransfer) (Uint128, e
 	}
 	var result TransferResult
 	err = c.retry(ctx, []Uint128{transfer.ID}, func() (failed *failure) {
-		result, failed = c.batcher.attempt(ctx, body)
+		result, failed = c.attemptBatched(ctx, body)
 		return failed
 	})
 	if err != nil {
@@ -57,10 +68,70 @@ type NewCapture struct {
 
 // Capture ends a hold by booking it, and returns the capture's id.
 func (c *Client) Capture(ctx context.Context, capture NewCapture) (Uint128, error) {
-	return c.Transfer(ctx, NewTransfer{
-		ID: capture.ID, PendingID: capture.PendingID, Amount: *cmp.Or(capture.Amount, &maxUint128),
-		Metadata: capture.Metadata, Flags: []TransferFlag{TransferFlagPostPendingTransfer},
+	return c.transfer(ctx, capture.transfer())
+}
+
+// CaptureLinked captures all of the holds or none, and returns the captures' ids in order. If the ledger refuses one
+// capture, the error has its reason. The holds must be on one shard.
+func (c *Client) CaptureLinked(ctx context.Context, captures []NewCapture) ([]Uint128, error) {
+	chain := make([]NewTransfer, len(captures))
+	ids := make([]Uint128, len(captures))
+	for i, capture := range captures {
+		chain[i], ids[i] = capture.transfer(), capture.ID
+		if i < len(captures)-1 {
+			chain[i].Flags = append(chain[i].Flags, TransferFlagLinked)
+		}
+	}
+	results, err := c.createTransfers(ctx, chain)
+	for i, result := range results {
+		ids[i] = result.ID
+	}
+	if err != nil {
+		return ids, err
+	}
+	return ids, chainError(ids, results)
+}
+
+// chainError reduces the results of one linked chain to the outcome of the whole chain.
+func chainError(ids []Uint128, results []Result) error {
+	var cause *RefusedError
+	for _, result := range results {
+		if doubt, ok := errors.AsType[*UnknownError](result.Err); ok {
+			return &UnknownError{ids, doubt.Err}
+		}
+		refused, ok := errors.AsType[*RefusedError](result.Err)
+		if ok && (cause == nil || cause.Result == ResultCodeLinkedEventFailed) {
+			cause = refused
+		}
+	}
+	if cause == nil {
+		return nil
+	}
+	return &NotDoneError{ids, cause}
+}
+
+func (c NewCapture) transfer() NewTransfer {
+	return NewTransfer{
+		ID: c.ID, PendingID: c.PendingID, Amount: *cmp.Or(c.Amount, &maxUint128),
+		Metadata: c.Metadata, Flags: []TransferFlag{TransferFlagPostPendingTransfer},
+	}
+}
+
+// checkPosts rejects a post of 0. It looks like an omitted amount, but would release the hold and book nothing.
+func checkPosts(transfers ...NewTransfer) error {
+	index := slices.IndexFunc(transfers, func(transfer NewTransfer) bool {
+		return transfer.Amount.IsZero() && slices.Contains(transfer.Flags, TransferFlagPostPendingTransfer)
 	})
+	if index < 0 {
+		return nil
+	}
+	ids := make([]Uint128, len(transfers))
+	for i, transfer := range transfers {
+		ids[i] = transfer.ID
+	}
+	detail := fmt.Sprintf("the transfer that posts hold %s has no Amount; set it to shanraq.FullAmount for the whole "+
+		"hold, or use Capture or CaptureLinked to post 0", transfers[index].PendingID)
+	return &NotDoneError{ids, &InvalidError{Problem{Detail: detail, Outcome: ProblemOutcomeNothingDone}}}
 }
 
 // NewVoid releases a hold.

@@ -2,18 +2,26 @@
 //
 // Each caller retries by itself, and so keeps its own deadline and its own doubt. Nothing waits for a timer: a batch is
 // whatever was queued in one turn of the event loop, or while the earlier requests were in flight.
+//
+// Invariant: all transfers of a batch have the same credentials. A worker inherits the async context of whichever
+// caller started it, so it never runs the token callback.
 
 import { decode } from "./codec.js";
+import type { Config } from "./config.js";
 import type { Attempt, Failure, Request, Transport } from "./transport.js";
 import type { Schemas } from "./types.js";
 
 const TRANSFERS_MAX = 8190;
 const BYTES_MAX = 4 * 1024 * 1024;
-const REQUESTS_MAX = 4;
+/** Each further token that waits allows one more worker, because its transfers cannot join the others. */
+const WORKERS_FOR_ONE_TOKEN = 4;
+const WORKERS_MAX = 64;
 
 type Result = Schemas["TransferResult"];
+type Authorization = Request<unknown>["authorization"];
 
 interface Entry {
+  authorization: Authorization;
   json: string;
   deadline: number;
   state: "queued" | "sent" | "settled";
@@ -37,67 +45,91 @@ function mayHaveOneCause({ problem, inDoubt, retryable }: Failure): boolean {
 
 export class Batcher {
   readonly #transport: Transport;
-  readonly #attemptTimeoutMs: number;
-  readonly #queue = new Set<Entry>();
+  readonly #config: Config;
+  /** The queues in the order in which they are served. None is empty. */
+  readonly #queues = new Map<Authorization, Set<Entry>>();
   /** The parts of rejected batches. They are sent first, and never merged. */
   readonly #parts: Entry[][] = [];
   #workers = 0;
 
-  constructor(transport: Transport, attemptTimeoutMs: number) {
+  constructor(transport: Transport, config: Config) {
     this.#transport = transport;
-    this.#attemptTimeoutMs = attemptTimeoutMs;
+    this.#config = config;
   }
 
   /** Makes one attempt at a transfer, which ends at the latest at `deadline`. */
-  attempt(json: string, deadline: number): Promise<Attempt<Result>> {
+  async attempt(json: string, deadline: number): Promise<Attempt<Result>> {
+    if (!this.#config.isTokenPerCaller) return this.#enqueue(undefined, json, deadline);
+    const authorization = await this.#transport.authorize(this.#timeoutMs(deadline));
+    if (!authorization.ok) return authorization;
+    const attempt = await this.#enqueue(authorization.value, json, deadline);
+    if (attempt.ok || attempt.inDoubt || attempt.problem?.status !== 401) return attempt;
+    // The token may have expired while the transfer was queued.
+    const renewed = await this.#transport.authorize(this.#timeoutMs(deadline));
+    if (!renewed.ok) return renewed;
+    return renewed.value === authorization.value ? attempt : this.#enqueue(renewed.value, json, deadline);
+  }
+
+  #timeoutMs(deadline: number): number {
+    return Math.min(this.#config.attemptTimeoutMs, deadline - performance.now());
+  }
+
+  #enqueue(authorization: Authorization, json: string, deadline: number): Promise<Attempt<Result>> {
+    const queue = this.#queues.get(authorization) ?? new Set();
+    this.#queues.set(authorization, queue);
     return new Promise((resolve) => {
       const settle = (attempt: Attempt<Result>) => {
         clearTimeout(timer);
         entry.state = "settled";
-        this.#queue.delete(entry);
+        if (queue.delete(entry) && queue.size === 0) this.#queues.delete(authorization);
         resolve(attempt);
       };
-      const entry: Entry = { json, deadline, state: "queued", settle };
+      const entry: Entry = { authorization, json, deadline, state: "queued", settle };
       const timer = setTimeout(() => {
         settle({ ok: false, message: "the deadline passed", inDoubt: entry.state === "sent", retryable: false });
       }, deadline - performance.now());
-      this.#queue.add(entry);
+      queue.add(entry);
       this.#startWorker();
     });
   }
 
   #startWorker(): void {
-    if (this.#workers === REQUESTS_MAX) return;
+    const furtherTokens = Math.max(0, this.#queues.size - 1);
+    if (this.#workers >= Math.min(WORKERS_FOR_ONE_TOKEN + furtherTokens, WORKERS_MAX)) return;
     this.#workers++;
     setImmediate(() => void this.#work());
   }
 
   async #work(): Promise<void> {
-    while (this.#parts.length > 0 || this.#queue.size > 0) {
+    while (this.#parts.length > 0 || this.#queues.size > 0) {
       const batch = (this.#parts.pop() ?? this.#take()).filter((entry) => entry.state === "queued");
-      if (batch.length > 0) await this.#send(batch);
+      if (batch[0]) await this.#send(batch[0].authorization, batch);
     }
     this.#workers--;
   }
 
   #take(): Entry[] {
+    const [next] = this.#queues;
+    if (!next) return [];
+    const [authorization, queue] = next;
     const batch: Entry[] = [];
     let bytes = 0;
-    for (const entry of this.#queue) {
+    for (const entry of queue) {
       bytes += Buffer.byteLength(entry.json) + 1;
       if (batch.length === TRANSFERS_MAX || (bytes > BYTES_MAX && batch.length > 0)) break;
       batch.push(entry);
-      this.#queue.delete(entry);
+      queue.delete(entry);
     }
+    this.#queues.delete(authorization);
+    if (queue.size > 0) this.#queues.set(authorization, queue);
     return batch;
   }
 
-  async #send(batch: Entry[]): Promise<void> {
+  async #send(authorization: Authorization, batch: Entry[]): Promise<void> {
     for (const entry of batch) entry.state = "sent";
-    const remainingMs = Math.max(...batch.map((entry) => entry.deadline)) - performance.now();
     const items = batch.map((entry) => entry.json);
-    const timeoutMs = Math.min(this.#attemptTimeoutMs, remainingMs);
-    const attempt = await this.#transport.attempt(createRequest("transfers", items), timeoutMs);
+    const timeoutMs = this.#timeoutMs(Math.max(...batch.map((entry) => entry.deadline)));
+    const attempt = await this.#transport.attempt({ ...createRequest("transfers", items), authorization }, timeoutMs);
     if (!attempt.ok && batch.length > 1 && mayHaveOneCause(attempt)) {
       this.#split(batch, attempt);
       return;

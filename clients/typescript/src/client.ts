@@ -57,7 +57,7 @@ export class Client {
   constructor(options: ClientOptions = {}) {
     this.#config = resolveConfig(options);
     this.#transport = new Transport(this.#config);
-    this.#batcher = new Batcher(this.#transport, this.#config.attemptTimeoutMs);
+    this.#batcher = new Batcher(this.#transport, this.#config);
     this.#ids = new Ids(async () => (await this.#send(this.#call(), request("Placement", "/v1/placement"))).shards);
   }
 

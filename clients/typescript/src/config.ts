@@ -7,7 +7,10 @@ import { createSecureContext, type SecureContext } from "node:tls";
 export interface ClientOptions {
   /** `host:port` or URLs, as a list or separated by commas. Default: `SHANRAQ_ADDRESS`, or `127.0.0.1:7400`. */
   address?: string | readonly string[];
-  /** Returns the bearer token for each attempt. It takes precedence over `keyFile` and `key`. */
+  /**
+   * Returns the bearer token for each attempt. It runs in the caller's async context, and should cache its tokens: only
+   * transfers with equal tokens share a request. It takes precedence over `keyFile` and `key`.
+   */
   token?: () => string | Promise<string>;
   /** A file with an API key, which is read for each attempt. Default: `SHANRAQ_KEY_FILE`. */
   keyFile?: string;
@@ -29,6 +32,8 @@ export interface Config {
   /** Base URLs without a trailing slash. There is at least one. */
   addresses: string[];
   token: () => string | undefined | Promise<string>;
+  /** False for a key, which is read once for a whole batch. */
+  isTokenPerCaller: boolean;
   secureContext: SecureContext | undefined;
   deadlineMs: number;
   attemptTimeoutMs: number;
@@ -66,6 +71,7 @@ export function resolveConfig(options: ClientOptions, environment = process.env)
   return {
     addresses: addresses.map((address, index) => baseUrl(address.trim(), index)),
     token: options.token ?? (() => (keyFile === undefined ? key : readFile(keyFile, "utf8"))),
+    isTokenPerCaller: Boolean(options.token),
     secureContext: (ca ?? cert) ? createSecureContext({ ca, cert, key: certKey }) : undefined,
     deadlineMs: checkDuration("deadlineMs", options.deadlineMs ?? 10_000),
     attemptTimeoutMs: checkDuration("attemptTimeoutMs", options.attemptTimeoutMs ?? 3_000),

@@ -1,7 +1,7 @@
 // Makes time-ordered ids. Each added shard owns the ids with one 40-bit prefix, and shard 0 owns all others.
 
 import { randomInt } from "node:crypto";
-import { NotDoneError } from "./errors.js";
+import { InvalidError, NotDoneError } from "./errors.js";
 import { abortable } from "./transport.js";
 import type { Schemas } from "./types.js";
 
@@ -60,22 +60,27 @@ export class Ids {
     return issue(owner());
   }
 
+  async #load(): Promise<void> {
+    const now = performance.now();
+    this.#shards = await this.#fetch();
+    this.#requestedAt = now;
+  }
+
   /** Concurrent callers share one request, but each waits only for its own timeout. */
   async #refresh(ageMaxMs: number, timeoutMs: number): Promise<void> {
-    const now = performance.now();
-    if (now - this.#requestedAt <= ageMaxMs) return;
-    this.#refreshing ??= this.#fetch()
-      .then((shards) => {
-        this.#shards = shards;
-        this.#requestedAt = now;
-      })
-      .finally(() => (this.#refreshing = undefined));
+    if (performance.now() - this.#requestedAt <= ageMaxMs) return;
+    const isOwnRequest = this.#refreshing === undefined;
+    this.#refreshing ??= this.#load().finally(() => (this.#refreshing = undefined));
     const controller = new AbortController();
     const timer = setTimeout(() => {
       controller.abort(new NotDoneError("the deadline passed while reading the shards' placement"));
     }, timeoutMs);
     try {
       await abortable(this.#refreshing, controller.signal);
+    } catch (error) {
+      if (isOwnRequest || !(error instanceof InvalidError)) throw error;
+      // The node rejected another caller's credentials, which says nothing about this caller's.
+      await abortable(this.#load(), controller.signal);
     } finally {
       clearTimeout(timer);
     }

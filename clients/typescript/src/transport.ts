@@ -18,6 +18,8 @@ export interface Request<T> {
   method: "GET" | "POST";
   path: string;
   body?: string;
+  /** The `Authorization` header, or "" for none. By default, the attempt resolves it in its own async context. */
+  authorization?: string;
   /** Converts the JSON of a successful response, and throws if it is malformed. */
   read: (json: unknown) => T;
 }
@@ -108,6 +110,23 @@ export class Transport {
     return { ...attempt, message: `${address}: ${attempt.message}` };
   }
 
+  /** Resolves the `authorization` of a request that will be sent from another async context. Never rejects. */
+  authorize(timeoutMs: number): Promise<Attempt<string>> {
+    return new Promise((resolve) => {
+      const fail = (cause: unknown) => {
+        clearTimeout(timer);
+        resolve({ ok: false, message: messageOf(cause), inDoubt: false, retryable: true, cause });
+      };
+      const timer = setTimeout(() => {
+        fail(new Error(`no token within ${Math.ceil(timeoutMs)} ms`));
+      }, timeoutMs);
+      this.#authorization().then((value) => {
+        clearTimeout(timer);
+        resolve({ ok: true, value });
+      }, fail);
+    });
+  }
+
   async #exchange<T>(address: string, request: Request<T>, ms: number, signal: AbortSignal): Promise<Attempt<T>> {
     let connected = false;
     try {
@@ -140,10 +159,15 @@ export class Transport {
     // A proposal for a shared batch could later book transfers that were reported as not done.
     headers["Shanraq-Propose"] = "false";
     if (request.body !== undefined) headers["Content-Type"] = "application/json";
+    const authorization = request.authorization ?? (await this.#authorization());
+    if (authorization !== "") headers.Authorization = authorization;
+    return headers;
+  }
+
+  async #authorization(): Promise<string> {
     // `trim` also removes a byte order mark.
     const token = (await this.#config.token())?.trim();
     if (token === "") throw new Error("the API key or token is empty");
-    if (token !== undefined) headers.Authorization = `Bearer ${token}`;
-    return headers;
+    return token === undefined ? "" : `Bearer ${token}`;
   }
 }

@@ -46,8 +46,9 @@ class Client:
     only `NotDone`. An invalid argument raises `ValueError` before the request is sent.
 
     An omitted option is read from the environment variable of its name, such as `SHANRAQ_KEY_FILE`.
-    `token` is called before each attempt. `deadline` limits a call with all its retries, and
-    `attempt_timeout` limits one attempt; both are in seconds. These three options have no variable.
+    `token` is called on the caller's thread before each attempt, and only transfers with equal tokens share
+    a request. `deadline` limits a call with all its retries, and `attempt_timeout` limits one attempt; both
+    are in seconds. These three options have no variable.
     """
 
     def __init__(

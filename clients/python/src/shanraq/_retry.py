@@ -33,6 +33,10 @@ class Failure:
     problem: Problem | None = None
     retry_after_s: float = 0.0
 
+    @property
+    def is_unauthenticated(self) -> bool:
+        return self.had_no_effect and self.problem is not None and self.problem.status == 401
+
 
 def retry(
     attempt: Callable[[], T | Failure],

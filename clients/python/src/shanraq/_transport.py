@@ -65,18 +65,34 @@ class Transport(ProcessLocal):
     def read(self, request: Request[T], deadline: float) -> T:
         return retry(lambda: self.attempt(request, deadline), deadline)
 
+    def token(self) -> str | Failure | None:
+        """Returns the calling thread's bearer token, or None if the client has no credentials."""
+        try:
+            return self._credentials() if self._credentials else None
+        except (OSError, ValueError) as error:
+            return Failure(f"cannot get credentials: {error}", had_no_effect=True)
+
     def attempt(
         self, request: Request[T], deadline: float, cancellation: Cancellation | None = None
+    ) -> T | Failure:
+        """Sends the request once, with the calling thread's token."""
+        if isinstance(token := self.token(), Failure):
+            return token
+        return self.attempt_with(token, request, deadline, cancellation)
+
+    def attempt_with(
+        self,
+        token: str | None,
+        request: Request[T],
+        deadline: float,
+        cancellation: Cancellation | None = None,
     ) -> T | Failure:
         """Sends the request once. After a failure that a retry may fix, later attempts use the next node."""
         headers = {"Accept": "application/json", "User-Agent": "shanraq-python"}
         if request.body is not None:
             headers["Content-Type"] = "application/json"
-        if self._credentials:
-            try:
-                headers["Authorization"] = f"Bearer {self._credentials()}"
-            except (OSError, ValueError) as error:
-                return Failure(f"cannot get credentials: {error}", had_no_effect=True)
+        if token is not None:
+            headers["Authorization"] = f"Bearer {token}"
         index = self._current
         deadline = min(deadline, time.monotonic() + self._attempt_timeout_s + request.wait_s)
         outcome = self._send(self._addresses[index], request, headers, deadline, cancellation)

@@ -7,8 +7,10 @@ import com.fasterxml.jackson.databind.util.RawValue;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -24,11 +26,15 @@ import shanraq.client.model.TransferResults;
  *
  * <p>The batcher shares attempts, not calls. Each caller retries by itself, and so keeps its own
  * deadline and its own doubt.
+ *
+ * <p>All transfers of a batch have the same token, which each caller got on its own thread.
  */
 final class Batcher {
   static final int RECORDS_MAX = 8190;
   private static final int BYTES_MAX = 4 << 20;
-  private static final int SENDERS_MAX = 2;
+  // Each further token that waits allows one more sender: its transfers cannot join the others.
+  private static final int SENDERS_FOR_ONE_TOKEN = 2;
+  private static final int SENDERS_MAX = 64;
 
   private static final Executor THREADS =
       Executors.newCachedThreadPool(
@@ -39,10 +45,12 @@ final class Batcher {
           });
 
   /** The result is null if the transfer must be sent again alone. */
-  private record Entry(byte[] json, Deadline deadline, CompletableFuture<TransferResult> result) {}
+  private record Entry(
+      String token, byte[] json, Deadline deadline, CompletableFuture<TransferResult> result) {}
 
   private final Transport transport;
-  private final Queue<Entry> queue = new ArrayDeque<>();
+  // One queue for each token, in the order in which they are served. None is empty.
+  private final Map<String, Queue<Entry>> queues = new LinkedHashMap<>();
   private int senders;
 
   Batcher(Transport transport) {
@@ -62,21 +70,40 @@ final class Batcher {
 
   TransferResult attempt(ObjectNode transfer, Deadline deadline) throws Failure {
     boolean alone = Json.hasFlag(transfer, "linked") || Json.hasFlag(transfer, "imported");
-    var result =
-        alone ? null : share(new Entry(Json.bytes(transfer), deadline, new CompletableFuture<>()));
+    var result = alone ? null : share(Json.bytes(transfer), deadline);
     return result != null
         ? result
         : transport.send(request(List.of(transfer)), deadline).results().get(0);
   }
 
   synchronized int queued() {
-    return queue.size();
+    return queues.values().stream().mapToInt(Queue::size).sum();
   }
 
-  private TransferResult share(Entry entry) throws Failure {
+  private TransferResult share(byte[] json, Deadline deadline) throws Failure {
+    var token = transport.readToken();
+    try {
+      return submit(new Entry(token, json, deadline, new CompletableFuture<>()));
+    } catch (Failure failure) {
+      if (!failure.isUnauthenticated()) {
+        throw failure;
+      }
+      // The token may have expired while the transfer was queued.
+      var renewed = transport.readToken();
+      if (Objects.equals(renewed, token)) {
+        throw failure;
+      }
+      return submit(new Entry(renewed, json, deadline, new CompletableFuture<>()));
+    }
+  }
+
+  private TransferResult submit(Entry entry) throws Failure {
+    if (entry.deadline.remaining().toMillis() <= 0) {
+      throw new Failure("the deadline passed before the request was sent", false, null);
+    }
     synchronized (this) {
-      queue.add(entry);
-      if (senders < SENDERS_MAX) {
+      queues.computeIfAbsent(entry.token, token -> new ArrayDeque<>()).add(entry);
+      if (senders < Math.min(SENDERS_FOR_ONE_TOKEN + queues.size() - 1, SENDERS_MAX)) {
         THREADS.execute(this::drain);
         senders++;
       }
@@ -91,10 +118,20 @@ final class Batcher {
       if (e instanceof InterruptedException) {
         Thread.currentThread().interrupt();
       }
-      synchronized (this) {
-        throw new Failure("stopped waiting for a response: " + e, !queue.remove(entry), e);
-      }
+      throw new Failure("stopped waiting for a response: " + e, !withdraw(entry), e);
     }
+  }
+
+  /** Removes an entry from its queue, or returns false if a sender has taken it. */
+  private synchronized boolean withdraw(Entry entry) {
+    var queue = queues.get(entry.token);
+    if (queue == null || !queue.remove(entry)) {
+      return false;
+    }
+    if (queue.isEmpty()) {
+      queues.remove(entry.token);
+    }
+    return true;
   }
 
   private void drain() {
@@ -109,6 +146,12 @@ final class Batcher {
 
   /** Returns the next batch. An empty batch ends the sender. */
   private synchronized List<Entry> take() {
+    if (queues.isEmpty()) {
+      senders--;
+      return List.of();
+    }
+    var token = queues.keySet().iterator().next();
+    var queue = queues.remove(token);
     var batch = new ArrayList<Entry>();
     int bytes = 0;
     while (!queue.isEmpty() && batch.size() < RECORDS_MAX) {
@@ -118,8 +161,8 @@ final class Batcher {
       }
       batch.add(queue.remove());
     }
-    if (batch.isEmpty()) {
-      senders--;
+    if (!queue.isEmpty()) {
+      queues.put(token, queue);
     }
     return batch;
   }
@@ -128,7 +171,8 @@ final class Batcher {
     var transfers = batch.stream().map(it -> new RawValue(new String(it.json, UTF_8))).toList();
     var latest = batch.stream().map(Entry::deadline).max(Comparator.comparing(Deadline::remaining));
     try {
-      var results = transport.send(request(transfers), latest.orElseThrow()).results();
+      var token = batch.get(0).token;
+      var results = transport.send(request(transfers), token, latest.orElseThrow()).results();
       for (int i = 0; i < batch.size(); i++) {
         batch.get(i).result.complete(results.get(i));
       }

@@ -62,6 +62,10 @@ final class Failure extends Exception {
         null);
   }
 
+  boolean isUnauthenticated() {
+    return !mayHaveApplied && problem != null && problem.status() == 401;
+  }
+
   private static Duration delay(String header) {
     if (header.matches("[0-9]{1,15}")) {
       return Duration.ofSeconds(Long.parseLong(header));

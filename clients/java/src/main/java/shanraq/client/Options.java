@@ -50,7 +50,7 @@ public final class Options {
     return token(() -> key);
   }
 
-  /** Authenticates with the API key in a file, which is read for every request. */
+  /** Authenticates with the API key in a file, which is read for every attempt. */
   public Options keyFile(Path file) {
     return token(
         () -> {
@@ -62,7 +62,10 @@ public final class Options {
         });
   }
 
-  /** Authenticates with a bearer token. Any thread may call the supplier, once per request. */
+  /**
+   * Authenticates with a bearer token. The supplier runs on the caller's thread for each attempt,
+   * and should cache its tokens: only transfers with equal tokens share a request.
+   */
   public Options token(Supplier<String> token) {
     this.token = token;
     return this;

@@ -43,9 +43,14 @@ final class Transport {
   }
 
   <T> T send(Request<T> request, Deadline deadline) throws Failure {
+    return send(request, readToken(), deadline);
+  }
+
+  /** Sends with a result of {@link #readToken}, which may come from another thread. */
+  <T> T send(Request<T> request, String bearer, Deadline deadline) throws Failure {
     int address = current.get();
     try {
-      var response = exchange(address, request, deadline);
+      var response = exchange(address, request, bearer, deadline);
       untrusted.remove(address);
       T value =
           response.statusCode() / 100 == 2 ? Json.parse(response.body(), request.type()) : null;
@@ -61,11 +66,11 @@ final class Transport {
     }
   }
 
-  private HttpResponse<byte[]> exchange(int address, Request<?> request, Deadline deadline)
-      throws Failure {
+  private HttpResponse<byte[]> exchange(
+      int address, Request<?> request, String bearer, Deadline deadline) throws Failure {
     var builder = HttpRequest.newBuilder(URI.create(baseUrls.get(address) + request.path()));
-    if (token != null) {
-      builder.header("Authorization", "Bearer " + readToken());
+    if (bearer != null) {
+      builder.header("Authorization", "Bearer " + bearer);
     }
     long timeoutMs =
         Math.min(
@@ -104,7 +109,11 @@ final class Transport {
     }
   }
 
-  private String readToken() throws Failure {
+  /** Returns the calling thread's bearer token, or null if the client has no credentials. */
+  String readToken() throws Failure {
+    if (token == null) {
+      return null;
+    }
     String value;
     try {
       value = token.get().strip();

@@ -137,14 +137,16 @@ fn partitioned_balancer_releases_the_virtual_ip_and_one_without_nodes_keeps_it()
         balancers.virtual_ip_holders() == ["h1"]
     });
 
-    balancers.isolate("h2");
-    let is_in_fault_state = || {
+    let is_in_state = |state: &str| {
         let log = std::fs::read_to_string(balancers.log_path("h2", "keepalived")).unwrap();
         log.lines()
-            .rev()
-            .find(|line| line.contains(" STATE"))
-            .is_some_and(|line| line.contains("FAULT"))
+            .rfind(|line| line.contains(" STATE"))
+            .is_some_and(|line| line.contains(state))
     };
+    let is_in_fault_state = || is_in_state("FAULT");
+    // If keepalived starts before HAProxy, it begins in the fault state, and does not log that.
+    balancers.wait_for("h2 to stand by", || is_in_state("BACKUP"));
+    balancers.isolate("h2");
     balancers.wait_for("h2 to detect the partition", is_in_fault_state);
     balancers.wait_for("the virtual IP only on h1", || {
         balancers.virtual_ip_holders() == ["h1"]

@@ -1,4 +1,6 @@
-//! A program written against release 3974bf1, with the crate names of that release. It must keep compiling without changes.
+//! A program written against the releases, with the crate names of 3974bf1. It must keep compiling without changes.
+
+mod shapes;
 
 use client::{Client, Options};
 use connect::{Address, Secret};

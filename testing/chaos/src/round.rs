@@ -197,6 +197,9 @@ pub async fn run(
     if unresolved > 0 {
         problems.push(format!("{unresolved} requests have no outcome after healing"));
     }
+    if matches!(plan.fault.expect(), Expectation::Recovery | Expectation::Failover) && !injected.recovered {
+        problems.push("writes did not resume while the fault lasted".to_owned());
+    }
     if !writes_resumed {
         problems.push("no writes after healing".to_owned());
     }

@@ -130,6 +130,10 @@ fn run_campaign(cli: &Cli) -> Result<()> {
         println!("\n{}", report.to_markdown());
     }
     results.into_iter().collect::<Result<()>>()?;
+    let must_inject_all = !cli.faults.is_empty() || std::env::var("CI").is_ok_and(|value| value == "true");
+    if let Some((fault, reason)) = report.unavailable.first().filter(|_| must_inject_all) {
+        bail!("{fault} was skipped: {reason}");
+    }
     match report.failure_count() {
         0 => Ok(()),
         failures => bail!(

@@ -123,7 +123,7 @@ pub struct AlertsOptions {
 #[derive(clap::Args)]
 pub struct UpdateOptions {
     /// The commit to upgrade from. Default: the last release.
-    #[arg(long, default_value = "3974bf1")]
+    #[arg(long, default_value = earlier_release::LAST_RELEASE)]
     pub from: String,
     /// Seed for the load. Default: random, and printed.
     #[arg(long)]
@@ -246,6 +246,20 @@ pub fn campaign(options: &CampaignOptions) -> Result<()> {
     run(&mut command)
 }
 
+/// Runs the merge gate's part of the campaign: three failovers of one cluster, under a load that a debug build can carry.
+pub fn failover() -> Result<()> {
+    let mut command = Command::new(binary::build_debug("campaign", BuildScope::Workspace)?);
+    command
+        .arg("--binary")
+        .arg(binary::build_debug("shanraq", BuildScope::Workspace)?);
+    command.arg("--out").arg(target_folder().join("campaign"));
+    run(command.args([
+        "--faults=writer-kill,primary-kill,host-silent",
+        "--seed=3",
+        "--think-ms=50",
+    ]))
+}
+
 /// Options of the campaigns for regions and shards.
 #[derive(clap::Args)]
 pub struct LayoutOptions {
@@ -259,7 +273,7 @@ pub struct LayoutOptions {
 
 /// Injects faults into two regions under load, or measures them.
 pub fn regions(options: &LayoutOptions, scope: BuildScope) -> Result<()> {
-    crate::setup::install_dns_client()?;
+    crate::setup::install_packages(&[crate::setup::DNS_CLIENT])?;
     run_on_layout("regions", options, scope)
 }
 

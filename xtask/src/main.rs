@@ -8,6 +8,7 @@ mod campaigns;
 mod dashboards;
 mod documents;
 mod edges;
+mod gate;
 mod manifests;
 mod markdown;
 mod nightly;
@@ -19,7 +20,7 @@ mod steps;
 mod supply_chain;
 mod tier;
 
-use clap::{Parser, Subcommand, ValueEnum as _};
+use clap::{Parser, Subcommand};
 use e2e::{clients, hosts, kubernetes, log_shipping, schemathesis, screenshots, suite};
 use perf::{bench, earlier_release, measure};
 use std::process::ExitCode;
@@ -36,7 +37,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Task {
     /// Run the merge gate, as CI does, and report the time of each step.
-    Test(steps::Options),
+    Test(gate::Options),
     /// Install everything that the Rust tests need. Requires root.
     Setup,
     /// Run the cluster tests that the merge gate leaves out, such as the migration to TLS. Requires root.
@@ -45,7 +46,7 @@ enum Task {
         #[arg(long, short = 'E', value_name = "FILTERSET")]
         filter: Option<String>,
     },
-    /// Run the long suites: clusters, packages, upgrade, hosts, Kubernetes and the fault campaign. Requires root.
+    /// Run the long suites that have not yet passed with this code, or show their status. Requires root.
     Nightly(nightly::Options),
     /// Benchmark Shanraq against its budgets, or against a PostgreSQL ledger under the same load.
     Bench(bench::Options),
@@ -101,8 +102,8 @@ enum Task {
 
 fn main() -> ExitCode {
     let result = match Cli::parse().task {
-        Task::Test(options) => steps::run(&options),
-        Task::Setup => setup::install(tier::Tier::value_variants()),
+        Task::Test(options) => gate::run(&options),
+        Task::Setup => setup::install(),
         Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),
         Task::Bench(options) => bench::run(&options),

@@ -23,11 +23,11 @@ const KUBERNETES_VERSIONS: [&str; 2] = ["1.30", "1.34"];
 
 pub fn check() -> Result<()> {
     validate(&workspace_root().join(MANIFEST_FILE))?;
-    lint_playbook()?;
-    let Some(helm) = e2e::kubernetes::helm_binary()? else {
-        println!("skipped the chart: Helm comes from conda-forge, and micromamba is not installed");
-        return Ok(());
-    };
+    lint_playbook()
+}
+
+pub fn check_helm_chart() -> Result<()> {
+    let helm = e2e::kubernetes::helm_binary()?.context("micromamba is required to install Helm")?;
     VALUES_FILES
         .into_iter()
         .try_for_each(|values| check_chart(&helm, values))

@@ -1,17 +1,26 @@
 //! The suites that take too long for the merge gate. They need root and a machine that does nothing else.
 
-use crate::report::{StepOutcome, run_timed, summarize};
+mod status;
+
+use crate::report::{StepOutcome, Verdict, name_of, run_timed, summarize};
 use anyhow::Result;
 use clap::ValueEnum;
+use status::StatusFile;
 use std::process::Command;
 use std::time::Instant;
-use tooling::process::run as run_command;
+use tooling::process::{run as run_command, workspace_root};
 
 #[derive(clap::Args)]
 pub struct Options {
     /// Run only this suite. May be repeated.
     #[arg(long, value_enum, value_name = "SUITE")]
     only: Vec<Suite>,
+    /// Also run the suites that have already passed with this code.
+    #[arg(long)]
+    again: bool,
+    /// Run nothing, and show at which commit each suite last passed.
+    #[arg(long, conflicts_with = "again")]
+    status: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -28,8 +37,14 @@ enum Suite {
     Ansible,
     /// Restore an etcd snapshot, and rebuild all hosts, by the runbooks.
     Recovery,
+    /// Upgrade PostgreSQL to a new major version, with interruptions.
+    PostgresUpgrade,
     /// Deploy on Kubernetes.
     Kubernetes,
+    /// Run the nodes on Kubernetes, with PostgreSQL and etcd on dedicated hosts.
+    KubernetesMachines,
+    /// Scale readers on Kubernetes through a load ramp.
+    KubernetesPlanner,
     /// Install, upgrade and roll back the Helm chart.
     Helm,
     /// Inject every fault into a cluster under load.
@@ -38,23 +53,55 @@ enum Suite {
     Regions,
     /// Inject every fault into a cluster with two shards under load.
     Shards,
+    /// Stop the log store under load, and check that no line is lost.
+    Logs,
+    /// Check that an idle cluster pages nobody, and that a lost host pages once.
+    IdleAlerts,
+    /// Inject every fault, and check that its alert fires and resolves.
+    Alerts,
 }
 
-/// Runs every selected suite, even after a failure.
+/// Runs every selected suite that has not yet passed with this code, even after a failure.
 pub fn run(options: &Options) -> Result<()> {
     let started = Instant::now();
-    let selected = Suite::value_variants()
+    let status = StatusFile {
+        root: workspace_root(),
+    };
+    let mut outcomes = Vec::new();
+    for suite in Suite::value_variants()
         .iter()
-        .filter(|suite| options.only.is_empty() || options.only.contains(suite));
-    let outcomes: Vec<StepOutcome> = selected
-        .map(|suite| {
-            println!("\n==== {suite:?}");
-            run_timed(format!("{suite:?}"), || {
-                run_command(Command::new("/proc/self/exe").args(suite.arguments()))
-            })
-        })
-        .collect();
-    summarize(&outcomes, started.elapsed())
+        .filter(|suite| options.only.is_empty() || options.only.contains(suite))
+    {
+        let name = name_of(suite);
+        if options.status || status.is_current(&name)? && !options.again {
+            println!("{name:<20} {}", status.describe(&name)?);
+        } else {
+            outcomes.push(run_and_record(*suite, &status)?);
+        }
+    }
+    match outcomes.is_empty() {
+        true => Ok(()),
+        false => summarize(&outcomes, started.elapsed()),
+    }
+}
+
+fn run_and_record(suite: Suite, status: &StatusFile) -> Result<StepOutcome> {
+    let name = name_of(&suite);
+    println!("\n==== {name}");
+    let commit = status.clean_commit()?;
+    if commit.is_none() {
+        println!("the result will not be recorded, because the checkout has uncommitted files");
+    }
+    let outcome = run_timed(name, None, || {
+        run_command(Command::new("/proc/self/exe").args(suite.arguments()))
+    });
+    if let Some(commit) = commit {
+        match status.record(&outcome.name, commit, outcome.verdict == Verdict::Passed)? {
+            true => println!("recorded the result; commit {}", status::FILE),
+            false => println!("the result was not recorded, because files changed during the run"),
+        }
+    }
+    Ok(outcome)
 }
 
 impl Suite {
@@ -68,9 +115,29 @@ impl Suite {
             Self::Recovery => &["recovery"],
             Self::Helm => &["kubernetes", "--helm"],
             Self::Kubernetes => &["kubernetes"],
+            Self::KubernetesMachines => &["kubernetes", "--machines"],
+            Self::KubernetesPlanner => &["kubernetes", "--planner"],
+            Self::PostgresUpgrade => &["postgres-upgrade"],
+            Self::Logs => &["logs"],
+            Self::IdleAlerts => &["alerts", "--release", "--idle-minutes", "10"],
+            Self::Alerts => &["alerts", "--release"],
             Self::Campaign => &["campaign", "--release"],
             Self::Regions => &["regions", "--release", "--targets"],
             Self::Shards => &["shards", "--release", "--cluster"],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser as _;
+
+    #[test]
+    fn every_suite_is_a_valid_command() {
+        for suite in Suite::value_variants() {
+            let parsed = crate::Cli::try_parse_from([&["xtask"], suite.arguments()].concat());
+            assert!(parsed.is_ok(), "{suite:?}");
         }
     }
 }

@@ -6,43 +6,54 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary::{self, BuildScope};
-use tooling::process::{apt_install, cargo, find_program, run, workspace_root};
+use tooling::process::{apt_install, find_program, run, workspace_root};
 use tooling::{conda, go, installed, python};
 
 /// Debian packages for the integration tier, each with a program or file that shows that it is installed.
 const PACKAGES: &[(&str, &str)] = &[
+    DNS_CLIENT,
+    ("ca-certificates", "/usr/sbin/update-ca-certificates"),
     ("chromium-headless-shell", "chromium-headless-shell"),
     ("curl", "curl"),
+    ("default-jdk-headless", "javac"),
+    ("e2fsprogs", "/usr/sbin/mkfs.ext4"),
+    ("git", "git"),
     ("iproute2", "/usr/sbin/ip"),
     ("lego", "lego"),
     ("libfaketime", "/usr/share/doc/libfaketime/copyright"),
+    ("locales", "/usr/share/i18n/locales/de_DE"),
+    ("maven", "mvn"),
     ("nftables", "/usr/sbin/nft"),
     ("nodejs", "node"),
     ("npm", "npm"),
+    ("openssh-client", "ssh-keygen"),
     ("openssl", "openssl"),
     ("pebble", "pebble"),
-    ("pgbackrest", "pgbackrest"),
+    ("procps", "pkill"),
     ("python3-aiosmtpd", "/usr/share/doc/python3-aiosmtpd/copyright"),
+    ("python3-venv", "/usr/share/doc/python3-venv/copyright"),
     ("softhsm2", "softhsm2-util"),
+    ("systemd", "systemd-analyze"),
 ];
+
+pub const DNS_CLIENT: (&str, &str) = ("bind9-dnsutils", "dig");
 
 /// The directory that holds the tests' npm projects.
 const NPM_PROJECTS: &str = "testing/harness";
 
-/// Installs whatever these tiers need and the machine lacks. Only the fast tier can be set up without root.
-pub fn install(tiers: &[Tier]) -> Result<()> {
-    install_nextest()?;
+/// Installs everything that the Rust tests need.
+pub fn install() -> Result<()> {
+    install_tools(&[Tier::System])?;
+    install_services(&[Tier::System])
+}
+
+/// Installs the tools that these tiers need and the machine lacks. Only the fast tier can be set up without root.
+pub fn install_tools(tiers: &[Tier]) -> Result<()> {
     if tiers.iter().all(|tier| *tier == Tier::Fast) {
-        return Ok(());
+        return install_nextest().map(drop);
     }
-    // The product's own installer keeps Debian from starting these services.
-    run(Command::new(binary::build_debug("checks", BuildScope::Workspace)?).arg("install"))?;
-    let is_missing = |marker: &str| find_program(marker).is_none() && !Path::new(marker).is_file();
-    let missing = PACKAGES.iter().filter(|(_, marker)| is_missing(marker));
-    let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
-    if !missing.is_empty() {
-        apt_install(&missing)?;
-    }
+    install_packages(PACKAGES)?;
+    install_nextest()?;
     // The OpenID Connect provider that single sign-on is tested against.
     install_npm_project("identity-provider", &["provider.mjs"])?;
     // The accessibility checker that the console's pages are tested with.
@@ -52,20 +63,24 @@ pub fn install(tiers: &[Tier]) -> Result<()> {
     install_object_store().map(drop)
 }
 
-/// Installs `dig`.
-pub fn install_dns_client() -> Result<()> {
-    match find_program("dig") {
-        Some(_) => Ok(()),
-        None => apt_install(&["bind9-dnsutils"]),
+/// Installs the services of a cluster with the product's own installer, which keeps Debian from starting them.
+pub fn install_services(tiers: &[Tier]) -> Result<()> {
+    if tiers.iter().all(|tier| *tier == Tier::Fast) {
+        return Ok(());
     }
+    run(Command::new(binary::build_debug("checks", BuildScope::Workspace)?).arg("install"))?;
+    install_packages(&[("pgbackrest", "pgbackrest")])
 }
 
-/// Installs a transparency log witness, and the `ssh-agent` that holds its key. It takes too long to build for CI.
-pub fn install_witness() -> Result<()> {
-    if find_program("ssh-agent").is_none() {
-        apt_install(&["openssh-client"])?;
+/// Installs the Debian packages whose program or file is missing.
+pub fn install_packages(packages: &[(&str, &str)]) -> Result<()> {
+    let is_missing = |marker: &str| find_program(marker).is_none() && !Path::new(marker).is_file();
+    let missing = packages.iter().filter(|(_, marker)| is_missing(marker));
+    let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
+    match missing.is_empty() {
+        true => Ok(()),
+        false => apt_install(&missing),
     }
-    go::WITNESS.install()
 }
 
 /// The path of `cargo-nextest`. It comes from conda-forge if `micromamba` is installed, and is built from
@@ -74,11 +89,11 @@ pub fn install_nextest() -> Result<PathBuf> {
     if let Some(bin_directory) = conda::NEXTEST.bin_directory()? {
         return Ok(bin_directory.join("cargo-nextest"));
     }
-    let crate_spec = conda::NEXTEST.spec.replace('=', "@");
-    let folder = installed::install_once(conda::NEXTEST.folder, &crate_spec, |folder| {
-        run(cargo(&["install", "--locked", "--debug", &crate_spec, "--root"]).arg(folder))
-    })?;
-    Ok(folder.join("bin/cargo-nextest"))
+    let (name, version) = conda::NEXTEST
+        .spec
+        .split_once('=')
+        .context("the version is pinned")?;
+    installed::cargo_install(name, version)
 }
 
 /// The directory with the programs of an S3-compatible object store.
@@ -89,7 +104,7 @@ pub fn install_object_store() -> Result<PathBuf> {
     }
 }
 
-/// Copies an npm project into the target directory, and installs its pinned dependencies there.
+/// Copies an npm project into the tool cache, and installs its pinned dependencies there.
 fn install_npm_project(project: &str, sources: &[&str]) -> Result<()> {
     let names = [&[".npmrc", "package.json", "package-lock.json"], sources].concat();
     let read = |name: &str| {

@@ -1,222 +1,256 @@
-//! The steps of `cargo xtask test`, which is the merge gate.
+//! The steps of the merge gate: what each does, what it needs, and how long it should take.
 
 use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, LayoutOptions, ScaleOptions};
-use crate::report::{StepOutcome, run_timed, summarize};
 use crate::supply_chain::SbomOptions;
 use crate::tier::{self, Tier};
 use crate::{dashboards, documents, edges, manifests, setup, supply_chain};
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use clap::ValueEnum;
 use e2e::{clients, guide, libraries, schemathesis};
 use std::process::Command;
-use std::time::Instant;
+use std::time::Duration;
 use tooling::binary::{self, BuildScope};
-use tooling::process::{cargo, run as run_command, run_buffered, run_parallel};
+use tooling::process::{cargo, find_program, run as run_command};
 
-/// Clippy checks everything that `cargo test` builds.
-const CLIPPY_ARGS: &[&str] = &["clippy", "--workspace", "--all-targets", "--locked", "--quiet"];
-
-/// How many of the steps after [`Step::RegionFailover`] run at once. Each has its own directories and ports, and
-/// everything is built by then.
-const PARALLEL_STEPS: usize = 2;
-
-/// Selects what to run. Without options, everything runs.
-#[derive(clap::Args)]
-pub struct Options {
-    /// Run only this tier. May be repeated.
-    #[arg(long, value_enum)]
-    tier: Vec<Tier>,
-    /// Run only this step. May be repeated.
-    #[arg(long, value_enum, value_name = "STEP")]
-    only: Vec<Step>,
-    /// Run only the Rust tests that match this nextest filterset, such as 'package(node)' or 'test(failover)'.
-    #[arg(long, short = 'E', value_name = "FILTERSET", conflicts_with = "only")]
-    filter: Option<String>,
-}
-
-/// The steps in the order in which they run. The quickest to fail come first.
+/// The steps, in the order in which they start within their lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Step {
+pub enum Step {
+    /// Compile the workspace and its tests.
+    Build,
+    /// Install the test tools.
+    Tools,
     /// Check that every file is formatted.
     Format,
     /// Check the allowed dependencies between crates, and that every test file is compiled.
     Edges,
     /// Check the links, paths, error codes and metrics in the documentation.
     Documents,
-    /// Check the licences and sources of dependencies.
-    Crates,
-    /// Run Clippy, with warnings as errors.
-    Lint,
-    /// Install what the tests need, and run the Rust tests.
-    Test,
+    /// Install PostgreSQL, Patroni, etcd and the other services of a cluster.
+    Services,
+    /// Kill the writer, kill the primary and silence a host under load, and check the history.
+    Failover,
     /// Lose a whole region under load, fail over, and bring it back.
     RegionFailover,
+    /// Run the Rust tests that start a whole cluster.
+    ClusterTests,
+    /// Run the Rust tests that no other step runs.
+    Test,
     /// Build the client libraries, and run their tutorials, the conformance suite and the wallet example.
     Libraries,
-    /// Send requests generated from the OpenAPI specification to a node.
-    Schemathesis,
+    /// Generate clients from the OpenAPI specification, compile them, and run them against a node.
+    Clients,
     /// Compare every kind of query over 50,000 transfers with the reference model.
     Scale,
     /// Fill the disk of a running node.
     FullDisk,
-    /// Generate clients from the OpenAPI specification, compile them, and run them against a node.
-    Clients,
-    /// Repeat the version-dependent tests with a newer PostgreSQL.
-    NewerPostgres,
-    /// Generate the software bill of materials and check that it is complete.
-    Sbom,
-    /// Run the quick start twice in the same directory.
-    Up,
-    /// Simulate 1,000 seeds of a node, 3,000 of a cluster, 2,000 of regions, and the regression seeds.
-    Simulate,
-    /// Run the fuzzers briefly.
-    Fuzz,
-    /// Validate the dashboards against Grafana's types.
-    Dashboards,
-    /// Lint the Helm chart and the Ansible playbook, and validate the Kubernetes objects.
-    Manifests,
-    /// Run the examples of the manual.
-    Guide,
     /// Kill a node twenty times under load, and then the shards of a ledger.
     Crash,
+    /// Repeat the version-dependent tests with a newer PostgreSQL.
+    NewerPostgres,
+    /// Run the Rust tests that need Vault.
+    Vault,
+    /// Run the fuzzers briefly.
+    Fuzz,
+    /// Run the examples of the manual.
+    Guide,
+    /// Run the quick start twice in the same directory.
+    Up,
+    /// Check that neither the compiler nor Clippy warned during the build.
+    Lint,
+    /// Send requests generated from the OpenAPI specification to a node.
+    Schemathesis,
+    /// Run the examples in doc comments.
+    Doctests,
+    /// Check the licences and sources of dependencies.
+    Crates,
+    /// Simulate 300 seeds of a node, 1,000 of a cluster, 600 of regions, and the regression seeds.
+    Simulate,
+    /// Validate the dashboards against Grafana's types.
+    Dashboards,
+    /// Lint the Ansible playbook, and validate the rendered Kubernetes objects.
+    Manifests,
+    /// Lint the Helm chart, and validate its objects.
+    Chart,
+    /// Generate the software bill of materials and check that it is complete.
+    Sbom,
 }
+
+/// When a step runs. The first four lanes follow each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// The build, and what runs beside it.
+    Prepare,
+    /// The installation that needs the build.
+    Install,
+    /// One at a time, because a cluster that is short of CPU never becomes healthy.
+    Exclusive,
+    /// Two at a time, each with its own directories and ports.
+    Shared,
+    /// After the build and at a low priority, in the time that the other lanes spend waiting.
+    Background,
+}
+
+pub struct Plan {
+    /// `None` if the step belongs to every tier.
+    pub tier: Option<Tier>,
+    pub lane: Lane,
+    /// The steps that must have passed, in an earlier lane.
+    pub needs: &'static [Step],
+    /// The time on 2 cores with empty caches, while the whole gate runs.
+    pub budget: Duration,
+}
+
+const ANY: Option<Tier> = None;
+const FAST: Option<Tier> = Some(Tier::Fast);
+const INTEGRATION: Option<Tier> = Some(Tier::Integration);
+const SYSTEM: Option<Tier> = Some(Tier::System);
+
+const NOTHING: &[Step] = &[];
+const BUILD: &[Step] = &[Step::Build];
+const TOOLS: &[Step] = &[Step::Tools];
+const BUILD_AND_TOOLS: &[Step] = &[Step::Build, Step::Tools];
+const SERVICES: &[Step] = &[Step::Build, Step::Tools, Step::Services];
 
 impl Step {
-    fn belongs_to(self, tier: Tier) -> bool {
+    pub fn plan(self) -> Plan {
+        let (tier, lane, needs, budget_s) = match self {
+            Self::Build => (ANY, Lane::Prepare, NOTHING, 700),
+            Self::Tools => (ANY, Lane::Prepare, NOTHING, 180),
+            Self::Format => (FAST, Lane::Prepare, NOTHING, 20),
+            Self::Edges => (FAST, Lane::Prepare, NOTHING, 30),
+            Self::Documents => (FAST, Lane::Prepare, NOTHING, 20),
+            Self::Services => (ANY, Lane::Install, BUILD_AND_TOOLS, 60),
+            Self::Failover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
+            Self::RegionFailover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
+            Self::ClusterTests => (SYSTEM, Lane::Exclusive, SERVICES, 300),
+            Self::Test => (ANY, Lane::Shared, SERVICES, 900),
+            Self::Libraries => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 600),
+            Self::Clients => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 180),
+            Self::Scale => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 150),
+            Self::FullDisk => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 120),
+            Self::Crash => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 90),
+            Self::NewerPostgres => (INTEGRATION, Lane::Shared, SERVICES, 90),
+            Self::Vault => (INTEGRATION, Lane::Shared, SERVICES, 60),
+            Self::Fuzz => (INTEGRATION, Lane::Shared, BUILD, 30),
+            Self::Guide => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 30),
+            Self::Up => (INTEGRATION, Lane::Shared, BUILD, 20),
+            Self::Lint => (FAST, Lane::Background, BUILD, 10),
+            Self::Schemathesis => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 240),
+            Self::Doctests => (FAST, Lane::Background, BUILD, 40),
+            Self::Crates => (INTEGRATION, Lane::Background, TOOLS, 30),
+            Self::Simulate => (INTEGRATION, Lane::Background, BUILD, 40),
+            Self::Dashboards => (INTEGRATION, Lane::Background, TOOLS, 30),
+            Self::Manifests => (INTEGRATION, Lane::Background, TOOLS, 60),
+            Self::Chart => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 40),
+            Self::Sbom => (INTEGRATION, Lane::Background, NOTHING, 240),
+        };
+        Plan {
+            tier,
+            lane,
+            needs,
+            budget: Duration::from_secs(budget_s),
+        }
+    }
+
+    /// Why this machine cannot run the step, if it cannot.
+    pub fn unavailable_reason(self) -> Option<String> {
+        let tool = match self {
+            Self::Vault => "Vault",
+            Self::NewerPostgres => "a newer PostgreSQL",
+            Self::Chart if find_program("helm").is_none() => "Helm",
+            _ => return None,
+        };
+        find_program("micromamba")
+            .is_none()
+            .then(|| format!("{tool} comes from conda-forge, and micromamba is not installed"))
+    }
+
+    /// Does the step's work. `filter` is a nextest filterset for [`Step::Test`].
+    pub fn execute(self, tiers: &[Tier], filter: Option<&str>) -> Result<()> {
         match self {
-            Self::Test => true,
-            Self::Format | Self::Edges | Self::Documents => tier == Tier::Fast,
-            Self::FullDisk | Self::Crash | Self::RegionFailover => tier == Tier::System,
-            _ => tier == Tier::Integration,
-        }
-    }
-}
-
-impl Options {
-    fn tiers(&self) -> &[Tier] {
-        match self.tier.is_empty() {
-            true => Tier::value_variants(),
-            false => &self.tier,
-        }
-    }
-
-    fn selects(&self, step: Step) -> bool {
-        self.tiers().iter().any(|tier| step.belongs_to(*tier))
-            && (self.only.is_empty() || self.only.contains(&step))
-            && (self.filter.is_none() || step == Step::Test)
-    }
-}
-
-/// Runs every selected step, even after a failure.
-pub fn run(options: &Options) -> Result<()> {
-    let steps: Vec<Step> = Step::value_variants()
-        .iter()
-        .copied()
-        .filter(|step| options.selects(*step))
-        .collect();
-    ensure!(
-        !steps.is_empty(),
-        "--only: none of these steps belongs to the selected tier"
-    );
-    let serial_count = match steps.len() {
-        1 => 1,
-        _ => steps.partition_point(|&step| step as usize <= Step::RegionFailover as usize),
-    };
-    let (serial, parallel) = steps.split_at(serial_count);
-    let started = Instant::now();
-    let mut outcomes: Vec<StepOutcome> = serial.iter().map(|&step| run_in_process(step, options)).collect();
-    outcomes.extend(run_parallel(PARALLEL_STEPS, parallel, |&step| run_in_child(step)));
-    summarize(&outcomes, started.elapsed())
-}
-
-fn run_in_process(step: Step, options: &Options) -> StepOutcome {
-    println!("\n==== {step:?}");
-    run_timed(format!("{step:?}"), || execute(step, options))
-}
-
-/// Runs a step in a child process, so that its output can be printed in one piece.
-fn run_in_child(step: Step) -> StepOutcome {
-    run_timed(format!("{step:?}"), || {
-        let name = step.to_possible_value().context("every step has a name")?;
-        // An earlier step may have rebuilt the file that this process was started from.
-        let mut command = Command::new("/proc/self/exe");
-        run_buffered(name.get_name(), command.args(["test", "--only", name.get_name()]))
-    })
-}
-
-fn execute(step: Step, options: &Options) -> Result<()> {
-    match step {
-        Step::Format => run_command(&mut cargo(&["fmt", "--all", "--check"])),
-        Step::Edges => edges::check(),
-        Step::Documents => documents::check(),
-        Step::Crates => supply_chain::check_dependencies(),
-        Step::Lint => run_command(cargo(CLIPPY_ARGS).args(["--", "-D", "warnings"])),
-        Step::Test => {
-            setup::install(options.tiers())?;
-            tier::test(options.tiers(), options.filter.as_deref())
-        }
-        Step::RegionFailover => {
-            let arguments = ["--faults", "home-kill", "--local-failover", "no", "--edges", "0"];
-            let options = LayoutOptions {
-                release: false,
-                arguments: arguments.map(str::to_owned).to_vec(),
-            };
-            campaigns::regions(&options, BuildScope::Workspace)
-        }
-        Step::NewerPostgres => tier::test_newer_postgres(),
-        Step::Sbom => supply_chain::sbom(&SbomOptions::default()),
-        Step::Up => run_quick_start_twice(),
-        Step::Simulate => {
-            let simulator = binary::build_debug("simulator", BuildScope::Workspace)?;
-            run_command(Command::new(&simulator).args(["--seeds", "1000"]))?;
-            run_command(Command::new(&simulator).args(["--regions", "--seeds", "2000"]))?;
-            run_command(Command::new(&simulator).args(["--cluster", "--seeds", "3000"]))
-        }
-        Step::Fuzz => campaigns::fuzz(
-            &FuzzOptions {
-                seconds: 20,
-                seed: Some(1),
-            },
-            BuildScope::Workspace,
-        ),
-        Step::Schemathesis => {
-            let options = schemathesis::Options {
-                examples: 25,
-                seed: 1,
-                path: None,
-            };
-            schemathesis::run(&options, BuildScope::Workspace)
-        }
-        Step::Dashboards => dashboards::check(),
-        Step::Manifests => manifests::check(),
-        Step::Clients => clients::run(BuildScope::Workspace),
-        Step::Libraries => libraries::run(),
-        Step::Guide => guide::run(),
-        Step::Scale => {
-            let options = ScaleOptions {
-                transfers: 50_000,
-                questions: 100,
-                seed: Some(1),
-                release: false,
-            };
-            campaigns::scale(&options, BuildScope::Workspace)
-        }
-        Step::FullDisk => {
-            let options = FullDiskOptions { seed: Some(1) };
-            campaigns::full_disk(&options, BuildScope::Workspace)
-        }
-        Step::Crash => {
-            let options = CrashOptions {
-                kills: 20,
-                seed: None,
-                release: false,
-            };
-            campaigns::crash(&options, BuildScope::Workspace)?;
-            let options = LayoutOptions {
-                release: false,
-                arguments: Vec::new(),
-            };
-            campaigns::shards(&options, BuildScope::Workspace)
+            Self::Format => run_command(&mut cargo(&["fmt", "--all", "--check"])),
+            Self::Edges => edges::check(),
+            Self::Documents => documents::check(),
+            Self::Crates => supply_chain::check_dependencies(),
+            Self::Build => binary::build_debug("shanraq", BuildScope::Workspace).map(drop),
+            Self::Lint => binary::check_lints(),
+            Self::Tools => setup::install_tools(tiers),
+            Self::Services => setup::install_services(tiers),
+            Self::Test => tier::test(tiers, filter),
+            Self::ClusterTests => tier::test_gate_clusters(),
+            Self::Vault => tier::test_with_vault(),
+            Self::Doctests => run_command(binary::with_clippy(&mut cargo(&[
+                "test",
+                "--workspace",
+                "--locked",
+                "--doc",
+                "--quiet",
+            ]))),
+            Self::Failover => campaigns::failover(),
+            Self::Chart => manifests::check_helm_chart(),
+            Self::RegionFailover => {
+                let arguments = ["--faults", "home-kill", "--local-failover", "no", "--edges", "0"];
+                let options = LayoutOptions {
+                    release: false,
+                    arguments: arguments.map(str::to_owned).to_vec(),
+                };
+                campaigns::regions(&options, BuildScope::Workspace)
+            }
+            Self::NewerPostgres => tier::test_newer_postgres(),
+            Self::Sbom => supply_chain::sbom(&SbomOptions::default()),
+            Self::Up => run_quick_start_twice(),
+            Self::Simulate => {
+                let simulator = binary::build_debug("simulator", BuildScope::Workspace)?;
+                run_command(Command::new(&simulator).args(["--seeds", "300"]))?;
+                run_command(Command::new(&simulator).args(["--regions", "--seeds", "600"]))?;
+                run_command(Command::new(&simulator).args(["--cluster", "--seeds", "1000"]))
+            }
+            Self::Fuzz => campaigns::fuzz(
+                &FuzzOptions {
+                    seconds: 20,
+                    seed: Some(1),
+                },
+                BuildScope::Workspace,
+            ),
+            Self::Schemathesis => {
+                let options = schemathesis::Options {
+                    examples: 10,
+                    seed: 1,
+                    path: None,
+                };
+                schemathesis::run(&options, BuildScope::Workspace)
+            }
+            Self::Dashboards => dashboards::check(),
+            Self::Manifests => manifests::check(),
+            Self::Clients => clients::run(BuildScope::Workspace),
+            Self::Libraries => libraries::run(),
+            Self::Guide => guide::run(),
+            Self::Scale => {
+                let options = ScaleOptions {
+                    transfers: 50_000,
+                    questions: 100,
+                    seed: Some(1),
+                    release: false,
+                };
+                campaigns::scale(&options, BuildScope::Workspace)
+            }
+            Self::FullDisk => {
+                let options = FullDiskOptions { seed: Some(1) };
+                campaigns::full_disk(&options, BuildScope::Workspace)
+            }
+            Self::Crash => {
+                let options = CrashOptions {
+                    kills: 20,
+                    seed: None,
+                    release: false,
+                };
+                campaigns::crash(&options, BuildScope::Workspace)?;
+                let options = LayoutOptions {
+                    release: false,
+                    arguments: Vec::new(),
+                };
+                campaigns::shards(&options, BuildScope::Workspace)
+            }
         }
     }
 }

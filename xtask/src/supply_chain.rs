@@ -8,10 +8,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::process::{capture, cargo, run, target_folder, workspace_root};
-use tooling::python;
+use tooling::{installed, python};
 
-/// The SBOM generator and its version. No registry offers a prebuilt binary.
-const CYCLONEDX: (&str, &str) = ("cargo-cyclonedx", "=0.5.10");
+/// The version of the SBOM generator. No registry offers a prebuilt binary.
+const CYCLONEDX_VERSION: &str = "0.5.10";
 /// The generator leaves a file with this name next to the manifest of every binary in the workspace.
 const OUTPUT_NAME: &str = "left-by-sbom";
 
@@ -70,18 +70,20 @@ pub fn sbom(options: &SbomOptions) -> Result<()> {
 /// disclosed.
 fn generate_sbom() -> Result<String> {
     let manifest = workspace_root().join("crates/shanraq/Cargo.toml");
-    let result = run(Command::new(install_sbom_generator()?)
-        .current_dir(workspace_root())
-        .args([
-            "cyclonedx",
-            "--quiet",
-            "--format",
-            "json",
-            "--spec-version",
-            "1.6",
-        ])
-        .args(["--override-filename", OUTPUT_NAME, "--manifest-path"])
-        .arg(&manifest));
+    let result = run(
+        Command::new(installed::cargo_install("cargo-cyclonedx", CYCLONEDX_VERSION)?)
+            .current_dir(workspace_root())
+            .args([
+                "cyclonedx",
+                "--quiet",
+                "--format",
+                "json",
+                "--spec-version",
+                "1.6",
+            ])
+            .args(["--override-filename", OUTPUT_NAME, "--manifest-path"])
+            .arg(&manifest),
+    );
     let file_name = format!("{OUTPUT_NAME}.json");
     let text = fs::read_to_string(manifest.with_file_name(&file_name));
     for folder in member_directories()? {
@@ -90,28 +92,6 @@ fn generate_sbom() -> Result<String> {
     }
     result?;
     Ok(text?.replace(&format!("file://{}", workspace_root().display()), "file://"))
-}
-
-/// Returns the path of the SBOM generator, building it if necessary.
-fn install_sbom_generator() -> Result<PathBuf> {
-    let (name, version) = CYCLONEDX;
-    let folder = target_folder().join(name);
-    let program = folder.join("bin").join(name);
-    // This does nothing if the version is already installed.
-    run(cargo(&[
-        "install",
-        "--quiet",
-        "--locked",
-        "--debug",
-        name,
-        "--version",
-        version,
-        "--root",
-    ])
-    .arg(&folder)
-    .arg("--target-dir")
-    .arg(folder.join("build")))?;
-    Ok(program)
 }
 
 /// The folders of the workspace's crates.

@@ -1,4 +1,4 @@
-//! The test tiers, and how `cargo-nextest` runs them. `.config/nextest.toml` has their filters, timeouts and
+//! The test tiers, and how `cargo-nextest` runs them. `.config/nextest.toml` has their timeouts and
 //! concurrency limits.
 //!
 //! A test that needs more than Rust is marked `#[ignore = "needs …"]`, so that plain `cargo test` passes on
@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use std::path::PathBuf;
 use std::process::Command;
 use tooling::conda::NEWER_POSTGRES;
-use tooling::process::{capture, cargo, run, workspace_root};
+use tooling::process::{capture, run, workspace_root};
 
 /// What a test or a step needs from the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -23,88 +23,78 @@ pub enum Tier {
     System,
 }
 
-/// Runs the Rust tests of these tiers. `filter` is a nextest filterset.
+/// The long tests of `cargo xtask clusters`, which the merge gate leaves out.
+const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|cluster)|audit_trail::witness)::/) \
+    or package(local-cluster) and test(/^(loopback|netns|alerts::situations)::/))";
+const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
+const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
+/// Of the ignored tests, these need root.
+const SYSTEM_TESTS: &str = "(test(/^system::/) or package(local-cluster))";
+const POSTGRES_VERSION_TESTS: &str = "package(projection) and test(/^postgres::/) \
+    or package(journal-postgres) and test(/^schema::/) or package(sentinel) and kind(test) and test(/^fence::/)";
+
+/// Runs the Rust tests of these tiers that no other step runs, or all of the gate's that match a nextest filterset.
 pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
-    // One run for all tiers lets short tests use the time in which clusters wait.
-    let has_all_tiers = Tier::value_variants().iter().all(|tier| tiers.contains(tier));
-    let runs: Vec<(&str, &str)> = match has_all_tiers {
-        true => vec![("default", "all")],
-        false => tiers.iter().map(|tier| tier.profile_and_ignored()).collect(),
+    let selection = match filter {
+        Some(filter) => format!("({filter}) - {LONG_TESTS}"),
+        None => format!("all() - {LONG_TESTS} - {CLUSTER_TESTS} - {VAULT_TESTS}"),
     };
-    let mut result = Ok(());
-    for (profile, run_ignored) in runs {
-        let mut command = nextest_command(profile, run_ignored)?;
-        if run_ignored != "default" {
-            // The object store's directory goes last, because its environment may have its own `python3`.
-            command.env(
-                "PATH",
-                std::env::join_paths(
-                    path_entries()?
-                        .into_iter()
-                        .chain([setup::install_object_store()?]),
-                )?,
-            );
-        }
-        command.args(filter.iter().flat_map(|filter| ["--filterset", filter]));
-        result = result.and(run(&mut command));
+    if Tier::value_variants().iter().all(|tier| tiers.contains(tier)) {
+        return run(&mut nextest_command(&selection, "all")?);
     }
-    if tiers.contains(&Tier::Fast) && filter.is_none() {
-        result = result.and(run(&mut cargo(&[
-            "test",
-            "--workspace",
-            "--locked",
-            "--doc",
-            "--quiet",
-        ])));
+    let mut result = Ok(());
+    for tier in tiers {
+        result = result.and(run(&mut match tier {
+            Tier::Fast => nextest_command(&selection, "default")?,
+            Tier::Integration => nextest_command(&format!("{selection} - {SYSTEM_TESTS}"), "only")?,
+            Tier::System => nextest_command(&format!("{selection} and {SYSTEM_TESTS}"), "only")?,
+        }));
     }
     result
 }
 
+pub fn test_gate_clusters() -> Result<()> {
+    run(&mut nextest_command(CLUSTER_TESTS, "all")?)
+}
+
+pub fn test_with_vault() -> Result<()> {
+    run(&mut nextest_command(VAULT_TESTS, "all")?)
+}
+
 /// Runs the cluster tests that do not fit into the merge gate's time.
 pub fn test_clusters(filter: Option<&str>) -> Result<()> {
-    setup::install(&[Tier::System])?;
-    setup::install_witness()?;
-    let mut command = nextest_command("clusters", "all")?;
-    run(command.args(filter.iter().flat_map(|filter| ["--filterset", filter])))
+    setup::install()?;
+    tooling::go::WITNESS.install()?;
+    run(&mut nextest_command(
+        &format!("{LONG_TESTS} and ({})", filter.unwrap_or("all()")),
+        "all",
+    )?)
 }
 
 /// Repeats the tests whose queries depend on the PostgreSQL version with a newer server than Debian's.
 pub fn test_newer_postgres() -> Result<()> {
-    let Some(bin_directory) = NEWER_POSTGRES.bin_directory()? else {
-        println!("skipped: a newer PostgreSQL comes from conda-forge, and micromamba is not installed");
-        return Ok(());
-    };
+    let bin_directory = NEWER_POSTGRES
+        .bin_directory()?
+        .context("micromamba is required to install a newer PostgreSQL")?;
     let version = capture(Command::new(bin_directory.join("postgres")).arg("--version"))?;
     println!("with {}", version.trim());
     // The tests ask `pg_config` where PostgreSQL is.
     let path = std::env::join_paths([bin_directory].into_iter().chain(path_entries()?))?;
-    run(nextest_command("newer-postgres", "all")?.env("PATH", path))
+    run(nextest_command(POSTGRES_VERSION_TESTS, "all")?.env("PATH", path))
 }
 
-impl Tier {
-    /// The nextest profile, and the value of `--run-ignored`.
-    fn profile_and_ignored(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Fast => ("default", "default"),
-            Self::Integration => ("integration", "only"),
-            Self::System => ("system", "only"),
-        }
-    }
-}
-
-fn nextest_command(profile: &str, run_ignored: &str) -> Result<Command> {
+fn nextest_command(filterset: &str, run_ignored: &str) -> Result<Command> {
     let mut command = Command::new(setup::install_nextest()?);
-    command.args([
-        "nextest",
-        "run",
-        "--workspace",
-        "--locked",
-        "--profile",
-        profile,
-        "--run-ignored",
-        run_ignored,
-    ]);
-    command.current_dir(workspace_root());
+    command.args(["nextest", "run", "--workspace", "--locked"]);
+    command.args(["--filterset", filterset, "--run-ignored", run_ignored]);
+    if run_ignored != "default" {
+        // The object store's directory goes last, because its environment may have its own `python3`.
+        let path = path_entries()?
+            .into_iter()
+            .chain([setup::install_object_store()?]);
+        command.env("PATH", std::env::join_paths(path)?);
+    }
+    tooling::binary::with_clippy(&mut command).current_dir(workspace_root());
     Ok(command)
 }
 

@@ -25,6 +25,7 @@ fn concurrently<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_card_has_one_token_across_concurrent_requests_and_processes_until_it_is_deleted() {
     let fixture = Fixture::initialized();
     let _ = fixture.sql("alter database cards set default_transaction_isolation = 'serializable'");
@@ -53,6 +54,7 @@ fn a_card_has_one_token_across_concurrent_requests_and_processes_until_it_is_del
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn each_operation_needs_its_own_permission_and_refusals_are_audited() {
     let fixture = Fixture::initialized();
     let (writer, reader) = (fixture.create_key("tokenize"), fixture.create_key("detokenize"));
@@ -96,6 +98,7 @@ fn each_operation_needs_its_own_permission_and_refusals_are_audited() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn changing_rows_neither_widens_a_key_nor_swaps_cards_nor_erases_the_audit_log() {
     let fixture = Fixture::initialized();
     let (key, writer, vault) = (
@@ -124,6 +127,7 @@ fn changing_rows_neither_widens_a_key_nor_swaps_cards_nor_erases_the_audit_log()
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn no_number_is_returned_if_its_audit_row_does_not_commit() {
     let fixture = Fixture::initialized();
     let (key, vault) = (fixture.create_key(ALL), fixture.serve());
@@ -139,6 +143,7 @@ fn no_number_is_returned_if_its_audit_row_does_not_commit() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_rate_limit_is_exact_per_key_across_processes() {
     let fixture = Fixture::initialized();
     fixture.configure("listen = '127.0.0.1:0'\ndetokenize_per_hour = 3");
@@ -157,6 +162,7 @@ fn the_rate_limit_is_exact_per_key_across_processes() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_vault_and_its_audit_log_survive_a_database_crash() {
     let mut fixture = Fixture::initialized();
     let _ = fixture.sql("alter database cards set synchronous_commit = off");
@@ -173,6 +179,7 @@ fn the_vault_and_its_audit_log_survive_a_database_crash() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn misplaced_numbers_are_refused_and_reach_no_log_and_no_table() {
     let fixture = Fixture::initialized();
     let (key, vault) = (fixture.create_key(ALL), fixture.serve());
@@ -260,6 +267,7 @@ fn misplaced_numbers_are_refused_and_reach_no_log_and_no_table() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn no_damaged_body_causes_an_internal_error_or_echoes_a_number() {
     let fixture = Fixture::initialized();
     let (key, vault) = (fixture.create_key(ALL), fixture.serve());

@@ -15,6 +15,7 @@ fn write_keys(path: &Path, file: &KeyFile) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_vault_needs_its_own_database_and_a_new_key_file() {
     let fixture = Fixture::empty();
     fixture.assert_fails("serve", "CRD-0013");
@@ -35,6 +36,7 @@ fn a_vault_needs_its_own_database_and_a_new_key_file() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn tokens_survive_a_rotation_and_a_foreign_stale_or_missing_key_file_is_refused() {
     let fixture = Fixture::initialized();
     let (key, path) = (fixture.create_key("tokenize,detokenize"), fixture.path("keys"));
@@ -75,7 +77,8 @@ const WRAP_VARIABLE: &str = "CARD_VAULT_TEST_WRAP";
 /// Wraps a key file as `shanraq keys rewrap` does. It needs a process of its own, because SoftHSM is
 /// configured through the environment.
 #[test]
-fn rewrap_process() {
+#[ignore = "another test starts it as a child process"]
+fn subprocess_rewrap() {
     let Ok(arguments) = std::env::var(WRAP_VARIABLE) else {
         return;
     };
@@ -104,13 +107,14 @@ fn rewrap_process() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and SoftHSM"]
 fn the_key_can_be_wrapped_by_an_hsm() {
     use harness::deadlines::OutputWithTimeout;
     let (mut fixture, hsm) = (Fixture::initialized(), SoftHsm::create());
     let (key, path) = (fixture.create_key("tokenize,detokenize"), fixture.path("keys"));
     let token = fixture.serve().tokenize(&key, VISA).unwrap();
     let output = std::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "setup::rewrap_process"])
+        .args(["--exact", "setup::subprocess_rewrap", "--ignored"])
         .env(
             WRAP_VARIABLE,
             format!("{} {}", path.display(), hsm.rewrap_options()),
@@ -126,6 +130,7 @@ fn the_key_can_be_wrapped_by_an_hsm() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn plaintext_is_served_only_on_loopback_and_never_beside_tls() {
     let fixture = Fixture::initialized();
     let key = fixture.create_key("tokenize");

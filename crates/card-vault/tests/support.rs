@@ -22,11 +22,17 @@ struct Cli {
     command: card_vault::Command,
 }
 
+#[test]
+fn the_command_line_is_consistent() {
+    <Cli as clap::CommandFactory>::command().debug_assert();
+}
+
 /// Stands in for the `shanraq` binary when [`Fixture::command`] starts this test program again.
 #[test]
-fn command_process() {
+#[ignore = "another test starts it as a child process"]
+fn subprocess_command() {
     let Ok(arguments) = std::env::var(ARGUMENTS_VARIABLE) else {
-        return <Cli as clap::CommandFactory>::command().debug_assert();
+        return;
     };
     let cli = Cli::parse_from(["cards"].into_iter().chain(arguments.split(' ')));
     if let Err(error) = card_vault::run(cli.command) {
@@ -89,7 +95,13 @@ impl Fixture {
 
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "support::command_process", "--nocapture", "--quiet"]);
+        command.args([
+            "--exact",
+            "support::subprocess_command",
+            "--ignored",
+            "--nocapture",
+            "--quiet",
+        ]);
         command.env(ARGUMENTS_VARIABLE, format!("{arguments} --json"));
         command
             .env("SHANRAQ_CARDS_CONFIG", self.path("cards.toml"))

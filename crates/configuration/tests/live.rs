@@ -8,26 +8,17 @@ use configuration::{
 use etcd::proto::TxnRequest;
 use etcd::{Client, put};
 use harness::etcd::Servers;
+use harness::wait::wait_until;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The time limit for any wait, far above the expected duration.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const CURRENT_KEY: &str = "/shanraq/main/configuration/current";
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(work)
-}
-
-fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 fn client(endpoints: &[String]) -> Arc<Client> {
@@ -116,7 +107,7 @@ impl Node {
     }
 
     fn wait_for_version(&self, version: Version) {
-        wait_for(&format!("version {version}"), || {
+        wait_until(&format!("version {version}"), || {
             let (state, _) = self.last_update();
             state.applied.origin == Origin::Etcd
                 && state.applied.version == Some(version.0)
@@ -309,7 +300,7 @@ fn every_node_applies_every_change_in_order_and_reports_it_until_shutdown() {
             .filter(|it| it.state.as_ref().unwrap().has_applied(revision));
         up_to_date.map(|it| it.name).collect::<Vec<_>>()
     };
-    wait_for("all nodes to report the revision", || {
+    wait_until("all nodes to report the revision", || {
         nodes_with_revision() == ["a", "b", "c"]
     });
     nodes.remove(1);
@@ -345,7 +336,7 @@ fn an_invalid_hand_written_document_is_ignored_and_the_next_valid_one_applies() 
     ];
     for (text, field) in invalid_documents {
         write_by_hand(&endpoints, &text);
-        wait_for(field, || {
+        wait_until(field, || {
             let rejected = node.last_update().0.rejected;
             rejected.is_some_and(|it| it.code == "CFG-0002" && it.reason.contains(field))
         });
@@ -363,7 +354,7 @@ fn an_invalid_hand_written_document_is_ignored_and_the_next_valid_one_applies() 
         assert!(active.document.unwrap_err().to_string().contains(field));
     }
     let late_node = Node::start(&endpoints, "b", directory.path());
-    wait_for("a node that starts with a bad document", || {
+    wait_until("a node that starts with a bad document", || {
         late_node.last_update().0.rejected.is_some()
     });
     assert_eq!(late_node.last_update().0.applied.origin, Origin::File);
@@ -382,7 +373,7 @@ fn deleting_the_document_keeps_the_settings_and_its_number_is_not_reused() {
     let node = Node::start(&endpoints, "a", directory.path());
     node.wait_for_version(set_retry_ms(&endpoints, 5));
     etcd.remove_key(CURRENT_KEY);
-    wait_for("the node to report the missing document", || {
+    wait_until("the node to report the missing document", || {
         node.last_update()
             .0
             .rejected
@@ -442,7 +433,7 @@ fn a_node_that_starts_without_etcd_uses_its_cache_or_its_configuration_file() {
         create_version(&store, debug_settings.clone()).await
     });
     node.wait_for_version(version);
-    wait_for("the cache file", || cache_path(directory.path(), "a").exists());
+    wait_until("the cache file", || cache_path(directory.path(), "a").exists());
     drop(node);
     etcd.kill(0);
     std::fs::write(cache_path(directory.path(), "c"), "{\"schema\":1}").unwrap();

@@ -1,9 +1,10 @@
 //! Tests election, resignation and handover against a real etcd cluster.
 
 use crate::common;
+use harness::wait::wait_until;
 
 use common::{
-    assert_at_most_one_leader, block_on, confirm, name, options, resign, start, wait_for, wait_for_leader,
+    assert_at_most_one_leader, block_on, confirm, name, options, resign, start, wait_for_leader,
     wait_for_members, writer_of,
 };
 use election::{ElectionError, Elector, Leadership, Role};
@@ -23,7 +24,7 @@ fn one_of_three_wins_and_the_others_know_whom_to_follow() {
     let leader = wait_for_leader(&all, |_| true);
     let leader_name = ["a", "b", "c"][leader];
     for (i, elector) in electors.iter().enumerate().filter(|(i, _)| *i != leader) {
-        wait_for("the followers to learn the writer", || {
+        wait_until("the followers to learn the writer", || {
             writer_of(elector).as_deref() == Some(leader_name)
         });
         assert_eq!(confirm(elector), Err(ElectionError::NotLeading), "{i}");
@@ -113,7 +114,7 @@ fn an_observer_never_becomes_the_writer_and_a_name_is_not_shared() {
     observer.member.may_write = false;
     let observer = Elector::start(observer).unwrap();
     let follows_nobody = Leadership::Following { writer: None };
-    wait_for("the observer to join", || observer.leadership() == follows_nobody);
+    wait_until("the observer to join", || observer.leadership() == follows_nobody);
     wait_for_members(&observer, 1);
     let mut short_handover = options(&servers.endpoints(), "a");
     short_handover.handover_wait_s = 1;
@@ -125,7 +126,7 @@ fn an_observer_never_becomes_the_writer_and_a_name_is_not_shared() {
     assert!(a.is_leading_now());
 
     let twin = start(&servers.endpoints(), "a");
-    wait_for("the twin to follow", || writer_of(&twin).is_some());
+    wait_until("the twin to follow", || writer_of(&twin).is_some());
     resign(&a, None).unwrap();
     // The only candidate wins again; the twin cannot campaign while its name is taken.
     assert_eq!(wait_for_leader(&[&a, &twin], |_| true), 0);
@@ -155,7 +156,7 @@ fn a_writer_whose_key_was_removed_fails_its_next_confirmation() {
     // That term is never confirmed again, whether or not the elector has noticed the removal yet.
     assert_ne!(confirm(&a), Ok(term));
     assert_ne!(a.term_now(), Some(term));
-    wait_for("another term", || a.term_now().is_some_and(|it| it > term));
+    wait_until("another term", || a.term_now().is_some_and(|it| it > term));
 }
 
 #[test]
@@ -185,10 +186,10 @@ fn endpoints_of_two_clusters_are_rejected() {
     let elector = start(&endpoints, "a");
     wait_for_leader(&[&elector], |_| true);
     drop(one);
-    wait_for("the other cluster to be noticed", || {
+    wait_until("the other cluster to be noticed", || {
         block_on(elector.members()).unwrap_err().code() == "ELE-0004"
     });
-    wait_for("the elector to step down", || !elector.is_leading_now());
+    wait_until("the elector to step down", || !elector.is_leading_now());
 }
 
 /// The members that report the writer as unresponsive in etcd.
@@ -221,20 +222,20 @@ fn a_writer_is_deposed_when_a_majority_reports_it_but_not_when_one_member_does()
     let (partitioned, other) = ((writer + 1) % 3, (writer + 2) % 3);
     let heartbeat = |member: usize, responded| all[member].record_heartbeat(&name(names[writer]), responded);
 
-    wait_for("one member to report the writer", || {
+    wait_until("one member to report the writer", || {
         heartbeat(partitioned, false);
         heartbeat(other, true);
         silence_reporters(&servers) == [names[partitioned]]
     });
     // Members act on a report as soon as they read it, which happens before this confirmation.
     assert_eq!(confirm(all[writer]), Ok(term), "one report is not enough");
-    wait_for("the report to be withdrawn", || {
+    wait_until("the report to be withdrawn", || {
         heartbeat(partitioned, true);
         silence_reporters(&servers).is_empty()
     });
     assert_eq!(all[writer].term_now(), Some(term));
 
-    wait_for("both to end the term", || {
+    wait_until("both to end the term", || {
         heartbeat(partitioned, false);
         heartbeat(other, false);
         all[writer].term_now() != Some(term)

@@ -1,10 +1,10 @@
 //! Tests etcd outages and process freezes against a real etcd cluster.
 
 use crate::common;
+use harness::wait::wait_until;
 
 use common::{
-    WAIT_TIMEOUT, assert_at_most_one_leader, block_on, confirm, start_with_short_lease, wait_for,
-    wait_for_leader,
+    WAIT_TIMEOUT, assert_at_most_one_leader, block_on, confirm, start_with_short_lease, wait_for_leader,
 };
 use election::{BootTime, ElectionError, Elector, Leadership};
 use harness::etcd::Servers;
@@ -27,7 +27,7 @@ fn killing_the_etcd_leader_never_yields_two_writers_and_one_is_elected() {
         let (leader_sender, leader_receiver) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             scope.spawn(|| leader_sender.send(servers.leader()).unwrap());
-            wait_for("etcd to have a leader", || {
+            wait_until("etcd to have a leader", || {
                 assert_at_most_one_leader(&all);
                 leader_receiver.try_recv().is_ok()
             });
@@ -90,7 +90,7 @@ fn there_is_no_writer_without_a_quorum_and_one_again_when_it_returns() {
     servers.kill(0);
     servers.kill(1);
     for elector in all {
-        wait_for("every member's leadership to become unknown", || {
+        wait_until("every member's leadership to become unknown", || {
             assert_at_most_one_leader(&all);
             elector.leadership() == Leadership::Unknown
         });
@@ -210,5 +210,5 @@ fn a_writer_that_was_frozen_never_leads_again_in_that_term() {
             samples_after_takeover += 1;
         }
     }
-    wait_for("a confirmed writer", || confirm(&b).is_ok() || frozen.sample().1);
+    wait_until("a confirmed writer", || confirm(&b).is_ok() || frozen.sample().1);
 }

@@ -3,9 +3,10 @@
 //! settle each.
 
 use crate::common;
+use harness::wait::wait_until;
 
 use common::proxy::Proxy;
-use common::{Fixture, WAITING_COMMITS_SQL, Writer, is_as_written, wait_until};
+use common::{Fixture, WAITING_COMMITS_SQL, Writer, is_as_written};
 use harness::postgres::StopMode;
 use journal::{AppendError, BlockReader as _, Head, Journal as _, WriterId};
 use journal_postgres::PostgresJournal;

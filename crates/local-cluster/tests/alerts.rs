@@ -47,7 +47,12 @@ impl MonitorFiles {
 }
 
 fn run(program: &str, arguments: &[&str]) -> (bool, String) {
-    let output = Command::new(program).args(arguments).output().unwrap();
+    // With Go's default, promtool spends much of its time collecting garbage.
+    let output = Command::new(program)
+        .env("GOGC", "800")
+        .args(arguments)
+        .output()
+        .unwrap();
     let combined = [output.stdout, output.stderr].concat();
     (
         output.status.success(),

@@ -142,7 +142,7 @@ impl Calendar {
         if stated.date == IMMEDIATE_DATE {
             return None;
         }
-        let local = stated.date.to_datetime(stated.time.unwrap_or(Time::midnight()));
+        let local = stated.date.to_datetime(stated.time.unwrap_or(Time::MIN));
         let at = match stated.offset {
             Some(offset) => offset.to_timestamp(local),
             None => self.zone.to_timestamp(local),

@@ -2,6 +2,7 @@
 //! condition that must prevent it.
 
 use crate::keys;
+use harness::wait::wait_until;
 
 use keys::Keys as _;
 use sentinel::watch::{FailureKind, InactionReason, WatchReport};
@@ -13,8 +14,6 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The time limit for any wait, far above the expected duration.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const NODES: [&str; 3] = ["h1", "h2", "h3"];
 
 /// A fake Patroni that returns a fixed response until the test changes it.
@@ -100,15 +99,6 @@ impl Fixture {
     }
 }
 
-fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !condition() {
-        assert!(started.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    eprintln!("{what}: {} ms", started.elapsed().as_millis());
-}
-
 /// Waits until a sentinel that has seen the failure for a full second reports `reason` as its reason for not
 /// acting.
 fn wait_for_reason(sentinels: &[Sentinel], reason: InactionReason) {
@@ -118,7 +108,7 @@ fn wait_for_reason(sentinels: &[Sentinel], reason: InactionReason) {
             .is_some_and(|(_, time)| time >= Duration::from_secs(1));
         has_lasted_a_second && report.inaction_reason == Some(reason)
     };
-    wait_for(&format!("{reason:?}"), || {
+    wait_until(&format!("{reason:?}"), || {
         sentinels.iter().any(|it| matches_reason(it.report()))
     });
 }
@@ -130,7 +120,7 @@ fn keys_removed(sentinels: &[Sentinel]) -> u64 {
 
 /// etcd shows a removal before the sentinel that made it has received the response.
 fn wait_for_report_of_removal(sentinels: &[Sentinel]) {
-    wait_for("the report of the removal", || keys_removed(sentinels) > 0);
+    wait_until("the report of the removal", || keys_removed(sentinels) > 0);
 }
 
 #[test]
@@ -138,7 +128,7 @@ fn wait_for_report_of_removal(sentinels: &[Sentinel]) {
 fn two_sentinels_remove_a_dead_primarys_key_once_and_then_cool_down() {
     let fixture = Fixture::start();
     let sentinels = [fixture.start_sentinel("h2"), fixture.start_sentinel("h3")];
-    wait_for("the key's removal", || {
+    wait_until("the key's removal", || {
         fixture.etcd.get("/service/c/leader").is_none()
     });
     wait_for_report_of_removal(&sentinels);
@@ -162,10 +152,10 @@ fn etcds_leader_is_moved_off_the_host_of_a_healthy_primary() {
     let mut options = fixture.options("h1");
     options.local_etcd = Some(fixture.etcd.endpoints()[initial_leader].clone());
     let sentinel = Sentinel::start(options, || Some(Instant::now())).unwrap();
-    wait_for("another member to lead", || {
+    wait_until("another member to lead", || {
         fixture.etcd.leader() != initial_leader
     });
-    wait_for("the report of the move", || {
+    wait_until("the report of the move", || {
         sentinel.report().etcd_leader_moves == 1
     });
     assert!(
@@ -196,11 +186,11 @@ fn a_primary_that_accepts_no_blocks_is_switched_over_at_most_once_per_cooldown()
     });
     let writer = writer.unwrap();
     let request = || fixture.etcd.get("/service/c/failover").unwrap().value;
-    wait_for("the switchover request", || {
+    wait_until("the switchover request", || {
         request() != scheduled_switchover.as_bytes()
     });
     assert_eq!(request(), br#"{"leader":"H1","member":"H2"}"#);
-    wait_for("the report of the switchover", || {
+    wait_until("the report of the switchover", || {
         writer.report().switchovers == 1
     });
     assert!(
@@ -208,7 +198,7 @@ fn a_primary_that_accepts_no_blocks_is_switched_over_at_most_once_per_cooldown()
         "the leader key is left for Patroni to move"
     );
     fixture.etcd.put("/service/c/failover", "{}");
-    wait_for("the cooldown", || {
+    wait_until("the cooldown", || {
         writer.report().inaction_reason == Some(InactionReason::Cooldown)
     });
     assert_eq!(fixture.etcd.get("/service/c/failover").unwrap().value, b"{}");
@@ -231,15 +221,15 @@ fn a_primary_that_no_standby_reaches_is_replaced_when_all_of_them_run() {
     assert_eq!(request(), None);
     let strict = r#"{"synchronous_mode":"quorum","synchronous_mode_strict":true,"ttl":20}"#;
     fixture.etcd.put("/service/c/config", strict);
-    wait_for("the stopped standby to block the switchover", || {
+    wait_until("the stopped standby to block the switchover", || {
         sentinel.report().inaction_reason == Some(InactionReason::NoQuorum)
     });
     assert_eq!(request(), None);
     fixture.patronis[2].set_state("running", "replica");
-    wait_for("the switchover request", || request().is_some());
+    wait_until("the switchover request", || request().is_some());
     // The request names no leader, because Patroni would otherwise not promote a non-voter.
     assert_eq!(request().unwrap().value, br#"{"member":"h2"}"#);
-    wait_for("the report of the switchover", || {
+    wait_until("the report of the switchover", || {
         sentinel.report().switchovers == 1
     });
 }
@@ -262,7 +252,7 @@ fn a_primary_with_a_streaming_standby_is_kept_even_without_voters() {
     assert_eq!(fixture.etcd.get("/service/c/failover"), None);
     assert_eq!(sentinel.report().switchovers, 0);
     fixture.patronis[0].set_state("running", "primary");
-    wait_for("the switchover request", || {
+    wait_until("the switchover request", || {
         fixture.etcd.get("/service/c/failover").is_some()
     });
 }
@@ -317,7 +307,7 @@ fn each_blocking_state_in_etcd_stops_the_sentinels_until_it_is_cleared() {
     wait_for_reason(&sentinels, InactionReason::NoQuorum);
     assert!(fixture.etcd.get("/service/c/leader").is_some());
     fixture.patronis[2].set_state("running", "replica");
-    wait_for("the key's removal", || {
+    wait_until("the key's removal", || {
         fixture.etcd.get("/service/c/leader").is_none()
     });
 }
@@ -351,7 +341,7 @@ fn an_append_that_was_acknowledged_before_the_primary_died_vetoes_nothing() {
         Sentinel::start(options, move || Some(last_acknowledged_at)).unwrap()
     };
     let sentinels = ["h1", "h2", "h3"].map(start);
-    wait_for("the key's removal", || {
+    wait_until("the key's removal", || {
         assert_eq!(fixture.etcd.get("/shanraq/c/sentinel/veto"), None);
         fixture.etcd.get("/service/c/leader").is_none()
     });
@@ -397,10 +387,10 @@ fn a_primary_that_accepts_no_sessions_is_stopped_on_its_host_and_keeps_its_key()
         Sentinel::start(options, || None).unwrap(),
         fixture.start_sentinel("h2"),
     ];
-    wait_for("PostgreSQL to exit", || {
+    wait_until("PostgreSQL to exit", || {
         postmaster.0.try_wait().unwrap().is_some()
     });
-    wait_for("the report of the stop", || {
+    wait_until("the report of the stop", || {
         sentinels[0].report().servers_stopped > 0
     });
     wait_for_reason(&sentinels, InactionReason::NotPrimaryHost);
@@ -444,10 +434,10 @@ fn an_isolated_node_stops_the_primary_through_the_socket_and_another_user_cannot
         Sentinel::start(options, || None).unwrap(),
         fixture.start_sentinel("h2"),
     ];
-    wait_for("PostgreSQL to exit", || {
+    wait_until("PostgreSQL to exit", || {
         postmaster.0.try_wait().unwrap().is_some()
     });
-    wait_for("the report of the stop", || {
+    wait_until("the report of the stop", || {
         sentinels[0].report().servers_stopped > 0
     });
 }
@@ -463,11 +453,11 @@ fn patroni_is_woken_when_the_primary_on_its_host_exits() {
     let mut options = fixture.options("h1");
     options.local_postgres = Some(data_dir.path().to_owned());
     let sentinel = Sentinel::start(options, || None).unwrap();
-    wait_for("a probe", || sentinel.report().current_failure.is_some());
+    wait_until("a probe", || sentinel.report().current_failure.is_some());
     let config = || fixture.etcd.get(CONFIG).unwrap().value;
     let initial_config = config();
     postmaster.0.kill().unwrap();
     postmaster.0.wait().unwrap();
-    wait_for("the wake-up", || config() != initial_config);
+    wait_until("the wake-up", || config() != initial_config);
     assert_eq!(config().trim_ascii_end(), initial_config);
 }

@@ -1,6 +1,7 @@
 //! Tests shipping and reading logs, with the real rsyslog and its rendered configuration, the real binary,
 //! and a fake `_bulk` receiver.
 
+use harness::wait::wait_until;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,7 +11,6 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 const SHANRAQ: &str = env!("CARGO_BIN_EXE_shanraq");
 const LINE_COUNT: usize = 1_500;
@@ -175,17 +175,6 @@ fn node_lines(numbers: std::ops::Range<usize>) -> String {
         )
     };
     numbers.map(line).collect()
-}
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !condition() {
-        assert!(
-            started.elapsed() < Duration::from_secs(120),
-            "timed out waiting until {what}"
-        );
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[test]

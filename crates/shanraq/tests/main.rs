@@ -4,6 +4,7 @@ mod acme;
 mod audit_trail;
 mod command_line;
 mod currencies;
+mod environment;
 mod logs;
 mod on_postgres;
 mod support;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary::{self, BuildScope};
 use tooling::node::Node;
-use tooling::process::{apt_install, capture, find_program, run as run_command, workspace_root};
+use tooling::process::{capture, find_program, run as run_command, workspace_root};
 use tooling::{go, python};
 
 /// The directories in `clients` that have a `build.sh`. The Rust client is built with the workspace.
@@ -107,14 +107,11 @@ impl Checks {
     }
 }
 
-/// Returns a `PATH` with Python, Go, Node.js, a JDK and Maven. The machine's own are used if they are new enough.
+/// Returns a `PATH` with Python, Go and Node.js. The machine's own are used if they are new enough.
 /// `launchers` is a new directory for the programs that have no suitable directory of their own.
 fn provide_toolchains(launchers: &Path) -> Result<OsString> {
     // This also installs Python itself.
     let pinned_tools = python::CLIENTS.ensure_installed()?;
-    if find_program("javac").is_none() || find_program("mvn").is_none() {
-        apt_install(&["default-jdk-headless", "maven"])?;
-    }
     fs::create_dir_all(launchers)?;
     if node_js_version() < Some(NODE_JS_VERSION_MIN) || find_program("npm").is_none() {
         write_node_js_launchers(&crate::clients::node_js_directory(&pinned_tools)?, launchers)?;

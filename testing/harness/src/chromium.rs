@@ -11,12 +11,8 @@ const CHROMIUM: &str = "chromium-headless-shell";
 
 /// The script of axe-core, the accessibility checker.
 pub fn axe_core_source() -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    let path = root
-        .join(target)
-        .join("axe-core/node_modules/axe-core/axe.min.js");
-    std::fs::read_to_string(path).expect("`cargo xtask setup` has installed axe-core")
+    let path = crate::installed_tool("axe-core/node_modules/axe-core/axe.min.js");
+    std::fs::read_to_string(path).expect("the script is readable")
 }
 
 /// The browser process. It exits when this value is dropped or when the parent process exits.

@@ -1,6 +1,6 @@
 //! Runs a real identity provider on loopback: `oidc-provider` on Node.js.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 /// The provider process. It exits when this value is dropped or when the parent process exits.
@@ -40,7 +40,7 @@ impl Provider {
         let mut child = Command::new("node")
             .arg("provider.mjs")
             .args(arguments)
-            .current_dir(install_directory())
+            .current_dir(crate::installed_tool("identity-provider"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -59,11 +59,4 @@ impl Drop for Provider {
         self.child.kill().expect("the provider can be killed");
         let _ = self.child.wait();
     }
-}
-
-/// The directory into which `cargo xtask setup` installs the provider.
-fn install_directory() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    root.join(target).join("identity-provider")
 }

@@ -39,18 +39,11 @@ impl Drop for Vault {
 }
 
 impl Vault {
-    /// Starts a server. Returns `None`, and says so, on a machine that cannot install Vault.
-    pub fn start() -> Option<Self> {
-        let test_binary = std::env::current_exe().unwrap();
-        let program = test_binary.ancestors().nth(3).unwrap().join("vault/bin/vault");
-        if !program.exists() {
-            let has_micromamba = Command::new("micromamba").arg("--version").output().is_ok();
-            assert!(!has_micromamba, "run `cargo xtask setup` to install Vault");
-            eprintln!("skipped: Vault is installed with micromamba, which this machine lacks");
-            return None;
-        }
+    /// Starts a server. A test of the gate must match `VAULT_TESTS` in `xtask/src/tier.rs`, so that it is skipped on a
+    /// machine that cannot install Vault.
+    pub fn start() -> Self {
         let mut vault = Self {
-            program,
+            program: crate::installed_tool("vault/bin/vault"),
             directory: tempfile::tempdir().unwrap(),
             address: format!("127.0.0.1:{}", crate::ports::reserve(1)).parse().unwrap(),
             process: None,
@@ -73,7 +66,7 @@ impl Vault {
         for (name, mode) in [("", 0o755), ("token", 0o644), ("authorities.pem", 0o644)] {
             fs::set_permissions(vault.path(name), Permissions::from_mode(mode)).unwrap();
         }
-        Some(vault)
+        vault
     }
 
     fn path(&self, name: &str) -> PathBuf {

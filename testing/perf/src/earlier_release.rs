@@ -13,6 +13,9 @@ use std::process::Command;
 use tooling::binary;
 use tooling::process::{capture, format_command, run, target_folder};
 
+/// The commit of the last release.
+pub const LAST_RELEASE: &str = "f6b528b";
+
 const THROUGHPUT: &str = "transfers_per_second";
 const SERVER_CPU: &str = "cpu_seconds_per_million";
 
@@ -48,7 +51,7 @@ const REPLICATED: &str = "replicated";
 #[derive(clap::Args)]
 pub struct CompareOptions {
     /// The commit to compare with. Default: the last release.
-    #[arg(long, default_value = "3974bf1")]
+    #[arg(long, default_value = LAST_RELEASE)]
     from: String,
     /// Compare only these scenarios. By default, those that measure throughput with default settings run.
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SCENARIOS.iter().map(|it| it.name)))]

@@ -1,8 +1,9 @@
 //! Builds the binaries that checks run, in the debug or release profile.
 
-use crate::process::{cargo, format_command};
+use crate::process::{capture, cargo, format_command};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -20,13 +21,21 @@ pub enum BuildScope {
 pub fn build_debug(name: &str, scope: BuildScope) -> Result<PathBuf> {
     match scope {
         BuildScope::Package => build(name, &["-p", package_of(name), "--bin", name]),
-        BuildScope::Workspace => build(name, &["--workspace", "--all-targets"]),
+        BuildScope::Workspace => build_with(name, &mut workspace_build()),
     }
 }
 
 /// Builds a binary in the release profile, as users run it, and returns its path.
 pub fn build_release(name: &str) -> Result<PathBuf> {
     build(name, &["-p", package_of(name), "--bin", name, "--release"])
+}
+
+/// Builds the fully optimized `shanraq` that packages and images ship, and returns its path.
+pub fn build_dist() -> Result<PathBuf> {
+    build(
+        "shanraq",
+        &["-p", "shanraq", "--bin", "shanraq", "--profile", "dist"],
+    )
 }
 
 fn package_of(binary: &str) -> &str {
@@ -36,11 +45,44 @@ fn package_of(binary: &str) -> &str {
     }
 }
 
+/// Makes a Cargo command compile our crates with Clippy's driver, so that linting needs no second compilation. Every
+/// lint is a warning there, which [`check_lints`] rejects.
+pub fn with_clippy(command: &mut Command) -> &mut Command {
+    command
+        .env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver")
+        .env("CLIPPY_ARGS", "--cap-lints=warn")
+}
+
+/// Fails if the workspace's build has any warning. Cargo repeats the warnings of crates that are already built.
+pub fn check_lints() -> Result<()> {
+    let messages = capture(workspace_build().arg("--message-format=json"))?;
+    let warnings: BTreeSet<String> = messages
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+        .filter_map(|line| line["message"]["rendered"].as_str().map(str::to_owned))
+        .collect();
+    ensure!(
+        warnings.is_empty(),
+        "the build has warnings:\n{}",
+        String::from_iter(warnings)
+    );
+    Ok(())
+}
+
+fn workspace_build() -> Command {
+    let mut command = cargo(&["build", "--locked", "--quiet", "--workspace", "--all-targets"]);
+    with_clippy(&mut command);
+    command
+}
+
 fn build(name: &str, arguments: &[&str]) -> Result<PathBuf> {
-    let mut command = cargo(&["build", "--locked", "--quiet"]);
-    let messages = run_for_messages(command.args(arguments))?;
+    build_with(name, cargo(&["build", "--locked", "--quiet"]).args(arguments))
+}
+
+fn build_with(name: &str, command: &mut Command) -> Result<PathBuf> {
+    let messages = run_for_messages(command)?;
     find_executable(&messages, name)
-        .with_context(|| format!("`{}` produced no binary named {name}", format_command(&command)))
+        .with_context(|| format!("`{}` produced no binary named {name}", format_command(command)))
 }
 
 /// Runs a build and returns cargo's JSON messages, one per line. Diagnostics go to standard error.

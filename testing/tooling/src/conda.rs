@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// A conda package and its dependencies.
 pub struct Package {
-    /// The installation directory under `target`.
+    /// The installation directory in the tool cache.
     pub folder: &'static str,
     /// The package name and version.
     pub spec: &'static str,

@@ -10,7 +10,7 @@ use std::process::Command;
 /// The modules need Go 1.24, which is newer than Debian's.
 const MINOR_VERSION_MIN: u32 = 24;
 
-/// A Go module in `testing/harness`. Its programs are installed in the directory of the same name under `target`.
+/// A Go module in `testing/harness`. Its programs are installed in the directory of the same name in the tool cache.
 pub struct Module {
     folder: &'static str,
     /// The pattern of the packages to build.

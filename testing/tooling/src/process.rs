@@ -21,6 +21,12 @@ pub fn target_folder() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace_root().join("target"), PathBuf::from)
 }
 
+/// Whether this process runs as root.
+pub fn is_root() -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}
+
 /// Builds a command for the cargo that started this process, to run in the checkout's root.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -128,6 +134,11 @@ pub fn apt_install(packages: &[&str]) -> Result<()> {
     ensure!(
         find_program("apt-get").is_some(),
         "{} must be installed, but apt-get is not available",
+        packages.join(", ")
+    );
+    ensure!(
+        is_root(),
+        "installing {} needs root; without root, run `cargo test` or `cargo xtask test --tier fast`",
         packages.join(", ")
     );
     println!("installing {}", packages.join(", "));

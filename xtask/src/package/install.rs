@@ -16,6 +16,7 @@ pub fn install_and_test() -> Result<()> {
         "--locked",
         "--quiet",
         "--force",
+        "--profile=dist",
         "--git",
         &repository_url,
         "shanraq",

@@ -28,7 +28,7 @@ pub struct Options {
     /// root and takes a few minutes.
     #[arg(long = "try")]
     is_tried: bool,
-    /// The binary to package, such as one that has already been tested. Default: build it from this checkout.
+    /// The binary to package, such as one that has already been tested. Default: build the `dist` profile.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Sign the packages' checksum list with this SSH key.
@@ -58,7 +58,7 @@ pub fn run(options: &Options) -> Result<()> {
         remove_old_packages()?;
         let program = match &options.program {
             Some(program) => program.canonicalize()?,
-            None => binary::build_release("shanraq")?,
+            None => binary::build_dist()?,
         };
         // The image is built from the Debian package's contents.
         let package = deb::build(&program, &commit.revision)?;
@@ -126,5 +126,17 @@ impl Commit {
             revision: field("%cd", "format-local:%Y%m%d%H%M%S")?,
             date: field("%cd", "format-local:%a, %d %b %Y %H:%M:%S +0000")?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_dist_profile_fully_optimizes_every_crate_that_the_release_profile_does_not() {
+        let manifest: serde_json::Value = toml::from_str(include_str!("../../../Cargo.toml")).unwrap();
+        let profiles = &manifest["profile"];
+        for name in profiles["release"]["package"].as_object().unwrap().keys() {
+            assert_eq!(profiles["dist"]["package"][name]["opt-level"], 3, "{name}");
+        }
     }
 }

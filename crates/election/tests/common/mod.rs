@@ -5,8 +5,9 @@ use election::{
     BootTime, ElectionError, ElectionOptions, Elector, Leadership, LiveMember, Member, MemberName,
     TermRevision,
 };
+use harness::wait::wait_until;
 use std::future::Future;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The time limit for any wait, far above the expected duration.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -42,14 +43,6 @@ pub fn start_with_short_lease(endpoints: &[String], member: &str) -> Elector {
     Elector::start(options).unwrap()
 }
 
-pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
 /// Runs a future on its own runtime, like a caller that does not share the elector's.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -63,7 +56,7 @@ pub fn resign(elector: &Elector, to: Option<&str>) -> Result<(), ElectionError> 
 /// Confirms leadership, retrying etcd timeouts because they say nothing about who leads.
 pub fn confirm(elector: &Elector) -> Result<TermRevision, ElectionError> {
     let mut result = None;
-    wait_for("a response from etcd", || {
+    wait_until("a response from etcd", || {
         result = Some(block_on(elector.confirm_leadership()));
         !matches!(result, Some(Err(ElectionError::Unreachable { .. })))
     });
@@ -73,7 +66,7 @@ pub fn confirm(elector: &Elector) -> Result<TermRevision, ElectionError> {
 /// Waits until `count` members are live, and returns them sorted by name.
 pub fn wait_for_members(elector: &Elector, count: usize) -> Vec<LiveMember> {
     let mut members = Vec::new();
-    wait_for("all members to join", || {
+    wait_until("all members to join", || {
         members = block_on(elector.members()).unwrap_or_default();
         members.len() == count
     });
@@ -104,7 +97,7 @@ pub fn assert_at_most_one_leader(electors: &[&Elector]) -> Option<usize> {
 /// Polls until an elector that satisfies `is_wanted` leads, and returns its index.
 pub fn wait_for_leader(electors: &[&Elector], is_wanted: impl Fn(usize) -> bool) -> usize {
     let mut found = None;
-    wait_for("a writer", || {
+    wait_until("a writer", || {
         found = assert_at_most_one_leader(electors).filter(|it| is_wanted(*it));
         found.is_some()
     });

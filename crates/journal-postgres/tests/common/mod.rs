@@ -13,7 +13,6 @@ use ledger::{
     TimestampNs, Transfer, TransferId, TransferReply,
 };
 use std::num::NonZeroU64;
-use std::time::{Duration, Instant};
 use storage::{DataKey, KeyId, KeyRing};
 
 pub const SHARD: ShardId = ShardId(0);
@@ -224,14 +223,5 @@ fn transfer(id: u128) -> Transfer {
         ledger: LedgerId(1),
         code: Code(700),
         ..Transfer::default()
-    }
-}
-
-/// Waits at most two minutes for a condition.
-pub fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {description}");
-        std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -4,12 +4,13 @@
 use super::{MACHINE, support};
 use connect::Tls;
 use connect::http::{HttpRequest, Options, send};
+use harness::wait::wait_until;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use topology::processes::{ServiceManager, process_spec};
 use topology::{Host, ProcessKind, Receiver, Role, Secrets, Severity, TlsMode, Topology, host_port, render};
 
@@ -79,17 +80,6 @@ fn receive_notification(webhook: &TcpListener) -> Option<String> {
         .unwrap();
     let fields = [&message["receiver"], &message["groupLabels"]["alertname"]];
     Some(fields.map(|word| word.as_str().unwrap()).join(" "))
-}
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(
-            Instant::now() < deadline,
-            "timed out after {TIMEOUT:?} waiting until {what}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 /// The output of `openssl` when it connects to a peer port without a certificate.

@@ -1,10 +1,10 @@
 //! Checks the log with Go's `sumdb/note` and `sumdb/tlog`, through `testing/harness/log-checker`.
 
-use super::support::{
-    checkpoint, download, enable_audit, get, installed_program, pay_singly, size_of, standalone_command, text,
-};
-use crate::on_postgres::support::{Node, stdout};
+use super::support::{checkpoint, download, enable_audit, get, pay_singly, size_of, text};
+use crate::on_postgres::support::Payments as _;
+use harness::binary::stdout;
 use harness::deadlines::OutputWithTimeout as _;
+use harness::node::Node;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ impl Checker<'_> {
     }
 
     fn run(&self, line: &str) -> Output {
-        let mut command = Command::new(installed_program("log-checker/log-checker", "setup"));
+        let mut command = Command::new(harness::installed_tool("log-checker/log-checker"));
         command.current_dir(self.directory).arg(self.key);
         command.args(line.split_whitespace()).output_with_timeout()
     }
@@ -76,7 +76,7 @@ fn inclusion_proof(node: &Node, index: u64, size: u64) -> (String, String) {
 #[ignore = "needs the Go checker"]
 fn go_accepts_checkpoints_proofs_and_tiles_and_rejects_tampered_ones() {
     let folder = tempfile::tempdir().unwrap();
-    let node = Node::start(&mut standalone_command(&folder.path().join("data")));
+    let node = Node::start_in(&folder.path().join("data"));
     // The log also covers the blocks from before it was turned on.
     node.open_accounts();
     let key = enable_audit(&node);

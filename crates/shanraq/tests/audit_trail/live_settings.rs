@@ -2,10 +2,13 @@
 
 use super::support::{call, case_kinds, text};
 use crate::on_postgres::members::wait_for_writer;
-use crate::on_postgres::support::{Fixture, Node, run_checked, shanraq, wait_for};
+use crate::on_postgres::support::Fixture;
+use harness::binary::{run_checked, shanraq};
 use harness::deadlines::OutputWithTimeout as _;
 use harness::etcd::Servers;
+use harness::node::Node;
 use harness::totp::totp_code;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 
 const PASSWORD: &str = "nine herons over Tengiz";
@@ -81,7 +84,7 @@ fn live_settings_wait_for_approval_except_in_an_emergency() {
     let wait_for_settings = |version: Value, problem: Option<&str>| {
         for node in &nodes {
             wait_for(&format!("version {version} with the problem {problem:?}"), || {
-                let settings = &node.request("GET", "/status", &root, "")?.1["settings"];
+                let settings = &node.try_request("GET", "/status", &root, "")?.1["settings"];
                 let code = settings["problem"].as_str().and_then(|it| it.split(':').next());
                 (settings["version"] == version && code == problem).then_some(())
             });

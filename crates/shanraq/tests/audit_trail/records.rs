@@ -2,8 +2,10 @@
 
 use super::support::{call, download, enable_audit, get, text};
 use crate::on_postgres::members::wait_for_writer;
-use crate::on_postgres::support::{Fixture, Node, payments_body, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _, payments_body};
 use harness::etcd::Servers;
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::Value;
 
 /// Waits until the node's metrics have this line.

@@ -1,31 +1,9 @@
 //! Calls to the audit trail's REST API.
 
-use crate::on_postgres::support::{Node, shanraq, wait_for};
+use crate::on_postgres::support::Payments as _;
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
-/// A program under `target`. `installer` is the `cargo xtask` command that installs it.
-pub fn installed_program(path: &str, installer: &str) -> PathBuf {
-    let program = Path::new(env!("CARGO_BIN_EXE_shanraq"))
-        .ancestors()
-        .nth(2)
-        .unwrap()
-        .join(path);
-    assert!(
-        program.exists(),
-        "run `cargo xtask {installer}` to install {path}"
-    );
-    program
-}
-
-pub fn standalone_command(directory: &Path) -> Command {
-    let mut command = shanraq();
-    command
-        .args(["serve", "--json", "--listen", "127.0.0.1:0", "--dir"])
-        .arg(directory);
-    command
-}
 
 /// Sends a request that must succeed, and retries it while the node is unavailable.
 pub fn call(node: &Node, headers: &str, method: &str, path: &str, body: &Value) -> Value {
@@ -36,7 +14,7 @@ pub fn call(node: &Node, headers: &str, method: &str, path: &str, body: &Value) 
     };
     wait_for(&format!("{method} {path} succeeds"), || {
         let (status, response) = node
-            .request(method, path, headers, &body)
+            .try_request(method, path, headers, &body)
             .expect("the node responds");
         assert!(
             matches!(status, 200 | 201 | 503),

@@ -1,13 +1,13 @@
 //! Tests cosigning with a real witness, `litewitness`. Only `cargo xtask clusters` installs it and runs these.
 
 use super::go_checker::Checker;
-use super::support::{
-    call, case_kinds, checkpoint, enable_audit, get, installed_program, pay_singly, size_of,
-    standalone_command, text,
-};
+use super::support::{call, case_kinds, checkpoint, enable_audit, get, pay_singly, size_of, text};
 use crate::on_postgres::members::wait_for_writer;
-use crate::on_postgres::support::{Fixture, Node, run_checked, shanraq, stdout, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _};
+use harness::binary::{run_checked, shanraq, stdout};
 use harness::etcd::Servers;
+use harness::node::{Node, serve_command};
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::net::TcpStream;
@@ -66,7 +66,7 @@ impl Witness {
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(installed_program(&format!("witness/{program}"), "clusters"));
+        let mut command = Command::new(harness::installed_tool(&format!("witness/{program}")));
         command.current_dir(&self.directory);
         command
     }
@@ -191,7 +191,7 @@ fn copy_directory(from: &Path, to: &Path) {
 fn a_witness_refuses_a_shorter_and_a_longer_fork_and_each_opens_a_case() {
     let (folder, mut witness) = (tempfile::tempdir().unwrap(), Witness::new());
     let path = |name: &str| folder.path().join(name);
-    let serve = |name: &str| Node::start(&mut standalone_command(&path(name)));
+    let serve = |name: &str| Node::start_in(&path(name));
     let original = serve("original");
     original.open_accounts();
     witness.trust(&enable_audit(&original));
@@ -240,7 +240,7 @@ fn a_restored_ledger_continues_under_a_new_origin_instead_of_forking() {
     fs::create_dir(path("archive")).unwrap();
     fs::write(path("node.toml"), format!("[archive]\nurl = {url:?}\n")).unwrap();
     let original = Node::start(
-        standalone_command(&path("original"))
+        serve_command(&path("original"))
             .arg("--config")
             .arg(path("node.toml")),
     );
@@ -268,7 +268,7 @@ fn a_restored_ledger_continues_under_a_new_origin_instead_of_forking() {
             .arg("--to")
             .arg(path("restored")),
     );
-    let restored = Node::start(&mut standalone_command(&path("restored")));
+    let restored = Node::start_in(&path("restored"));
     assert_witness_fails(&restored, "does not know this log");
     let status = get(&restored, "/v1/audit");
     assert_eq!(status["earlier_keys"], json!([old_key]));

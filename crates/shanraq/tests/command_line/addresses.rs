@@ -1,6 +1,7 @@
 //! Tests address parsing and the errors for unknown arguments.
 
-use crate::command_line::support::{CommandOutput, Node, run, shanraq};
+use harness::binary::{CommandOutput, run, shanraq};
+use harness::node::Node;
 use std::process::Command;
 
 #[test]

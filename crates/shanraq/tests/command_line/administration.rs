@@ -1,7 +1,7 @@
 //! Commands that manage users, keys and sessions.
 
 use crate::command_line::login::{CliUser, PASSWORD, node_with_authentication};
-use crate::command_line::support::CommandOutput;
+use harness::binary::CommandOutput;
 use serde_json::json;
 
 #[test]

@@ -2,7 +2,8 @@
 //! for random users, policies and requests. `SHANRAQ_SEEDS` sets the number of policy sets.
 
 use crate::command_line::login::{CliUser, node_with_authentication};
-use crate::command_line::support::{CommandOutput, Node};
+use harness::binary::CommandOutput;
+use harness::node::Node;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};

@@ -1,10 +1,11 @@
 //! Tests how integer and decimal amounts are parsed and printed.
 
-use crate::command_line::support::{Node, run};
+use harness::binary::run;
+use harness::node::Node;
 
 /// A node with a euro ledger and two accounts.
 fn euro_node() -> Node {
-    let node = Node::new();
+    let node = Node::temporary();
     node.run_ok("ledger describe --ledger 978 --currency EUR --name Euro");
     for id in [1, 2] {
         node.run_ok(&format!("account create --id {id} --ledger 978 --code 1"));
@@ -50,7 +51,7 @@ fn an_integer_is_minor_units_and_a_decimal_is_currency_units() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_decimal_amount_needs_a_described_ledger() {
-    let node = Node::new();
+    let node = Node::temporary();
     node.run_ok("account create --id 1 --ledger 7 --code 1");
     node.run_ok("account create --id 2 --ledger 7 --code 1");
     let create = "transfer create --id 1 --debit 1 --credit 2 --ledger 7 --code 1";

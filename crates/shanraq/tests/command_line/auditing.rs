@@ -1,7 +1,9 @@
 //! Exports, proofs and receipts from the binary, checked as an auditor does: on files alone.
 
-use super::support::{CommandOutput, Node, eventually, shanraq};
 use evidence::export::{MAGIC, read_block, write_block};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
+use harness::wait::eventually;
 use journal::{Block, BlockHash, PlainBlock};
 use serde_json::json;
 use std::fs;

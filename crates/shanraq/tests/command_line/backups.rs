@@ -1,6 +1,7 @@
 //! Tests restoring a ledger from its archive, to any point in time, after its machine is lost.
 
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;

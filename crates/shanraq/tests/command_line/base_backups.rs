@@ -1,7 +1,8 @@
 //! Tests base backups, which let a restore skip the replay of earlier blocks.
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{CommandOutput, Node};
+use harness::binary::CommandOutput;
+use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, Instant};

@@ -1,7 +1,9 @@
 //! Tests the compliance commands, and that their state survives a kill and a restore.
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{Node, eventually, run};
+use harness::binary::run;
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::Value;
 use std::path::Path;
 
@@ -161,7 +163,7 @@ fn the_offline_forms_print_one_line_per_input() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn the_controls_report_has_three_forms_and_exits_with_2_if_a_control_fails() {
-    let (node, files) = (Node::new(), tempfile::tempdir().unwrap());
+    let (node, files) = (Node::temporary(), tempfile::tempdir().unwrap());
     let page = files.path().join("report.html");
     let table = node.run(&format!("compliance report --html {}", page.display()));
     assert_eq!(table.code, 2, "authentication is off: {table:#?}");

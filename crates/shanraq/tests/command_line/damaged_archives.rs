@@ -6,8 +6,10 @@ use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::damage::{
     JournalPrefix, Snapshot, count_intact_prefix, damage_randomly, is_in_folder, list_files, snapshot,
 };
-use crate::command_line::support::{CommandOutput, Node, eventually, shanraq};
 use archive::{ArchiveLocation, Archiver, Store};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
+use harness::wait::eventually;
 use journal::{BlockReader, Journal, LocalJournal, LocalOptions};
 use ledger::TimestampNs;
 use rand::rngs::StdRng;

@@ -1,6 +1,7 @@
 //! Tests data directories: when the demo is imported, and the errors for a mistyped path.
 
-use crate::command_line::support::{CommandOutput, Node, run, shanraq};
+use harness::binary::{CommandOutput, run, shanraq};
+use harness::node::Node;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};

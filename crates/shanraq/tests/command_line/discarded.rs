@@ -1,7 +1,9 @@
 //! Tests that what a point-in-time restore discarded can be listed and replayed.
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{CommandOutput, Node, eventually, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::fs;
 
@@ -131,7 +133,7 @@ fn discarded_requests_are_replayed_exactly_once() {
     )
     .expect("the file is written");
     replay().assert_fails(1, &["nothing was sent", "line", "1e9"]);
-    let other = Node::new();
+    let other = Node::temporary();
     fs::write(&list, &first_list).expect("the file is written");
     let output = other.run(&format!("transfer replay {list_name}"));
     output.assert_fails(2, &["transfer 4: debit_account_not_found"]);

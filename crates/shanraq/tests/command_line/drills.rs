@@ -1,7 +1,8 @@
 //! Tests that a drill restores next to the running ledger and reports whether recovery would work.
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

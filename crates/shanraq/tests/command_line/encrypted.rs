@@ -1,7 +1,8 @@
 //! Tests how commands connect to a node over TLS, and their errors when they cannot.
 
 use crate::command_line::certificates::{CertificateSpec, TestCa};
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use std::path::Path;
 use tempfile::TempDir;
 
@@ -62,7 +63,7 @@ fn commands_connect_over_tls_and_explain_certificate_errors() {
         .run(create, "https://", Some(&missing))
         .assert_fails(1, &["TLS-0001", "gone.pem"]);
 
-    let plaintext_node = Node::new();
+    let plaintext_node = Node::temporary();
     let output = CommandOutput::capture(
         shanraq()
             .args(create.split(' '))

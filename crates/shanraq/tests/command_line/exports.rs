@@ -1,6 +1,6 @@
 //! Tests the anonymized export.
 
-use crate::command_line::support::Node;
+use harness::node::Node;
 use std::fs;
 
 #[test]
@@ -8,7 +8,7 @@ use std::fs;
 fn an_anonymized_export_joins_has_no_original_id_and_is_never_overwritten() {
     const PAYER: &str = "700000000000000000001";
     const PAYEE: &str = "700000000000000000002";
-    let node = Node::new();
+    let node = Node::temporary();
     for id in [PAYER, PAYEE] {
         node.run_ok(&format!("account create --id {id} --ledger 978 --code 1"));
     }

@@ -1,6 +1,7 @@
 //! Tests configuration files in the encodings that editors produce, and the paths in them.
 
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use std::path::Path;
 
 const CONFIG_TEXT: &str =

@@ -1,13 +1,14 @@
 //! Tests the container health check and the manual pages.
 
 use crate::command_line::certificates::{CertificateSpec, TestCa};
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use std::net::TcpListener;
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_running_node_is_healthy_and_a_stopped_one_is_not() {
-    let node = Node::new();
+    let node = Node::temporary();
     assert!(node.run_ok("health").stdout.contains("is up"));
     assert!(node.run_ok("health --ready").stdout.contains("is ready"));
     assert_eq!(node.run_ok("health --ready --json").json()["ready"], true);

@@ -2,7 +2,9 @@
 //! access control.
 
 use crate::command_line::login::node_with_authentication;
-use crate::command_line::support::{CommandOutput, Node, eventually, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
@@ -89,7 +91,7 @@ fn summaries(output: &CommandOutput) -> Value {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
-    let (fixture, node) = (ImportFixture::new(), Node::new());
+    let (fixture, node) = (ImportFixture::new(), Node::temporary());
     fixture.write_payments("a", [1, 2]);
     fixture.write_payments("b", [2, 1, 4]);
     let plan = CommandOutput::capture(
@@ -153,7 +155,7 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says() {
-    let (fixture, node) = (ImportFixture::new(), Node::new());
+    let (fixture, node) = (ImportFixture::new(), Node::temporary());
     fixture.write_payments("a", [1]);
     fixture.write_payments("b", [2]);
     fixture.write_payments("c", [4, 1]);
@@ -186,7 +188,7 @@ fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says(
 #[test]
 #[ignore = "slow: runs the binary"]
 fn concurrent_imports_of_the_same_payments_pay_once() {
-    let (fixture, node) = (ImportFixture::new(), Node::new());
+    let (fixture, node) = (ImportFixture::new(), Node::temporary());
     let names = ["a", "b", "c", "d"];
     names
         .iter()

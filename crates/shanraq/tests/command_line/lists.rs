@@ -1,11 +1,11 @@
 //! Tests listing and looking up accounts, transfers and ledgers.
 
-use crate::command_line::support::Node;
+use harness::node::Node;
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn accounts_are_filtered_by_ledger_and_code_and_missing_ids_are_reported() {
-    let node = Node::new();
+    let node = Node::temporary();
     node.run_ok("ledger describe --ledger 392 --currency JPY");
     for (id, ledger, code) in [(5, 978, 1), (3, 978, 2), (4, 392, 1)] {
         node.run_ok(&format!(
@@ -48,7 +48,7 @@ fn accounts_are_filtered_by_ledger_and_code_and_missing_ids_are_reported() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_list_continues_across_pages() {
-    let node = Node::new();
+    let node = Node::temporary();
     let accounts: Vec<_> = (1..=8_200)
         .map(|id| format!("{{\"id\":\"{id}\",\"ledger\":1,\"code\":1}}"))
         .collect();
@@ -63,7 +63,7 @@ fn a_list_continues_across_pages() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_ledger_takes_its_decimals_from_its_currency() {
-    let node = Node::new();
+    let node = Node::temporary();
     let described = node
         .run_ok("ledger describe --ledger 414 --currency KWD --json")
         .json();

@@ -1,7 +1,8 @@
 //! Tests a user's invitation and login on the command line, and that the session survives a node restart.
 
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
 use harness::deadlines::Lines;
+use harness::node::Node;
 use harness::totp::totp_code;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
 //! Tests administrative commands during a writer change: they retry if nothing was done, and report an
 //! unknown outcome otherwise.
 
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use tempfile::TempDir;
@@ -130,7 +131,7 @@ fn a_change_with_a_lost_response_is_not_retried_and_has_an_unknown_outcome() {
 fn a_read_or_an_unsent_change_never_has_an_unknown_outcome() {
     let fixture = AdminFixture::new();
     let read = fixture.run_through_proxy(&[ProxyAction::DropResponse], "user list");
-    let stopped_node_address = Node::new().address.clone();
+    let stopped_node_address = Node::temporary().address.clone();
     let change = fixture.run_at(&stopped_node_address, ADD_USER);
     for output in [read, change] {
         output.assert_fails(1, &["no response from a node"]);

@@ -32,5 +32,4 @@ mod refunds;
 mod scrubbing;
 mod shards;
 mod sign_on;
-mod support;
 mod webhooks;

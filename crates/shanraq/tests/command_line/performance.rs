@@ -1,6 +1,7 @@
 //! Tests the benchmark, the profiler, and the settings and metrics for tuning. No test asserts a speed.
 
-use crate::command_line::support::{CommandOutput, Node, run, shanraq};
+use harness::binary::{CommandOutput, run, shanraq};
+use harness::node::Node;
 use serde_json::Value;
 
 #[test]
@@ -54,7 +55,7 @@ fn a_profile_shows_the_configured_threads() {
     let node = Node::start_with_log(&mut serve, &directory.path().join("log"));
     let command = format!(
         "profile --json --threads-only --seconds 1 --pid {}",
-        node.process_id()
+        node.child.id()
     );
     let profile = run(&command).json();
     let count_of = |name: &str| {
@@ -74,7 +75,7 @@ fn a_profile_shows_the_configured_threads() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn only_committed_requests_count_towards_the_time_to_durable() {
-    let node = Node::new();
+    let node = Node::temporary();
     let account = serde_json::json!({ "accounts": [{ "id": "1", "ledger": 1, "code": 1 }] });
     assert_eq!(node.request("", "POST", "/v1/accounts", &account).0, 200);
     assert_eq!(

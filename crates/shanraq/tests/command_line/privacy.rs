@@ -2,8 +2,10 @@
 
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::damage::list_files;
-use crate::command_line::support::{CommandOutput, Node, eventually, run, shanraq};
+use harness::binary::{CommandOutput, run, shanraq};
+use harness::node::Node;
 use harness::vault::Vault;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -211,7 +213,7 @@ fn money_survives_the_loss_of_the_key_store_and_an_old_copy_of_it_brings_no_key_
 #[test]
 #[ignore = "needs Vault"]
 fn a_destruction_in_vault_resumes_after_an_outage_and_a_crash_and_leaves_no_earlier_version() {
-    let Some(mut vault) = Vault::start() else { return };
+    let mut vault = Vault::start();
     let (fixture, table) = (ArchiveFixture::new(), vault.privacy_table());
     let node = fixture.serve_with("data", &table);
     node.run_ok("privacy enable");
@@ -286,7 +288,7 @@ fn a_refused_card_number_reaches_neither_the_journal_nor_the_audit_records_nor_t
 #[test]
 #[ignore = "needs Vault"]
 fn a_vault_mount_that_would_lose_or_keep_keys_is_refused() {
-    let Some(vault) = Vault::start() else { return };
+    let vault = Vault::start();
     let (fixture, table) = (ArchiveFixture::new(), vault.privacy_table());
     let node = fixture.serve_with("data", &table);
     vault.call("accounts/config", &json!({ "delete_version_after": "1h" }));

@@ -2,7 +2,7 @@
 //! the refund cap.
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::Node;
+use harness::node::Node;
 use serde_json::{Value, json};
 
 fn first(node: &Node, line: &str) -> Value {

@@ -2,7 +2,8 @@
 
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::damage::{is_in_folder, list_files};
-use crate::command_line::support::{Node, eventually};
+use harness::node::Node;
+use harness::wait::eventually;
 use std::fs;
 
 fn archive_metric(node: &Node, name: &str) -> f64 {

@@ -3,7 +3,8 @@
 
 use crate::command_line::browser::Browser;
 use crate::command_line::provider::Provider;
-use crate::command_line::support::{CommandOutput, Node, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::node::Node;
 use std::path::Path;
 use std::process::{Command, Stdio};
 

@@ -2,8 +2,10 @@
 
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::login::CliUser;
-use crate::command_line::support::{Node, eventually, shanraq};
-use crate::support::endpoint::{Endpoint, STALL};
+use harness::binary::shanraq;
+use harness::endpoint::{Endpoint, STALL};
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::path::Path;
 use tempfile::TempDir;

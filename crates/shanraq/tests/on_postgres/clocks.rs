@@ -2,8 +2,11 @@
 //! jump, whichever node is the writer.
 
 use crate::on_postgres::members::{status, wait_for_writer};
-use crate::on_postgres::support::{Fixture, Node, shanraq, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _};
+use harness::binary::shanraq;
 use harness::etcd::Servers;
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,7 +17,7 @@ fn pay_and_check_timestamps(node: &Node, ids: std::ops::Range<u32>) {
     let transfer = |id| json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 1, "code": 7 });
     let body = json!({ "transfers": ids.map(transfer).collect::<Vec<_>>() }).to_string();
     let results = wait_for("payments", || {
-        let (code, response) = node.request("POST", "/v1/transfers", "", &body)?;
+        let (code, response) = node.try_request("POST", "/v1/transfers", "", &body)?;
         (code == 200).then(|| response["results"].clone())
     });
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -57,7 +60,7 @@ fn a_node_an_hour_ahead_never_becomes_the_writer_even_if_alone_or_requested() {
     pay_and_check_timestamps(&nodes[1], 100..110);
 
     let (code, response) = nodes[0]
-        .request("POST", "/cluster/handover?to=b", "", "")
+        .try_request("POST", "/cluster/handover?to=b", "", "")
         .expect("the node responds");
     assert_eq!(code, 200, "{response}");
     let writer_index = wait_for("a node other than the requested one is the writer", || {
@@ -123,7 +126,7 @@ fn a_writer_an_hour_behind_continues_from_the_last_blocks_timestamp() {
     wait_for_contact_with_writer(&slow_clock_node);
     drop(first);
     pay_and_check_timestamps(&slow_clock_node, 200..210);
-    let listed = slow_clock_node.post("/v1/transfers/lookup", &json!({ "ids": [109, 200] }));
+    let listed = slow_clock_node.call("POST", "/v1/transfers/lookup", &json!({ "ids": [109, 200] }));
     let timestamp_of = |at: usize| -> u64 {
         let transfer = &listed["transfers"][at];
         transfer["timestamp"].as_str().unwrap().parse().unwrap()

@@ -1,23 +1,15 @@
 //! Changes the runtime settings of three real nodes through a real etcd. All nodes apply valid settings and
 //! reject invalid ones, and the ledger keeps working whatever is written to etcd.
 
-use crate::on_postgres::support::{Fixture, Node, all_results_are, shanraq};
+use crate::on_postgres::support::{Fixture, Payments as _, all_results_are};
 use etcd::Client;
 use etcd::proto::TxnRequest;
+use harness::binary::shanraq;
 use harness::etcd::Servers;
+use harness::node::Node;
+use harness::wait::wait_until;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
-
-/// The deadline for every wait. It is far longer than any of them should take.
-const TIMEOUT: Duration = Duration::from_secs(180);
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "waited too long for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
+use std::time::Duration;
 
 /// Runs `shanraq cluster` commands against an etcd.
 struct Operator {
@@ -68,7 +60,9 @@ impl Operator {
 
 /// Returns the settings section of a node's status.
 fn settings(node: &Node) -> Value {
-    let (_, status) = node.request("GET", "/status", "", "").expect("the node responds");
+    let (_, status) = node
+        .try_request("GET", "/status", "", "")
+        .expect("the node responds");
     status["settings"].clone()
 }
 
@@ -76,7 +70,7 @@ fn settings(node: &Node) -> Value {
 fn accepts_timeout(node: &Node, timeout: &str) -> bool {
     let header = format!("shanraq-consistency: any\r\nrequest-timeout: {timeout}\r\n");
     let (code, response) = node
-        .request("GET", "/v1/ledgers", &header, "")
+        .try_request("GET", "/v1/ledgers", &header, "")
         .expect("the node responds");
     assert!(code == 200 || code == 400, "{response}");
     code == 200

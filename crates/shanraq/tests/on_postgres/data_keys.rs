@@ -2,8 +2,10 @@
 
 use crate::on_postgres::members::wait_for_writer;
 use crate::on_postgres::projection::{KillOnDrop, projection_command, write_projection_config};
-use crate::on_postgres::support::{DATABASE, Fixture, payments_body, run_checked, shanraq, stdout, wait_for};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, payments_body};
+use harness::binary::{run_checked, shanraq, stdout};
 use harness::etcd::Servers;
+use harness::wait::wait_for;
 use serde_json::Value;
 use std::process::Stdio;
 
@@ -64,7 +66,7 @@ fn members_and_projections_follow_a_rotation_without_a_restart() {
     let pay = |ids: std::ops::Range<u32>| {
         wait_for("the follower forwards a write", || {
             let body = payments_body(ids.clone()).to_string();
-            let (status, response) = follower.request("POST", "/v1/transfers", &authorization, &body)?;
+            let (status, response) = follower.try_request("POST", "/v1/transfers", &authorization, &body)?;
             assert!([200, 503].contains(&status), "{response}");
             (status == 200).then_some(())
         });
@@ -75,7 +77,7 @@ fn members_and_projections_follow_a_rotation_without_a_restart() {
         "{authorization}shanraq-consistency: bounded; max-age-ms=1000\r\nshanraq-forwarded-by: a-test\r\n"
     );
     wait_for("the follower serves the new blocks itself", || {
-        let (_, response) = follower.request("POST", "/v1/accounts/lookup", &headers, "{\"ids\":[2]}")?;
+        let (_, response) = follower.try_request("POST", "/v1/accounts/lookup", &headers, "{\"ids\":[2]}")?;
         (response["accounts"][0]["credits_posted"] == "100").then_some(())
     });
     wait_for_projected("20");

@@ -1,7 +1,9 @@
 //! Tests archiving and restore drills on a cluster's writer with a PostgreSQL journal.
 
-use crate::on_postgres::support::{Fixture, all_results_are, shanraq, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _, all_results_are};
+use harness::binary::shanraq;
 use harness::etcd::Servers;
+use harness::wait::wait_for;
 use serde_json::Value;
 
 fn add_archive(fixture: &Fixture, extra_config: &str) {
@@ -40,7 +42,7 @@ fn a_drill_restores_a_postgresql_ledger_next_to_its_writer() {
     let node = fixture.serve_member("a", &etcd.endpoints());
     node.open_accounts();
     assert!(all_results_are(&node.pay(100..110), "created"));
-    let (_, status) = node.request("GET", "/status", "", "").unwrap();
+    let (_, status) = node.try_request("GET", "/status", "", "").unwrap();
     wait_for("a drill has restored every block", || {
         let mut history = shanraq();
         history.args(["drill", "history", "--json", "--dir"]);

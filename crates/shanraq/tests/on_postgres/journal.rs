@@ -1,7 +1,8 @@
 //! Tests the real binary with its journal in a real PostgreSQL: acknowledged writes survive however the
 //! process exits, and the data directory is disposable.
 
-use crate::on_postgres::support::{DATABASE, Fixture, all_results_are, run_checked, shanraq, stdout};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, all_results_are};
+use harness::binary::{run_checked, shanraq, stdout};
 use harness::postgres::SUPERUSER;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
@@ -19,8 +20,7 @@ fn acknowledged_writes_survive_losing_the_process_and_its_data_directory() {
             "created"
         ));
     }
-    node.child.kill().unwrap();
-    node.child.wait().unwrap();
+    node.kill();
     // The first directory is not needed, because state and history are rebuilt from the journal.
     let node = fixture.serve("second");
     assert_eq!(node.credited_total(), "5000");
@@ -39,8 +39,7 @@ fn a_response_waits_for_a_standby_and_the_node_resumes_after_a_kill() {
     let mut node = fixture.serve("node");
     node.open_accounts();
     assert!(all_results_are(&node.pay(100..400), "created"));
-    node.child.kill().unwrap();
-    node.child.wait().unwrap();
+    node.kill();
     let node = fixture.serve("node");
     assert_eq!(node.credited_total(), "1500");
     let on_standby = &fixture.servers.standbys[0];

@@ -1,16 +1,18 @@
 //! Tests three real nodes with a real PostgreSQL and etcd: any node accepts any request, one is the writer,
 //! and another takes over when it exits.
 
-use crate::on_postgres::support::{
-    Fixture, Node, all_results_are, payments_body, run_checked, shanraq, stdout, try_pay_at, wait_for,
-};
+use crate::on_postgres::support::{Fixture, Payments as _, all_results_are, payments_body};
+use harness::binary::{run_checked, shanraq, stdout};
+use harness::client::Client;
 use harness::etcd::Servers;
+use harness::node::Node;
 use harness::postgres::StopMode;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub fn status(node: &Node) -> Option<Value> {
-    let (_, status) = node.request("GET", "/status", "", "")?;
+    let (_, status) = node.try_request("GET", "/status", "", "")?;
     Some(status)
 }
 
@@ -22,7 +24,7 @@ pub fn wait_for_writer(nodes: &[Node]) -> usize {
     wait_for("one node is the writer and all are ready", || {
         let writer_index = nodes.iter().position(is_writer)?;
         let ready = |node: &Node| {
-            node.request("GET", "/readyz", "", "")
+            node.try_request("GET", "/readyz", "", "")
                 .is_some_and(|(status, _)| status == 200)
         };
         nodes.iter().all(ready).then_some(writer_index)
@@ -56,7 +58,7 @@ fn assert_follower_reads_while_writer_is_frozen(writer: &Node, follower: &Node) 
     let credits = |consistency: &str| {
         // Mark the request as already forwarded, so that it is either served here or rejected.
         let header = format!("shanraq-consistency: {consistency}\r\nshanraq-forwarded-by: a-test\r\n");
-        let (_, response) = follower.request("POST", "/v1/accounts/lookup", &header, "{\"ids\":[2]}")?;
+        let (_, response) = follower.try_request("POST", "/v1/accounts/lookup", &header, "{\"ids\":[2]}")?;
         response["accounts"][0]["credits_posted"]
             .as_str()
             .map(str::to_owned)
@@ -80,7 +82,7 @@ fn assert_follower_reads_while_writer_is_frozen(writer: &Node, follower: &Node) 
 fn wait_for_report(node: &Node, reason: &str, has_settled: impl Fn(&Value) -> bool) -> Value {
     let mut last_degraded = Value::Null;
     wait_for(&format!("a report of {reason}"), || {
-        let (code, report) = node.request("GET", "/cluster/reports/latest", "", "")?;
+        let (code, report) = node.try_request("GET", "/cluster/reports/latest", "", "")?;
         if report["degraded"] != last_degraded {
             last_degraded = report["degraded"].clone();
             eprintln!("{report}");
@@ -197,7 +199,7 @@ fn any_node_accepts_any_request_and_another_takes_over_when_the_writer_exits() {
     // A writer that steps down exits, and nothing restarts it here.
     wait_for_report_copy(&nodes[1 - second_writer], "lease lost");
     let (code, _) = nodes[1 - second_writer]
-        .request("POST", "/cluster/handover", "", "")
+        .try_request("POST", "/cluster/handover", "", "")
         .expect("the node responds");
     assert_eq!(
         code, 200,
@@ -243,7 +245,7 @@ fn stale_reads_are_served_and_reported_ready_without_a_writer() {
     assert!(all_results_are(&nodes[writer_index].pay(100..110), "created"));
     let follower = &nodes[1 - writer_index];
     let readiness_code = |role: &str| {
-        let (code, _) = follower.request("GET", &format!("/readyz{role}"), "", "")?;
+        let (code, _) = follower.try_request("GET", &format!("/readyz{role}"), "", "")?;
         Some(code)
     };
     assert_eq!(
@@ -266,7 +268,7 @@ fn stale_reads_are_served_and_reported_ready_without_a_writer() {
     );
     let stale_read_header = "shanraq-consistency: any\r\n";
     let (code, response) = follower
-        .request("POST", "/v1/accounts/lookup", stale_read_header, "{\"ids\":[2]}")
+        .try_request("POST", "/v1/accounts/lookup", stale_read_header, "{\"ids\":[2]}")
         .expect("the node responds");
     assert_eq!(
         (code, response["accounts"].as_array().map(Vec::len)),
@@ -291,7 +293,7 @@ fn linearizable_reads_succeed_without_etcd_while_blocks_are_written() {
                 assert!(all_results_are(&node.pay(from..from + 10), "created"));
             }
         });
-        let lookup = || node.request("POST", "/v1/accounts/lookup", "", "{\"ids\":[2]}");
+        let lookup = || node.try_request("POST", "/v1/accounts/lookup", "", "{\"ids\":[2]}");
         // A slow machine may need longer than the half-second timeout of an etcd request.
         let read_succeeded = (0..20).any(|_| lookup().is_some_and(|(code, _)| code == 200));
         reads_finished.store(true, Ordering::Relaxed);
@@ -405,7 +407,7 @@ fn a_writer_exits_on_sigterm_even_if_an_append_hangs() {
     node.open_accounts();
     fixture.servers.standbys[0].freeze();
     let address = node.address.clone();
-    let payment_thread = std::thread::spawn(move || try_pay_at(&address, 100..101));
+    let payment_thread = std::thread::spawn(move || Client::new(&address).try_pay(100..101));
     fixture.servers.primary.wait_for(SYNC_WAITERS_QUERY, "1");
     node.signal("TERM");
     wait_for("the process exits", || node.child.try_wait().unwrap());
@@ -422,9 +424,9 @@ fn a_writer_exits_on_sigterm_even_if_an_append_hangs() {
 fn writes_are_rejected_without_enough_standbys_and_resume_automatically() {
     let (fixture, etcd) = (Fixture::start(1), Servers::start(1));
     let node = start_lone_writer(&fixture, &etcd);
-    let pay = |ids| node.request("POST", "/v1/transfers", "", &payments_body(ids).to_string());
+    let pay = |ids| node.try_request("POST", "/v1/transfers", "", &payments_body(ids).to_string());
     let readiness_code = || {
-        node.request("GET", "/readyz?role=writer", "", "")
+        node.try_request("GET", "/readyz?role=writer", "", "")
             .map(|(code, _)| code)
     };
     fixture.servers.standbys[0].freeze();

@@ -1,10 +1,11 @@
 //! Migrates a ledger from a directory to PostgreSQL and back. A node serves from each copy, and no target is
 //! filled twice.
 
-use crate::on_postgres::support::{
-    DATABASE, Fixture, Node, all_results_are, run_checked, shanraq, stdout, wait_for,
-};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, all_results_are};
+use harness::binary::{run_checked, shanraq, stdout};
 use harness::deadlines::OutputWithTimeout as _;
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -57,8 +58,7 @@ fn path_str(path: &Path) -> &str {
 }
 
 fn kill(mut node: Node) {
-    node.child.kill().unwrap();
-    node.child.wait().unwrap();
+    node.kill();
 }
 
 #[test]

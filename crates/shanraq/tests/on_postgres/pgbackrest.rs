@@ -1,8 +1,11 @@
 //! Tests point-in-time recovery of PostgreSQL with pgBackRest, using the rendered files and the manual's
 //! commands. A node whose local state is ahead of the recovered journal must keep working.
 
-use crate::on_postgres::support::{Fixture, Node, all_results_are, run_checked, shanraq, stdout, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _, all_results_are};
+use harness::binary::{run_checked, shanraq, stdout};
+use harness::node::Node;
 use harness::postgres::StopMode;
+use harness::wait::wait_for;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -134,7 +137,7 @@ impl Host {
 
     /// Waits until the archive has `count` timelines and the last one has all of the node's blocks.
     fn wait_for_archive(&self, node: &Node, count: usize) {
-        let (_, status) = node.request("GET", "/status", "", "").unwrap();
+        let (_, status) = node.try_request("GET", "/status", "", "").unwrap();
         wait_for("the archive has every block", || {
             let mut list = shanraq();
             list.args(["backup", "list", "--json", "--from", &self.archive_url()]);

@@ -1,7 +1,10 @@
 //! Writes marked customer data, and searches everything that the ledger stores or logs for the marks.
 
-use crate::on_postgres::support::{DATABASE, Fixture, Node, run_checked, shanraq, stdout, wait_for};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _};
 use data_encoding::{BASE64_NOPAD, HEXLOWER};
+use harness::binary::{run_checked, shanraq, stdout};
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
@@ -35,7 +38,7 @@ fn write_marks(fixture: &Fixture, node: &Node, key_file: &Path, archive_url: &st
         ["created", "created"]
     );
     let label = json!({ "name": format!("{MARK} name"), "aliases": [format!("{MARK}:alias")] });
-    let response = node.request("PUT", "/v1/accounts/2/label", "", &label.to_string());
+    let response = node.try_request("PUT", "/v1/accounts/2/label", "", &label.to_string());
     assert_eq!(response.unwrap().0, 200);
     for first_id in [1_000, 2_000] {
         let transfer = |id| {
@@ -46,18 +49,18 @@ fn write_marks(fixture: &Fixture, node: &Node, key_file: &Path, archive_url: &st
         };
         let body = json!({ "transfers": (first_id..first_id + 300).map(transfer).collect::<Value>() });
         let header = format!("idempotency-key: {MARK}-{first_id}\r\n");
-        let response = node.request("POST", "/v1/transfers", &header, &body.to_string());
+        let response = node.try_request("POST", "/v1/transfers", &header, &body.to_string());
         assert_eq!(response.unwrap().0, 200);
         if first_id == 1_000 {
             cli(&format!("keys rotate --key-file {}", key_file.display()));
         }
     }
     for path in ["/v1/transfers/1000", "/v1/transfers/2299", "/v1/accounts/2"] {
-        let (_, record) = node.request("GET", path, "", "").unwrap();
+        let (_, record) = node.try_request("GET", path, "", "").unwrap();
         assert!(record.to_string().contains(MARK), "{record}");
     }
     let height = |value: &Value| value["height"].as_str().unwrap().parse::<u64>().unwrap();
-    let height_before_users = height(&node.request("GET", "/status", "", "").unwrap().1);
+    let height_before_users = height(&node.try_request("GET", "/status", "", "").unwrap().1);
     cli(&format!("access init --key-file {}", key_file.display()));
     cli(&format!("user add {MARK}-user --role teller"));
     wait_for("every block is archived", || {

@@ -1,8 +1,10 @@
 //! Erases accounts in a cluster whose writer is killed at each step of the destruction of their keys.
 
 use crate::on_postgres::members::wait_for_writer;
-use crate::on_postgres::support::{Fixture, Node, wait_for};
+use crate::on_postgres::support::Fixture;
 use harness::etcd::Servers;
+use harness::node::Node;
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::fs;
 
@@ -11,7 +13,7 @@ const PEOPLE: std::ops::RangeInclusive<u32> = 2..=5;
 /// Reads from the node's own copy of the ledger.
 fn get(node: &Node, path: &str) -> Option<Value> {
     let headers = "shanraq-consistency: bounded; max-age-ms=1000\r\n";
-    node.request("GET", path, headers, "")
+    node.try_request("GET", path, headers, "")
         .filter(|(status, _)| *status == 200)
         .map(|(_, body)| body)
 }
@@ -30,17 +32,18 @@ fn a_new_writer_finishes_an_interrupted_destruction_and_nobody_else_loses_text()
     let names = ["a", "b"];
     let mut nodes = names.map(|name| fixture.serve_member(name, &etcd.endpoints()));
     let follower = &nodes[1 - wait_for_writer(&nodes)];
-    follower.post("/cluster/activate", &json!({}));
-    follower.post("/v1/privacy/enable", &json!({}));
+    follower.call("POST", "/cluster/activate", &json!({}));
+    follower.call("POST", "/v1/privacy/enable", &json!({}));
     let accounts: Vec<Value> = (1..=5)
         .map(|id| json!({ "id": id, "ledger": 1, "code": 1 }))
         .collect();
-    follower.post("/v1/accounts", &json!({ "accounts": accounts }));
+    follower.call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
     let closing = PEOPLE.map(|id| {
         json!({ "id": id, "debit_account_id": id, "credit_account_id": 1, "amount": 0, "ledger": 1, "code": 1,
             "flags": ["pending", "closing_debit"], "metadata": { "person": id } })
     });
-    follower.post(
+    follower.call(
+        "POST",
         "/v1/transfers",
         &json!({ "transfers": closing.collect::<Vec<_>>() }),
     );
@@ -51,7 +54,7 @@ fn a_new_writer_finishes_an_interrupted_destruction_and_nobody_else_loses_text()
         let erase = |node: &Node, immediately: bool| {
             let body =
                 json!({ "account_ids": [account], "reference": "R", "immediately": immediately }).to_string();
-            node.request("POST", "/v1/persons/erase", "request-timeout: 4\r\n", &body)
+            node.try_request("POST", "/v1/persons/erase", "request-timeout: 4\r\n", &body)
         };
         if !has_store {
             fs::rename(&store, &moved).unwrap();

@@ -1,7 +1,8 @@
 //! Tests `shanraq projection` next to a node: the tables follow the journal, report their position, and can
 //! be rebuilt with one command.
 
-use crate::on_postgres::support::{DATABASE, Fixture, all_results_are, run_checked, shanraq, stdout};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, all_results_are};
+use harness::binary::{run_checked, shanraq, stdout};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -147,8 +148,7 @@ fn the_ledger_of_a_directory_is_projected_too() {
         String::from_utf8_lossy(&refused.stderr).contains("is in use"),
         "{refused:?}"
     );
-    node.child.kill().unwrap();
-    node.child.wait().unwrap();
+    node.kill();
     let _ = run_checked(&mut projection_command(&fixture, &["run"]));
     let count_query = "select count(*) from ledger.transfers";
     assert_eq!(fixture.servers.primary.sql_in(DATABASE, count_query), "50");
@@ -163,10 +163,11 @@ fn the_tables_of_a_shard_follow_transfers_and_holds_from_another() {
     write_projection_config(&fixture);
     node.open_accounts();
     run_checked(shanraq().args(["shard", "--address", &node.address, "add", "1"]));
-    let (_, placement) = node.request("GET", "/v1/placement", "", "").unwrap();
+    let (_, placement) = node.try_request("GET", "/v1/placement", "", "").unwrap();
     let prefix = u128::from_str_radix(placement["shards"][1]["prefix"].as_str().unwrap(), 16).unwrap();
     let id = |number: u128| ((prefix << 88) + number).to_string();
-    node.post(
+    node.call(
+        "POST",
         "/v1/accounts",
         &json!({ "accounts": [{ "id": id(1), "ledger": 1, "code": 10 }] }),
     );

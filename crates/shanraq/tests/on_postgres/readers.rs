@@ -1,9 +1,11 @@
 //! Tests read-only nodes and the rebalancing of reads across nodes.
 
 use crate::on_postgres::members::{status, wait_for_writer};
-use crate::on_postgres::support::{Fixture, Node, all_results_are, wait_for};
+use crate::on_postgres::support::{Fixture, Payments as _, all_results_are};
 use client::{Client, Freshness};
 use harness::etcd::Servers;
+use harness::node::Node;
+use harness::wait::wait_for;
 use ledger::AccountId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -27,7 +29,9 @@ fn a_reader_forwards_writes_and_never_becomes_the_writer() {
     reader.open_accounts();
     assert!(all_results_are(&reader.pay(100..110), "created"));
 
-    let (code, error) = first.request("POST", "/cluster/handover?to=r", "", "").unwrap();
+    let (code, error) = first
+        .try_request("POST", "/cluster/handover?to=r", "", "")
+        .unwrap();
     assert_eq!(code, 400, "{error}");
     let error = error.to_string();
     assert!(
@@ -38,7 +42,7 @@ fn a_reader_forwards_writes_and_never_becomes_the_writer() {
     first.signal("TERM");
     first.child.wait().unwrap();
     wait_for("the reader knows that there is no writer", || {
-        (reader.request("GET", "/readyz", "", "")?.0 == 503).then_some(())
+        (reader.try_request("GET", "/readyz", "", "")?.0 == 503).then_some(())
     });
     let nodes = [reader, fixture.serve_member("b", &endpoints)];
     assert_eq!(wait_for_writer(&nodes), 1);

@@ -1,12 +1,12 @@
 //! Helpers that run the real binary on a real PostgreSQL and call it over REST.
 
-use harness::deadlines::OutputWithTimeout as _;
+use harness::binary::{run_checked, shanraq, stdout};
+use harness::client::Client;
+use harness::node::Node;
 use harness::postgres::{Options, SUPERUSER, Servers};
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::Command;
 
 pub const DATABASE: &str = "shanraq";
 /// The writer role's password in tests.
@@ -160,117 +160,48 @@ impl Fixture {
 
     /// Starts a node with a local journal.
     pub fn serve_embedded(&self, directory: &str) -> Node {
-        let mut command = shanraq();
-        command.args(["serve", "--json", "--listen", "127.0.0.1:0", "--dir"]);
-        Node::start(command.arg(self.path(directory)))
+        Node::start_in(&self.path(directory))
     }
 }
 
-/// A node that is killed when dropped.
-pub struct Node {
-    pub child: Child,
-    pub address: String,
+/// Transfers of 5 from account 1 to account 2.
+pub trait Payments {
+    fn post_results(&self, path: &str, body: &Value) -> Vec<String>;
+    fn open_accounts(&self);
+    fn pay(&self, ids: std::ops::Range<u32>) -> Vec<String>;
+    /// Returns the results, or `None` if the node gives no definite response.
+    fn try_pay(&self, ids: std::ops::Range<u32>) -> Option<Vec<String>>;
+    fn credited_total(&self) -> String;
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-impl Node {
-    pub fn start(command: &mut Command) -> Self {
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let output = child.stdout.take().unwrap();
-        let line = harness::deadlines::read_lines(output).next().unwrap_or_default();
-        let listening: Value = serde_json::from_str(&line).expect("the node serves");
-        let address = listening["address"].as_str().unwrap().to_owned();
-        Self { child, address }
+impl Payments for Client {
+    fn post_results(&self, path: &str, body: &Value) -> Vec<String> {
+        result_names(&self.call("POST", path, body))
     }
 
-    /// Retries while the outcome is `nothing_done`, as every client does, because etcd may time out on a slow
-    /// machine.
-    pub fn post(&self, path: &str, body: &Value) -> Value {
-        wait_for(&format!("{path} succeeds"), || {
-            let (status, response) = self
-                .request("POST", path, "", &body.to_string())
-                .expect("the node responds");
-            let should_retry = status == 503 && response["outcome"] == "nothing_done";
-            assert!(status == 200 || should_retry, "{status}: {response}");
-            (!should_retry).then_some(response)
-        })
-    }
-
-    /// Returns the status and body, or `None` without a complete response. `headers` must be complete header
-    /// lines.
-    pub fn request(&self, method: &str, path: &str, headers: &str, body: &str) -> Option<(u16, Value)> {
-        request_at(&self.address, method, path, headers, body)
-    }
-
-    pub fn post_results(&self, path: &str, body: &Value) -> Vec<String> {
-        result_names(&self.post(path, body))
-    }
-
-    pub fn signal(&self, name: &str) {
-        run_checked(Command::new("kill").args([format!("-{name}"), self.child.id().to_string()]));
-    }
-
-    pub fn open_accounts(&self) {
+    fn open_accounts(&self) {
         let account = |id: u32| json!({ "id": id, "ledger": 1, "code": 10 });
         let body = json!({ "accounts": [account(1), account(2)] });
         assert_eq!(self.post_results("/v1/accounts", &body), ["created", "created"]);
     }
 
-    pub fn pay(&self, ids: std::ops::Range<u32>) -> Vec<String> {
+    fn pay(&self, ids: std::ops::Range<u32>) -> Vec<String> {
         self.post_results("/v1/transfers", &payments_body(ids))
     }
 
-    /// Returns the results, or `None` if the node gives no definite response.
-    pub fn try_pay(&self, ids: std::ops::Range<u32>) -> Option<Vec<String>> {
-        try_pay_at(&self.address, ids)
+    fn try_pay(&self, ids: std::ops::Range<u32>) -> Option<Vec<String>> {
+        let (status, response) =
+            self.try_request("POST", "/v1/transfers", "", &payments_body(ids).to_string())?;
+        (status == 200).then(|| result_names(&response))
     }
 
-    pub fn credited_total(&self) -> String {
-        let response = self.post("/v1/accounts/lookup", &json!({ "ids": [2] }));
+    fn credited_total(&self) -> String {
+        let response = self.call("POST", "/v1/accounts/lookup", &json!({ "ids": [2] }));
         response["accounts"][0]["credits_posted"]
             .as_str()
             .unwrap()
             .to_owned()
     }
-}
-
-/// Polls until the closure returns a value.
-pub fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..3_000 {
-        if let Some(found) = poll() {
-            return found;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(20));
-    }
-    panic!("timed out after a minute waiting until {what}");
-}
-
-/// Like [`Node::request`], but sends the request to the given address.
-pub fn request_at(host: &str, method: &str, path: &str, headers: &str, body: &str) -> Option<(u16, Value)> {
-    let mut stream = TcpStream::connect(host).ok()?;
-    let length = body.len();
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json\r\nconnection: close\r\n{headers}"
-    );
-    write!(stream, "{head}content-length: {length}\r\n\r\n{body}").ok()?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).ok()?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    let status = head.split(' ').nth(1)?.parse().ok()?;
-    Some((status, serde_json::from_str(body).ok()?))
-}
-
-/// Like [`Node::try_pay`], but sends the payments to the given address.
-pub fn try_pay_at(host: &str, ids: std::ops::Range<u32>) -> Option<Vec<String>> {
-    let body = payments_body(ids).to_string();
-    let (status, response) = request_at(host, "POST", "/v1/transfers", "", &body)?;
-    (status == 200).then(|| result_names(&response))
 }
 
 /// Returns the path of Debian's libfaketime. Panics if it is not installed.
@@ -281,21 +212,6 @@ fn libfaketime() -> &'static str {
         "run `cargo xtask setup` to install libfaketime"
     );
     LIBRARY
-}
-
-pub fn shanraq() -> Command {
-    Command::new(Path::new(env!("CARGO_BIN_EXE_shanraq")))
-}
-
-pub fn run_checked(command: &mut Command) -> Output {
-    let output = command.output_with_timeout();
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{errors}");
-    output
-}
-
-pub fn stdout(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 pub fn all_results_are(results: &[String], name: &str) -> bool {

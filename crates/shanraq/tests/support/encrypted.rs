@@ -1,6 +1,5 @@
 //! A full three-host cluster on one machine, on free ports, and checks of how its ports treat unauthenticated
 //! clients.
-#![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 pub use super::outcome;
 
@@ -8,42 +7,17 @@ use connect::Tls;
 use connect::tls::{Credentials, KeyPairPaths, TlsPaths};
 use etcd::EtcdError;
 use etcd::proto::TxnRequest;
+use harness::cluster::loopback::{LoopbackTopology, PORTS};
 use harness::deadlines::{OutputWithTimeout as _, back_off};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 pub use harness::deadlines::TIMEOUT;
-
-/// The cluster's ports, numbered consecutively from [`Cluster::first_port`].
-const PORTS: [(&str, PortProtocol); 21] = [
-    ("etcd_client", PortProtocol::Tls),
-    ("etcd_peer", PortProtocol::Tls),
-    ("postgres", PortProtocol::Postgres),
-    ("patroni", PortProtocol::Tls),
-    ("node", PortProtocol::Tls),
-    ("members", PortProtocol::Tls),
-    ("balancer_api", PortProtocol::Tls),
-    ("balancer_readers", PortProtocol::Tls),
-    ("balancer_primary", PortProtocol::Postgres),
-    ("balancer_replicas", PortProtocol::Postgres),
-    ("balancer_health", PortProtocol::Tls),
-    ("pooler", PortProtocol::Postgres),
-    ("projection", PortProtocol::Tls),
-    ("monitor.host", PortProtocol::Tls),
-    ("monitor.postgres", PortProtocol::Tls),
-    ("monitor.pooler", PortProtocol::Tls),
-    ("monitor.prometheus", PortProtocol::Tls),
-    ("monitor.history", PortProtocol::Tls),
-    ("monitor.alertmanager", PortProtocol::Tls),
-    ("monitor.probe", PortProtocol::Tls),
-    ("monitor.logs", PortProtocol::Tls),
-];
 
 /// Returns how many hosts, starting from the first, listen on a port.
 fn host_count_for(port: &str) -> u8 {
@@ -65,18 +39,25 @@ pub enum PortProtocol {
     Postgres,
 }
 
-pub struct Cluster {
-    /// The directory that holds the hosts.
-    directory: tempfile::TempDir,
-    /// The directory that holds the topology.
-    topology_dir: PathBuf,
-    process: Child,
-    first_port: u16,
+impl PortProtocol {
+    fn of(port: &str) -> Self {
+        match port {
+            "postgres" | "balancer_primary" | "balancer_replicas" | "pooler" => Self::Postgres,
+            _ => Self::Tls,
+        }
+    }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.stop();
+pub struct Cluster {
+    pub running: harness::cluster::Cluster,
+    topology: LoopbackTopology,
+}
+
+impl std::ops::Deref for Cluster {
+    type Target = harness::cluster::Cluster;
+
+    fn deref(&self) -> &Self::Target {
+        &self.running
     }
 }
 
@@ -88,52 +69,17 @@ impl Cluster {
 
     /// Like `start`, but calls `prepare` on the directory first.
     pub fn start_prepared(tls: &str, prepare: impl FnOnce(&Path)) -> Self {
-        let first_port = harness::ports::reserve(PORTS.len() as u16);
-        let directory = tempfile::Builder::new()
-            .prefix("shqe")
-            .tempdir_in("/tmp")
-            .unwrap();
-        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        fs::write(
-            directory.path().join("cluster.toml"),
-            topology_toml(directory.path(), first_port, tls),
-        )
-        .unwrap();
-        prepare(directory.path());
-        let topology_dir = directory.path().to_owned();
-        let mut cluster = Self {
-            process: spawn_cluster_up(&topology_dir),
-            directory,
-            topology_dir,
-            first_port,
-        };
-        cluster.wait_until_up();
-        cluster
-    }
-
-    fn wait_until_up(&mut self) {
-        let mut lines = harness::deadlines::read_lines(self.process.stdout.take().unwrap());
-        let is_up = lines.any(|line| line.starts_with("healthy "));
-        assert!(is_up, "{}", self.log_tails());
-    }
-
-    fn stop(&mut self) {
-        drop(self.process.stdin.take());
-        harness::deadlines::wait_for_exit(&mut self.process);
-        let _ = self.shanraq(&["cluster", "down", "--dir", self.topology_path()]);
-    }
-
-    /// Stops the cluster, then starts the topology in another directory on the same hosts and data.
-    pub fn restart_from(&mut self, topology_dir: &Path) {
-        self.stop();
-        topology_dir.clone_into(&mut self.topology_dir);
-        self.process = spawn_cluster_up(topology_dir);
-        self.wait_until_up();
+        let topology = LoopbackTopology::reserve();
+        let running = harness::cluster::Cluster::start(&[], |directory| {
+            topology.write(directory, tls, "");
+            prepare(directory);
+        });
+        Self { running, topology }
     }
 
     /// Replaces all hosts with empty ones that have only the binary.
     pub fn wipe_all_hosts(&mut self) {
-        self.stop();
+        self.running.stop();
         fs::remove_dir_all(self.hosts_dir()).unwrap();
         fs::create_dir_all(self.hosts_dir().join("bin")).unwrap();
         fs::copy(
@@ -143,19 +89,13 @@ impl Cluster {
         .unwrap();
     }
 
-    /// The directory that holds the hosts.
-    pub fn hosts_dir(&self) -> &Path {
-        self.directory.path()
-    }
-
     pub fn topology_path(&self) -> &str {
-        self.topology_dir.to_str().unwrap()
+        self.path().to_str().unwrap()
     }
 
     /// Returns the address of a host's port, by the port's name in the topology.
     pub fn address_of(&self, host: u8, port: &str) -> String {
-        let offset = PORTS.iter().position(|(name, _)| *name == port).unwrap();
-        format!("127.0.0.{host}:{}", self.first_port + offset as u16)
+        self.topology.address_of(host, port)
     }
 
     /// The address for clients.
@@ -223,51 +163,9 @@ impl Cluster {
             if output.status.success() || String::from_utf8_lossy(&output.stderr).contains("already") {
                 return String::from_utf8(output.stdout).unwrap();
             }
-            assert!(
-                started.elapsed() < TIMEOUT,
-                "{command:?}: {output:?}{}",
-                self.log_tails()
-            );
+            assert!(started.elapsed() < TIMEOUT, "{command:?}: {output:?}");
             back_off(attempt_started);
         }
-    }
-
-    fn status(&self) -> Value {
-        let output = self.shanraq(&["cluster", "status", "--json", "--dir", self.topology_path()]);
-        serde_json::from_slice(&output.stdout).unwrap_or_default()
-    }
-
-    pub fn wait_for_status(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        let started = Instant::now();
-        loop {
-            let attempt_started = Instant::now();
-            let status = self.status();
-            if condition(&status) {
-                eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
-                return status;
-            }
-            assert!(
-                started.elapsed() < TIMEOUT,
-                "timed out waiting for {what}: {status:#}{}",
-                self.log_tails()
-            );
-            back_off(attempt_started);
-        }
-    }
-
-    pub fn log_tails(&self) -> String {
-        let mut text = String::new();
-        for host in ["h1", "h2", "h3"] {
-            let logs = fs::read_dir(self.directory.path().join(host).join("log"));
-            let files = logs.into_iter().flatten().flatten().map(|entry| entry.path());
-            for path in files.filter(|path: &PathBuf| path.is_file()) {
-                let log = fs::read_to_string(&path).unwrap_or_default();
-                let lines: Vec<&str> = log.lines().collect();
-                let tail = &lines[lines.len().saturating_sub(12)..];
-                text += &format!("\n== {}\n{}", path.display(), tail.join("\n"));
-            }
-        }
-        text
     }
 
     /// Returns OpenSSL's output for a handshake with the operator's certificate. `extra_args` selects the protocol
@@ -336,8 +234,7 @@ impl Cluster {
             let missing: Vec<_> = active_targets.iter().filter(|target| !is_up(target)).collect();
             assert!(
                 started.elapsed() < TIMEOUT,
-                "{up_count} targets are up, but not {missing:#?}{}",
-                self.log_tails()
+                "{up_count} targets are up, but not {missing:#?}"
             );
             std::thread::sleep(Duration::from_millis(500));
         }
@@ -347,7 +244,7 @@ impl Cluster {
     pub fn certificate_serial_at(&self, address: &str) -> String {
         let handshake_output = self.handshake(address, PortProtocol::Tls, &["-tls1_3"]);
         let pem_start = handshake_output.find("-----BEGIN CERTIFICATE-----");
-        let file = self.directory.path().join("shown.pem");
+        let file = self.hosts_dir().join("shown.pem");
         fs::write(&file, &handshake_output[pem_start.unwrap_or_default()..]).unwrap();
         let output = Command::new("openssl")
             .args(["x509", "-noout", "-serial", "-in"])
@@ -374,7 +271,8 @@ impl Cluster {
     /// Asserts that every port on every host accepts only TLS 1.3, with a certificate that the operator
     /// trusts.
     pub fn assert_only_tls13(&self) {
-        for (name, protocol) in PORTS {
+        for name in PORTS {
+            let protocol = PortProtocol::of(name);
             for host in 1..=host_count_for(name) {
                 let address = self.address_of(host, name);
                 let tls13_output = self.tls13_handshake(&address, protocol);
@@ -420,47 +318,6 @@ pub fn retry_until_served<T>(attempt: impl Fn() -> T, is_disconnected: impl Fn(&
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-}
-
-fn spawn_cluster_up(topology_dir: &Path) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_shanraq"))
-        .args(["cluster", "up", "--while-stdin", "--dir"])
-        .arg(topology_dir)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap()
-}
-
-fn topology_toml(directory: &Path, first_port: u16, tls: &str) -> String {
-    let directory = directory.display();
-    let mut text = format!(
-        "name = \"books\"\ntls = \"{tls}\"\nprojection = true\n[programs]\nshanraq = \"{directory}/bin/shanraq\"\n[ports]\n"
-    );
-    let mut monitor_ports = "[monitor.ports]\n".to_owned();
-    for ((name, _), port) in PORTS.into_iter().zip(first_port..) {
-        match name.strip_prefix("monitor.") {
-            Some(name) => monitor_ports += &format!("{name} = {port}\n"),
-            None => text += &format!("{name} = {port}\n"),
-        }
-    }
-    text += &monitor_ports;
-    for number in 1..=3 {
-        let extra_roles = if number == 1 {
-            ", \"balancer\", \"pooler\", \"monitor\""
-        } else {
-            ""
-        };
-        text += &format!(
-            "[[hosts]]\nname = \"h{number}\"\naddress = \"127.0.0.{number}\"\nroles = [\"etcd\", \"postgres\", \"node\"{extra_roles}]\n\
-             memory_mb = 1024\ndisk_gb = 8\n[hosts.directories]\n"
-        );
-        for name in ["etc", "data", "run", "log"] {
-            let field = if name == "etc" { "config" } else { name };
-            text += &format!("{field} = \"{directory}/h{number}/{name}\"\n");
-        }
-    }
-    text
 }
 
 /// Sends a plaintext request and returns everything received until the connection closes.

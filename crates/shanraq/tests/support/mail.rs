@@ -1,12 +1,9 @@
 //! A real SMTP server that requires STARTTLS and stores its messages in a directory.
 
-use harness::deadlines::back_off;
+use harness::wait::wait_with_backoff;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
-
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 pub struct MailServer {
     pub address: SocketAddr,
@@ -32,13 +29,13 @@ impl MailServer {
             mailbox,
             process,
         };
-        wait_until("the SMTP server listens", || TcpStream::connect(address).ok());
+        wait_with_backoff("the SMTP server listens", || TcpStream::connect(address).ok());
         server
     }
 
     /// Waits for a message to this recipient that contains a text, and returns it.
     pub fn wait_for(&self, recipient: &str, text: &str) -> String {
-        wait_until(&format!("{recipient} gets a mail with {text}"), || {
+        wait_with_backoff(&format!("{recipient} gets a mail with {text}"), || {
             let files = std::fs::read_dir(self.mailbox.path().join("mail/new"))
                 .ok()?
                 .flatten();
@@ -54,19 +51,5 @@ impl Drop for MailServer {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
-    }
-}
-
-/// Polls until there is a value.
-pub fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        let attempt_started = Instant::now();
-        if let Some(value) = attempt() {
-            eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
-            return value;
-        }
-        assert!(started.elapsed() < TIMEOUT, "timed out waiting until {what}");
-        back_off(attempt_started);
     }
 }

@@ -1,7 +1,6 @@
 //! Fixtures that several test modules share.
 
 pub mod encrypted;
-pub mod endpoint;
 pub mod mail;
 pub mod outcome;
 pub mod rebuilding;

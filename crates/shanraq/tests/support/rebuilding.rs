@@ -158,10 +158,10 @@ impl Runbook<'_> {
                 // Start everything up to PostgreSQL, without nodes.
                 let without_nodes = |text: &str| text.replace("\nprojection = true\n", "\nnodes = false\n");
                 let dir = make_topology_dir(cluster, &unpacked_dir, "first", without_nodes);
-                cluster.restart_from(&dir);
+                cluster.running.restart_from(&dir);
             } else if line.starts_with("systemctl enable") {
                 let dir = make_topology_dir(cluster, &unpacked_dir, "whole", str::to_owned);
-                cluster.restart_from(&dir);
+                cluster.running.restart_from(&dir);
             } else {
                 self.run(cluster, line);
             }
@@ -184,11 +184,7 @@ impl Runbook<'_> {
             .current_dir(&self.dir)
             .env("PATH", path)
             .output_with_timeout();
-        assert!(
-            output.status.success(),
-            "{line}: {output:?}{}",
-            cluster.log_tails()
-        );
+        assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
 }

@@ -4,15 +4,15 @@
 #[path = "../../../topology/tests/support/mod.rs"]
 mod example;
 
+use harness::wait::wait_with_backoff;
 use serde_json::Value;
 use std::f64::consts::TAU;
 use std::fmt::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 use topology::{Machine, render};
 
-const TIMEOUT: Duration = Duration::from_secs(300);
 const HISTORY_HOURS: u64 = 30 * 24;
 
 /// A child process that is killed on drop.
@@ -136,18 +136,6 @@ fn start_prometheus(dir: &Path, port: u16) -> KillOnDrop {
     KillOnDrop::start(&mut command)
 }
 
-/// Polls until `poll` returns a value.
-fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(found) = poll() {
-            return found;
-        }
-        assert!(started.elapsed() < TIMEOUT, "{what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
-}
-
 #[test]
 #[ignore = "needs root and the cluster's services"]
 fn anomalies_are_detected_and_a_full_disk_is_forecast() {
@@ -155,7 +143,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
     let port = harness::ports::reserve(3);
     let _prometheus = start_prometheus(dir.path(), port);
     let address = format!("127.0.0.1:{port}");
-    let capacity = wait_for("the capacity", || {
+    let capacity = wait_with_backoff("the capacity", || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
         let output = command
             .args(["capacity", "--json", "--monitor", &address])
@@ -184,7 +172,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
     std::fs::write(&config, text).unwrap();
     let mut probe = Command::new(env!("CARGO_BIN_EXE_shanraq"));
     let _probe = KillOnDrop::start(probe.args(["probe", "--config"]).arg(&config));
-    let metrics = wait_for("the baselines", || {
+    let metrics = wait_with_backoff("the baselines", || {
         let response = ureq::get(format!("http://127.0.0.1:{}/metrics", port + 2)).call();
         let text = response.ok()?.body_mut().read_to_string().ok()?;
         text.contains("shanraq_baseline_unusual{").then_some(text)

@@ -8,22 +8,19 @@ mod unattended;
 mod webhooks;
 use crate::support::webhook;
 
-use harness::deadlines::{OutputWithTimeout as _, back_off};
-use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use harness::client::Client;
+use harness::deadlines::OutputWithTimeout as _;
+use harness::load::{Accounts, Load};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use topology::HostName;
 use webhook::{Webhook, wait_for_data, wait_for_page, wait_for_targets};
 
 /// Generous, because the machine is shared and processes may stall for a minute.
 const TIMEOUT: Duration = Duration::from_secs(600);
-const CLIENTS: u64 = 4;
-const CLIENT_PAUSE: Duration = Duration::from_millis(20);
+const CLIENTS: usize = 4;
 /// A failover normally fires the first of these. If a busy machine stalls writes for half a minute, a paging
 /// alert replaces it.
 const FAILOVER_ALERTS: [&str; 4] = [
@@ -33,20 +30,17 @@ const FAILOVER_ALERTS: [&str; 4] = [
     "WritesWaitForStandbys",
 ];
 
-/// A cluster in a temporary directory. It stops on drop, and also if this process dies, because it runs only
-/// while its standard input is open.
+/// The default cluster of `cluster up`, with the addresses of its load balancers.
 struct Cluster {
-    directory: tempfile::TempDir,
+    running: harness::cluster::Cluster,
     balancers: Vec<String>,
-    process: Child,
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let output = self.command("down", &[]);
-        eprintln!("{}", String::from_utf8_lossy(&output.stderr));
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+impl std::ops::Deref for Cluster {
+    type Target = harness::cluster::Cluster;
+
+    fn deref(&self) -> &Self::Target {
+        &self.running
     }
 }
 
@@ -57,31 +51,32 @@ impl Cluster {
 
     /// `prepare` may write the cluster's topology first.
     fn start_with(prepare: impl FnOnce(&Path)) -> Self {
-        let directory = tempfile::Builder::new()
-            .prefix("shqn")
-            .tempdir_in("/tmp")
-            .unwrap();
-        let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        std::fs::set_permissions(directory.path(), world_readable).unwrap();
-        prepare(directory.path());
-        let mut cluster = Self {
-            // No cluster starts in a second, so its health is always reported late.
-            process: supervision::spawn_up(directory.path(), &["--within-seconds", "1"]),
-            directory,
-            balancers: Vec::new(),
-        };
-        let address_lines = supervision::wait_for_address_list(&mut cluster);
+        // No cluster starts in a second, so its health is always reported late.
+        let running = harness::cluster::Cluster::start(&["--within-seconds", "1"], prepare);
+        let address_lines = running.address_lines();
         let apis = address_lines.iter().filter(|line| line.contains(" API "));
-        cluster.balancers = apis
+        let balancers: Vec<String> = apis
             .map(|line| line.rsplit(' ').next().unwrap().to_owned())
             .collect();
-        assert_eq!(cluster.balancers.len(), 2, "{address_lines:?}");
-        let progress = supervision::progress_log(&cluster);
+        assert_eq!(balancers.len(), 2, "{address_lines:?}");
+        let progress = running.progress_log();
         for part in ["starting the cluster", "CLU-0009", " · PostgreSQL "] {
             assert!(progress.contains(part), "{part}: {progress}");
         }
-        supervision::assert_every_address_responds(&address_lines);
-        cluster
+        supervision::assert_every_address_responds(address_lines);
+        Self { running, balancers }
+    }
+
+    /// A client of each load balancer.
+    fn routes(&self) -> Vec<Client> {
+        self.balancers
+            .iter()
+            .map(|address| Client::new(address))
+            .collect()
+    }
+
+    fn start_load(&self, client_count: usize) -> Load {
+        Load::start(&self.routes(), client_count, Accounts::default())
     }
 
     /// Runs every runbook line by line, and waits after each page until the cluster is healthy again.
@@ -151,53 +146,8 @@ impl Cluster {
         // Exit code 2 means that the command ran and found a problem, which is expected in a runbook.
         let code = output.status.code();
         let is_expected_exit = code == Some(0) || code == Some(2) && line.contains(" cluster ");
-        assert!(is_expected_exit, "{line}: {output:?}{}", self.log_tails());
+        assert!(is_expected_exit, "{line}: {output:?}");
         true
-    }
-
-    fn path(&self) -> &Path {
-        self.directory.path()
-    }
-
-    fn command(&self, action: &str, extra_args: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
-        command.args(["cluster", action, "--dir"]).arg(self.path());
-        command.args(extra_args).output_with_timeout()
-    }
-
-    fn status(&self) -> Value {
-        let output = self.command("status", &["--json"]);
-        serde_json::from_slice(&output.stdout).expect("the status is JSON")
-    }
-
-    /// Returns the host that currently has a role. A single status call may not report one yet.
-    fn host_with_role(&self, role: &str) -> String {
-        let mut host = None;
-        self.wait_for_status(&format!("{role} known"), |status| {
-            host = status[role].as_str().map(str::to_owned);
-            host.is_some()
-        });
-        host.expect("the wait ensures a host")
-    }
-
-    /// Waits until a condition holds, and prints how long that took.
-    fn wait_for_status(&self, what: &str, mut condition: impl FnMut(&Value) -> bool) {
-        let started = Instant::now();
-        loop {
-            let attempt_started = Instant::now();
-            let status = self.status();
-            if condition(&status) {
-                eprintln!("{what}: {:.1} s", started.elapsed().as_secs_f64());
-                return;
-            }
-            assert!(
-                started.elapsed() < TIMEOUT,
-                "timed out waiting for {what}: {}{}",
-                status["problems"],
-                self.log_tails()
-            );
-            back_off(attempt_started);
-        }
     }
 
     /// Waits until the newest failover report is complete and some report of a later term than the given one
@@ -206,7 +156,7 @@ impl Cluster {
     fn wait_for_report(&self, after_term: u64, reasons: &[&str]) -> u64 {
         let started = Instant::now();
         loop {
-            let output = self.command("report", &["--json", "--last", "20"]);
+            let output = self.run("report", &["--json", "--last", "20"]);
             let reports: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_default();
             let later_reports = reports
                 .iter()
@@ -251,7 +201,7 @@ impl Cluster {
             // On a busy machine, one of the initial health checks can time out.
             let started = Instant::now();
             loop {
-                let output = self.command("upgrade", &args);
+                let output = self.run("upgrade", &args);
                 let has_not_begun = String::from_utf8_lossy(&output.stderr).contains("nothing was changed");
                 if !has_not_begun || started.elapsed() > TIMEOUT {
                     return output;
@@ -302,7 +252,7 @@ impl Cluster {
             webhook.address
         );
         std::fs::write(&file, text + &receiver).unwrap();
-        let applied = self.command("apply", &[]);
+        let applied = self.run("apply", &[]);
         assert!(applied.status.success(), "{applied:?}");
         // Notices are held back until a minute after the cluster has started.
         let past_startup_query = "max_over_time(shanraq:starting_since[30s]) < time() - 300";
@@ -374,36 +324,15 @@ impl Cluster {
         let host = self.host_with_role("primary");
         for (process, subject) in [("patroni", "PostgreSQL"), ("node", "The node")] {
             let target = format!("{host}/{process}");
-            let stopped = self.command("stop", &[&target]);
+            let stopped = self.run("stop", &[&target]);
             assert!(stopped.status.success(), "{stopped:?}");
             wait_for_page(&overview, &format!("{subject} on {host} is down"));
-            let started = self.command("start", &[&target]);
+            let started = self.run("start", &[&target]);
             assert!(started.status.success(), "{started:?}");
             // The headline may still mention an alert about the earlier faults.
             wait_for_page(&overview, "3 of 3 nodes up · 3 of 3 PostgreSQL servers up");
         }
         self.wait_for_status("healthy after the outage", |status| status["healthy"] == true);
-    }
-
-    /// Kills a process on the host that has a role, and waits until the cluster is healthy again.
-    fn kill_on_role(&self, role: &str, process: &str) {
-        self.kill_on_host(&self.host_with_role(role), process);
-    }
-
-    fn kill_on_host(&self, host: &str, process: &str) {
-        let process_id = |status: &Value| {
-            let hosts = status["hosts"].as_array().unwrap();
-            let host = hosts.iter().find(|it| it["name"] == host).unwrap();
-            let processes = host["processes"].as_array().unwrap();
-            let found = processes.iter().find(|it| it["process"] == process).unwrap();
-            found["process_id"].as_i64()
-        };
-        let old_process_id = process_id(&self.status());
-        let killed = self.command("kill", &[&format!("{host}/{process}")]);
-        assert!(killed.status.success(), "{killed:?}");
-        self.wait_for_status(&format!("healthy after {host}/{process} was killed"), |status| {
-            status["healthy"] == true && process_id(status) != old_process_id
-        });
     }
 
     /// Disables synchronous commit outside the cluster's control, and waits until the next writer has
@@ -445,8 +374,7 @@ impl Cluster {
             let stderr = String::from_utf8_lossy(&output.stderr);
             assert!(
                 started.elapsed() < TIMEOUT,
-                "the tables hold {actual} instead of {expected}: {stderr}{}",
-                self.log_tails()
+                "the tables hold {actual} instead of {expected}: {stderr}"
             );
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -454,25 +382,10 @@ impl Cluster {
 
     /// Closes the pipe as if this process had died, and checks that no process remains.
     fn stop_by_closing_stdin(mut self) {
-        drop(self.process.stdin.take());
-        let status = harness::deadlines::wait_for_exit(&mut self.process);
+        let status = self.running.close_supervisor().unwrap();
         assert!(status.success(), "{status}");
         let leftover = processes_of(self.path());
         assert!(leftover.is_empty(), "left: {leftover:?}");
-    }
-
-    fn log_tails(&self) -> String {
-        let mut text = String::new();
-        for host in ["h1", "h2", "h3"] {
-            for name in ["node.log", "patroni.log", "projection.log"] {
-                let path = self.path().join(host).join("log").join(name);
-                let log = std::fs::read_to_string(&path).unwrap_or_default();
-                let lines: Vec<&str> = log.lines().collect();
-                let tail = &lines[lines.len().saturating_sub(15)..];
-                text += &format!("\n== {}\n{}", path.display(), tail.join("\n"));
-            }
-        }
-        text
     }
 }
 
@@ -487,90 +400,6 @@ fn processes_of(directory: &Path) -> Vec<PathBuf> {
             String::from_utf8_lossy(&line).contains(&needle) || cwd.starts_with(directory)
         })
         .collect()
-}
-
-/// Sends one request on a new connection. Returns `None` unless the response is 200.
-fn post(address: &str, path: &str, body: &Value) -> Option<Value> {
-    let body = body.to_string();
-    let head = format!(
-        "POST {path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        body.len()
-    );
-    let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
-    stream.write_all((head + &body).as_bytes()).ok()?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).ok()?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    let is_ok = head.starts_with("HTTP/1.1 200");
-    // Chunked encoding surrounds the object with chunk lengths.
-    let object = body.get(body.find('{')?..=body.rfind('}')?)?;
-    is_ok.then(|| serde_json::from_str(object).ok()).flatten()
-}
-
-/// The acknowledgements that all clients received.
-#[derive(Default)]
-struct Acknowledgements {
-    /// Ids that were acknowledged.
-    ids: Vec<u64>,
-    longest_gap: Duration,
-    last_ack_at: Option<Instant>,
-}
-
-impl Acknowledgements {
-    fn record(&mut self, id: u64) {
-        let now = Instant::now();
-        let gap = self.last_ack_at.map_or(Duration::ZERO, |last| now - last);
-        self.longest_gap = self.longest_gap.max(gap);
-        self.last_ack_at = Some(now);
-        self.ids.push(id);
-    }
-}
-
-/// Sends transfers in sequence, retrying each with the same id on the other HAProxy until it is acknowledged.
-fn send_transfers(cluster: &Cluster, client: u64, acks: &Mutex<Acknowledgements>, stop: &AtomicBool) {
-    let mut balancer = client as usize;
-    for number in 0.. {
-        if stop.load(Ordering::Acquire) {
-            return;
-        }
-        let id = 1_000_000 * (client + 1) + number;
-        let transfer = json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 1, "code": 7 });
-        let body = json!({ "transfers": [transfer] });
-        let started = Instant::now();
-        let response = loop {
-            let address = &cluster.balancers[balancer % cluster.balancers.len()];
-            if let Some(response) = post(address, "/v1/transfers", &body) {
-                break response;
-            }
-            assert!(
-                started.elapsed() < TIMEOUT,
-                "transfer {id} was never acknowledged"
-            );
-            balancer += 1;
-            std::thread::sleep(Duration::from_millis(20));
-        };
-        let result = response["results"][0]["result"].as_str().unwrap();
-        assert!(
-            result == "created" || result == "exists",
-            "transfer {id}: {response}"
-        );
-        acks.lock().unwrap().record(id);
-        // Unpaced clients would use all the CPU that recovery needs.
-        std::thread::sleep(CLIENT_PAUSE);
-    }
-}
-
-/// Retries until the cluster responds, because a lookup may coincide with a writer change.
-fn post_with_retry(cluster: &Cluster, path: &str, body: &Value) -> Value {
-    let started = Instant::now();
-    loop {
-        if let Some(response) = post(&cluster.balancers[0], path, body) {
-            return response;
-        }
-        assert!(started.elapsed() < TIMEOUT, "no response to {path}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 fn cause_url(message: &Value) -> &str {
@@ -612,83 +441,52 @@ fn assert_links_to_cause(message: &Value) {
 #[ignore = "needs root and the cluster's services"]
 fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process() {
     let mut cluster = Cluster::start();
-    let account = |id: u32| json!({ "id": id, "ledger": 1, "code": 10 });
-    let opened = post_with_retry(
-        &cluster,
-        "/v1/accounts",
-        &json!({ "accounts": [account(1), account(2)] }),
-    );
-    // A request that timed out was retried.
-    let result = &opened["results"][1]["result"];
-    assert!(result == "created" || result == "exists", "{opened}");
     let webhook = Webhook::listen();
     cluster.route_alerts_to(&webhook);
-    let (acks, stop) = (Mutex::new(Acknowledgements::default()), AtomicBool::new(false));
-    std::thread::scope(|scope| {
-        for client in 0..CLIENTS {
-            let (cluster, acks, stop) = (&cluster, &acks, &stop);
-            scope.spawn(move || send_transfers(cluster, client, acks, stop));
-        }
-        let print_gap = |what: &str| {
-            let mut acks = acks.lock().unwrap();
-            let longest = std::mem::take(&mut acks.longest_gap);
-            eprintln!("{what}: longest gap {:.2} s", longest.as_secs_f64());
-        };
-        // A failure here must stop the clients too.
-        let faults_result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            let handover = cluster.command("handover", &[]);
-            assert!(handover.status.success(), "{handover:?}");
-            cluster.wait_for_status("healthy after the handover", |status| status["healthy"] == true);
-            let term = cluster.wait_for_report(0, &["handed_over"]);
-            print_gap("handover");
-            cluster.kill_on_role("writer", "node");
-            // The previous writer may come back first, and then does not know who wrote before or where.
-            let term = cluster.wait_for_report(term, &["lease_lost", "unknown"]);
-            print_gap("writer's node");
-            let killed_at = Instant::now();
-            cluster.kill_on_role("primary", "postgres");
-            let notification = webhook.wait_for(&FAILOVER_ALERTS, "firing");
-            let alert_delay_s = notification.received_at.duration_since(killed_at).as_secs_f64();
-            eprintln!("the failover alert arrived after {alert_delay_s:.1} s");
-            cluster.wait_for_report(term, &["primary_changed", "stepped_down", "unknown"]);
-            print_gap("PostgreSQL primary");
-            assert_links_to_cause(&notification.message);
-            cluster.assert_console_explains(&notification.message);
-            cluster.kill_on_role("etcd_leader", "etcd");
-            print_gap("etcd leader");
-            cluster.kill_on_role("primary", "patroni");
-            print_gap("Patroni of the primary");
-            cluster.kill_on_host("h1", "haproxy");
-            print_gap("HAProxy");
-            cluster.kill_on_host("h1", "pgbouncer");
-            print_gap("PgBouncer");
-            cluster.kill_on_role("projection", "projection");
-            print_gap("SQL projection");
-            cluster.assert_async_commit_is_reverted();
-            cluster.assert_upgrade_and_rollback();
-            print_gap("upgrade");
-        }));
-        stop.store(true, Ordering::Release);
-        if let Err(panic) = faults_result {
-            std::panic::resume_unwind(panic);
-        }
-    });
-    let acknowledged = acks.into_inner().unwrap().ids;
+    let load = cluster.start_load(CLIENTS);
+    let print_gap = |what: &str| {
+        eprintln!(
+            "{what}: longest gap {:.2} s",
+            load.take_longest_gap().as_secs_f64()
+        )
+    };
+    let handover = cluster.run("handover", &[]);
+    assert!(handover.status.success(), "{handover:?}");
+    cluster.wait_for_status("healthy after the handover", |status| status["healthy"] == true);
+    let term = cluster.wait_for_report(0, &["handed_over"]);
+    print_gap("handover");
+    cluster.kill_on_role("writer", "node");
+    // The previous writer may come back first, and then does not know who wrote before or where.
+    let term = cluster.wait_for_report(term, &["lease_lost", "unknown"]);
+    print_gap("writer's node");
+    let killed_at = Instant::now();
+    cluster.kill_on_role("primary", "postgres");
+    let notification = webhook.wait_for(&FAILOVER_ALERTS, "firing");
+    let alert_delay_s = notification.received_at.duration_since(killed_at).as_secs_f64();
+    eprintln!("the failover alert arrived after {alert_delay_s:.1} s");
+    cluster.wait_for_report(term, &["primary_changed", "stepped_down", "unknown"]);
+    print_gap("PostgreSQL primary");
+    assert_links_to_cause(&notification.message);
+    cluster.assert_console_explains(&notification.message);
+    cluster.kill_on_role("etcd_leader", "etcd");
+    print_gap("etcd leader");
+    cluster.kill_on_role("primary", "patroni");
+    print_gap("Patroni of the primary");
+    cluster.kill_on_host("h1", "haproxy");
+    print_gap("HAProxy");
+    cluster.kill_on_host("h1", "pgbouncer");
+    print_gap("PgBouncer");
+    cluster.kill_on_role("projection", "projection");
+    print_gap("SQL projection");
+    cluster.assert_async_commit_is_reverted();
+    cluster.assert_upgrade_and_rollback();
+    print_gap("upgrade");
+    let acknowledged = load.stop_and_verify();
     assert!(
         acknowledged.len() > 100,
         "only {} transfers were acknowledged",
         acknowledged.len()
     );
-    for ids in acknowledged.chunks(1_000) {
-        let found = post_with_retry(&cluster, "/v1/transfers/lookup", &json!({ "ids": ids }));
-        let found = found["transfers"].as_array().unwrap();
-        assert_eq!(found.len(), ids.len(), "acknowledged transfers are lost");
-    }
-    // Every client's last transfer was acknowledged, so the balance must equal the acknowledged total, with
-    // no duplicates.
-    let response = post_with_retry(&cluster, "/v1/accounts/lookup", &json!({ "ids": [2] }));
-    let credits = &response["accounts"][0]["credits_posted"];
-    assert_eq!(*credits, (5 * acknowledged.len()).to_string());
     eprintln!("{} transfers", acknowledged.len());
     cluster.wait_for_tables(acknowledged.len());
     let resolved = webhook.wait_for(&FAILOVER_ALERTS, "resolved");
@@ -703,11 +501,17 @@ fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process(
             && remote["writer"] == status["writer"]
             && remote["primary"] == status["primary"]
     });
-    let stopped = cluster.command("stop", &["h2/haproxy"]);
+    let stopped = cluster.run("stop", &["h2/haproxy"]);
     assert!(stopped.status.success(), "{stopped:?}");
     let remote = cluster.remote_status();
     let problems = remote["problems"].as_array().unwrap();
     assert_eq!(*problems, ["h2: haproxy is not serving"], "{remote}");
     supervision::assert_resumes_after_kill(&mut cluster);
     cluster.stop_by_closing_stdin();
+}
+
+#[test]
+#[ignore = "needs root and the cluster's services"]
+fn a_cluster_has_every_control() {
+    crate::environment::assert_load_and_controls_survive_a_crash(harness::environment::Layout::Cluster);
 }

@@ -51,11 +51,7 @@ fn pay(cluster: &Cluster, id: u32) {
         if output.status.success() || stdout.contains("exists") {
             return;
         }
-        assert!(
-            started.elapsed() < TIMEOUT,
-            "transfer {id}: {output:?}{}",
-            cluster.log_tails()
-        );
+        assert!(started.elapsed() < TIMEOUT, "transfer {id}: {output:?}");
     }
 }
 
@@ -124,7 +120,7 @@ fn log_in_new_operator(cluster: &Cluster) -> String {
         if let Some(session) = attempt() {
             return session;
         }
-        assert!(started.elapsed() < TIMEOUT, "no login{}", cluster.log_tails());
+        assert!(started.elapsed() < TIMEOUT, "no login");
         back_off(attempt_started);
     }
 }

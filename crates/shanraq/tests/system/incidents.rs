@@ -1,9 +1,10 @@
 //! Two monitors with mutual TLS, real Alertmanagers and a real SMTP server, and nothing else: no node, no
 //! PostgreSQL, no etcd and no Prometheus. A loopback webhook stands in for PagerDuty.
 
-use crate::support::mail::{MailServer, wait_until};
+use crate::support::mail::MailServer;
 use crate::support::webhook::Webhook;
 use harness::deadlines::OutputWithTimeout as _;
+use harness::wait::wait_with_backoff;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
@@ -87,7 +88,7 @@ impl Monitors {
 
     /// Retries until a monitor accepts the command.
     fn incident(&self, arguments: &[&str]) -> Value {
-        wait_until(&arguments.join(" "), || {
+        wait_with_backoff(&arguments.join(" "), || {
             serde_json::from_slice(&self.run(arguments).stdout).ok()
         })
     }
@@ -147,7 +148,7 @@ fn monitors_that_were_apart_agree_on_one_incident_and_escalate_it_without_the_cl
     });
     let _both = [0, 1].map(|index| monitors.start(index, ProcessKind::LogReader));
     for index in 0..2 {
-        let details: Value = wait_until("the monitors agree", || {
+        let details: Value = wait_with_backoff("the monitors agree", || {
             let output = monitors.run_as(index, "patroni/h3", &["show", &ids[1]]);
             let text = String::from_utf8(output.stdout).unwrap();
             (text.contains("monitor 0") && text.contains("monitor 1"))
@@ -187,7 +188,7 @@ fn monitors_that_were_apart_agree_on_one_incident_and_escalate_it_without_the_cl
         !update.contains("Card payments") && !update.contains(":9093"),
         "{update}"
     );
-    wait_until("the second monitor's status page has the update", || {
+    wait_with_backoff("the second monitor's status page has the update", || {
         let page = std::fs::read_to_string(monitors.path("2/data/status-page/index.html")).ok()?;
         page.contains("Payments are delayed.").then_some(())
     });

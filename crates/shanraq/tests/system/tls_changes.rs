@@ -85,11 +85,7 @@ impl<'a> ManualSection<'a> {
             .current_dir(self.cluster.topology_path())
             .env("PATH", path)
             .output_with_timeout();
-        assert!(
-            output.status.success(),
-            "{line}: {output:?}{}",
-            self.cluster.log_tails()
-        );
+        assert!(output.status.success(), "{line}: {output:?}");
         let max_latency = std::mem::take(&mut self.load.results.lock().unwrap().max_latency);
         eprintln!(
             "{line}: {:.1} s; the longest transfer took {:.2} s",
@@ -420,9 +416,7 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
 #[test]
 #[ignore = "needs root, the cluster's services and Vault"]
 fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
-    let Some(mut vault) = harness::vault::Vault::start() else {
-        return;
-    };
+    let mut vault = harness::vault::Vault::start();
     let cluster = Cluster::start("on");
     let (address, directory) = (cluster.client_url(), cluster.topology_path());
     let administrator = Administrator::bootstrap(&cluster, &address);

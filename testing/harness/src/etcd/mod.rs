@@ -5,6 +5,7 @@
 
 mod process;
 
+use crate::wait::wait_until;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -13,12 +14,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
-/// The time limit for any wait, far above the expected duration.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout for a request to one member, which never responds if it is frozen.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -286,14 +284,6 @@ impl Drop for Server {
             let tail = &lines[lines.len().saturating_sub(20)..];
             eprintln!("end of the log of {}:\n{}", self.name, tail.join("\n"));
         }
-    }
-}
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, OnceLock};
+use tooling::process::is_root;
 
 /// The path of a PostgreSQL binary, in the directory given by `pg_config --bindir`.
 ///
@@ -21,10 +22,6 @@ pub fn binary_path(name: &str) -> PathBuf {
         PathBuf::from(String::from_utf8_lossy(&output.stdout).trim())
     });
     directory.join(name)
-}
-
-fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
 }
 
 /// The uid and gid of the `postgres` user.

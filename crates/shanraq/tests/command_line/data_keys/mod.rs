@@ -4,7 +4,8 @@ mod providers;
 mod rotation;
 
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{CommandOutput, Node};
+use harness::binary::CommandOutput;
+use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
 

@@ -2,9 +2,11 @@
 
 use super::{copy_key_file, keys, open_accounts, pay, read, states, upload_bundle};
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{CommandOutput, Node, eventually, run, shanraq};
+use harness::binary::{CommandOutput, run, shanraq};
+use harness::node::Node;
 use harness::softhsm::{CONFIG_VARIABLE, PIN, SoftHsm};
 use harness::vault::{KEY_PATH, Vault};
+use harness::wait::eventually;
 use serde_json::json;
 use std::fs;
 use std::process::Command;
@@ -51,7 +53,7 @@ fn start_and_repair(
 #[test]
 #[ignore = "needs Vault"]
 fn a_running_node_survives_an_outage_of_vault_and_a_starting_one_waits() {
-    let Some(mut vault) = Vault::start() else { return };
+    let mut vault = Vault::start();
     let fixture = ArchiveFixture::new();
     let node = fixture.serve("data");
     open_accounts(&node);
@@ -117,8 +119,8 @@ fn a_running_node_survives_an_outage_of_vault_and_a_starting_one_waits() {
 
 #[test]
 #[ignore = "needs Vault and SoftHSM"]
-fn keys_move_between_providers_and_back_to_the_same_version_2_file() {
-    let Some(vault) = Vault::start() else { return };
+fn keys_move_between_vault_and_an_hsm_and_back_to_the_same_version_2_file() {
+    let vault = Vault::start();
     let (fixture, hsm) = (ArchiveFixture::new(), SoftHsm::create());
     let node = serve_with_token(&fixture, &hsm);
     open_accounts(&node);

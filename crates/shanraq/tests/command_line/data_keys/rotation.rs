@@ -3,8 +3,10 @@
 use super::{copy_key_file, keys, open_accounts, pay, post, read, states, transfer, upload_bundle};
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::login::{CliUser, PASSWORD, read_totp_secret};
-use crate::command_line::support::{CommandOutput, Node, eventually, run};
+use harness::binary::{CommandOutput, run};
+use harness::node::Node;
 use harness::totp::totp_code;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;

@@ -3,15 +3,17 @@
 use super::{Ids, send, with};
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::login::{CliUser, PASSWORD, read_totp_secret};
-use crate::command_line::support::{Node, eventually, run};
+use harness::binary::run;
+use harness::node::Node;
 use harness::totp::totp_code;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::fs;
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
-    let (node, files) = (Node::new(), tempfile::tempdir().unwrap());
+    let (node, files) = (Node::temporary(), tempfile::tempdir().unwrap());
     let write = |name: &str, text: &str| {
         fs::write(files.path().join(name), text).unwrap();
         files.path().join(name).display().to_string()

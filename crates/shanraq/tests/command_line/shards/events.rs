@@ -2,7 +2,7 @@
 
 use super::{Ids, send};
 use crate::command_line::webhooks::start_allowing;
-use crate::support::endpoint::Endpoint;
+use harness::endpoint::Endpoint;
 
 #[test]
 #[ignore = "slow: runs the binary"]

@@ -6,7 +6,8 @@ mod money;
 mod outages;
 mod recovery;
 
-use crate::command_line::support::{Node, eventually};
+use harness::environment::add_shards;
+use harness::node::Node;
 use serde_json::{Value, json};
 
 const SHARDS: usize = 3;
@@ -18,15 +19,7 @@ struct Ids([u128; SHARDS]);
 impl Ids {
     /// Adds two shards, and account 1 of each shard.
     fn grow(node: &Node) -> Self {
-        for shard in 1..SHARDS {
-            // A shard with a process of its own must first report to shard 0.
-            eventually(|| node.run(&format!("shard add {shard}")).code == 0);
-        }
-        let placement = node.get("/v1/placement");
-        let ids = Self(std::array::from_fn(|shard| {
-            let prefix = placement["shards"][shard]["prefix"].as_str();
-            prefix.map_or(0, |it| u128::from_str_radix(it, 16).unwrap() << 88)
-        }));
+        let ids = Self(add_shards(node, SHARDS).try_into().unwrap());
         let accounts = [0, 1, 2].map(|shard| json!({ "id": ids.on(shard, 1), "ledger": 1, "code": 1 }));
         node.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
         ids

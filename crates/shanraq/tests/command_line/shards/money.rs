@@ -1,14 +1,15 @@
 //! Transfers across shards, and the reads that must see one ledger.
 
 use super::{Ids, SHARDS, send, with};
-use crate::command_line::support::{Node, eventually};
 use client::{Client, FeedPosition};
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
-    let node = Node::new();
+    let node = Node::temporary();
     let ids = Ids::grow(&node);
     let pay = |transfers: &[Value]| send(&node, "", transfers);
     let totals = |shard| {
@@ -120,7 +121,7 @@ fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn new_ids_follow_the_weights() {
-    let node = Node::new();
+    let node = Node::temporary();
     let ids = Ids::grow(&node);
     node.run("shard add 4").assert_fails(1, &["the number 3"]);
     node.run_ok("shard weight 1 3");
@@ -147,7 +148,7 @@ fn new_ids_follow_the_weights() {
 #[tokio::test]
 #[ignore = "slow: runs the binary"]
 async fn the_merged_feed_has_each_transfer_once_and_resumes_from_its_position() {
-    let node = Node::new();
+    let node = Node::temporary();
     let ids = Ids::grow(&node);
     for (number, route) in (10..).zip([[1, 2], [0, 1], [2, 2], [2, 0], [1, 0]]) {
         send(&node, "", &[ids.transfer(number, route, 1)]);

@@ -2,7 +2,9 @@
 
 use super::{Ids, send};
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{Node, eventually, shanraq};
+use harness::binary::shanraq;
+use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::Value;
 use std::fs;
 use std::net::TcpListener;

@@ -2,7 +2,9 @@
 
 use super::{Ids, send};
 use crate::command_line::backups::ArchiveFixture;
-use crate::command_line::support::{Node, eventually, run};
+use harness::binary::run;
+use harness::node::Node;
+use harness::wait::eventually;
 use std::fs;
 
 #[test]

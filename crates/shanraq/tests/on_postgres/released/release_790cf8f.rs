@@ -2,18 +2,12 @@
 
 use super::{
     Release, assert_accepts_writes, assert_matches_recorded, assert_projection_catches_up, assert_table,
-    serve_command, verify,
+    verify,
 };
-use crate::on_postgres::support::Node;
+use harness::node::Node;
 use serde_json::{Value, json};
 
 const RELEASE: Release = Release("790cf8f");
-
-fn get(node: &Node, path: &str) -> Value {
-    let (status, response) = node.request("GET", path, "", "").expect("the node responds");
-    assert_eq!(status, 200, "{path}: {response}");
-    response
-}
 
 /// Repeats every request that was recorded from the release.
 fn assert_recorded_responses(node: &Node) {
@@ -30,16 +24,16 @@ fn assert_recorded_responses(node: &Node) {
             .map(|one| &one["id"])
             .collect();
         assert!(ids.len() >= 30, "{kind}");
-        assert_matches_recorded(&node.post(path, &json!({ "ids": ids })), recorded, kind);
+        assert_matches_recorded(&node.call("POST", path, &json!({ "ids": ids })), recorded, kind);
     }
     for (account, recorded) in expected["entries"].as_object().unwrap() {
         let path = format!("/v1/accounts/{account}/transfers?limit=500");
-        assert_matches_recorded(&get(node, &path), recorded, &path);
+        assert_matches_recorded(&node.get(&path), recorded, &path);
     }
     let timestamp = expected["moment"].as_str().unwrap();
     for (account, recorded) in expected["balances_at_moment"].as_object().unwrap() {
         let path = format!("/v1/accounts/{account}/balance?at={timestamp}");
-        assert_matches_recorded(&get(node, &path), recorded, &path);
+        assert_matches_recorded(&node.get(&path), recorded, &path);
     }
     for (ledger, recorded) in expected["trial_balance"].as_object().unwrap() {
         let path = format!("/v1/ledgers/{ledger}/trial-balance");
@@ -48,20 +42,20 @@ fn assert_recorded_responses(node: &Node) {
         for name in ["height", "timestamp"] {
             comparable.as_object_mut().unwrap().remove(name);
         }
-        assert_matches_recorded(&get(node, &path), &comparable, &path);
+        assert_matches_recorded(&node.get(&path), &comparable, &path);
     }
-    assert_matches_recorded(&get(node, "/v1/ledgers"), &expected["ledgers"], "ledgers");
+    assert_matches_recorded(&node.get("/v1/ledgers"), &expected["ledgers"], "ledgers");
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_data_directory_opens_completely() {
-    let folder = RELEASE.unpack_embedded();
+    let folder = RELEASE.unpack("embedded.tar.gz");
     let data = folder.path().join("data");
     assert_matches_recorded(&verify(&data), &RELEASE.read_json("verify.json"), "verify");
-    let node = Node::start(&mut serve_command(&data));
+    let node = Node::start_in(&data);
     assert_recorded_responses(&node);
-    assert_accepts_writes(&node, "");
+    assert_accepts_writes(&node);
     drop(node);
     assert_eq!(verify(&data)["ok"], true);
 }
@@ -84,6 +78,6 @@ fn a_journal_in_postgresql_and_its_projection_open_completely() {
     );
     let node = fixture.serve("node");
     assert_recorded_responses(&node);
-    assert_accepts_writes(&node, "");
+    assert_accepts_writes(&node);
     assert_projection_catches_up(&fixture);
 }

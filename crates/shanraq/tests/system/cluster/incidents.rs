@@ -1,9 +1,9 @@
 //! Incidents on the cluster of `cluster.rs`.
 
 use super::Cluster;
-use crate::support::mail::wait_until;
 use crate::support::webhook::wait_for_page;
 use harness::deadlines::OutputWithTimeout as _;
+use harness::wait::wait_with_backoff;
 use serde_json::Value;
 use std::process::Command;
 
@@ -22,7 +22,7 @@ impl Cluster {
     /// Follows the incident that the killed processes have opened, up to its finished review.
     pub(super) fn assert_faults_are_reviewed(&self) {
         let incident = |arguments: &[&str]| self.ask_monitor(&[&["incident"], arguments].concat());
-        let id = wait_until("an outage has its downtime", || {
+        let id = wait_with_backoff("an outage has its downtime", || {
             let list = incident(&["list"]);
             let measured = list
                 .as_array()?

@@ -3,39 +3,8 @@
 use super::Cluster;
 use harness::deadlines::OutputWithTimeout as _;
 use serde_json::Value;
-use std::fs::{self, File};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-
-const PROGRESS_LOG: &str = "progress.log";
-
-/// Runs `cluster up` in the foreground, without a terminal.
-pub fn spawn_up(directory: &Path, extra_args: &[&str]) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_shanraq"))
-        .args(["cluster", "up", "--while-stdin", "--dir"])
-        .arg(directory)
-        .args(extra_args)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(File::create(directory.join(PROGRESS_LOG)).unwrap())
-        .spawn()
-        .unwrap()
-}
-
-/// What `up` has written to standard error.
-pub fn progress_log(cluster: &Cluster) -> String {
-    fs::read_to_string(cluster.path().join(PROGRESS_LOG)).unwrap()
-}
-
-/// Waits for the report of a healthy cluster, and returns its lines with addresses.
-pub fn wait_for_address_list(cluster: &mut Cluster) -> Vec<String> {
-    let mut lines = harness::deadlines::read_lines(cluster.process.stdout.take().unwrap());
-    let is_healthy = lines
-        .next()
-        .is_some_and(|line| line.starts_with("healthy after "));
-    assert!(is_healthy, "{}{}", progress_log(cluster), cluster.log_tails());
-    lines.take_while(|line| !line.is_empty()).collect()
-}
+use std::fs::{self};
+use std::process::Command;
 
 /// Requests each address as its purpose suggests.
 pub fn assert_every_address_responds(address_lines: &[String]) {
@@ -120,8 +89,8 @@ fn kill_supervisor(cluster: &Cluster) {
 pub fn assert_resumes_after_kill(cluster: &mut Cluster) {
     let original_ids = process_ids(&cluster.status());
     kill_supervisor(cluster);
-    harness::deadlines::wait_for_exit(&mut cluster.process);
-    let timed_out = cluster.command("up", &["--detach", "--within-seconds", "0"]);
+    cluster.running.close_supervisor();
+    let timed_out = cluster.run("up", &["--detach", "--within-seconds", "0"]);
     let stderr = String::from_utf8_lossy(&timed_out.stderr);
     assert!(
         !timed_out.status.success() && stderr.contains("CLU-0009"),
@@ -133,7 +102,7 @@ pub fn assert_resumes_after_kill(cluster: &mut Cluster) {
     });
 
     kill_supervisor(cluster);
-    let detached = cluster.command("up", &["--detach"]);
+    let detached = cluster.run("up", &["--detach"]);
     let stdout = String::from_utf8_lossy(&detached.stdout);
     assert!(
         detached.status.success() && stdout.contains(" login "),
@@ -141,8 +110,7 @@ pub fn assert_resumes_after_kill(cluster: &mut Cluster) {
     );
 
     kill_supervisor(cluster);
-    cluster.process = spawn_up(cluster.path(), &[]);
-    wait_for_address_list(cluster);
+    cluster.running.up(&[]);
     assert_eq!(
         process_ids(&cluster.status()),
         original_ids,

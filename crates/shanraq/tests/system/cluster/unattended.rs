@@ -1,14 +1,13 @@
 //! A cluster that nobody attends: its readers follow a load ramp, and its total outage documents itself.
 
-use super::{Acknowledgements, Cluster, post_with_retry, send_transfers};
-use crate::support::mail::wait_until;
+use super::Cluster;
 use crate::support::webhook::{Webhook, wait_for_data};
 use client::{Client, Freshness};
+use harness::wait::wait_with_backoff;
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use topology::{HostName, Role};
@@ -126,7 +125,7 @@ fn read_without_retries(address: &str, stop: &AtomicBool) -> std::io::Result<()>
 
 impl Cluster {
     fn wait_for_readers(&self, expected: [&str; 2]) {
-        wait_until(&format!("the readers are {expected:?}"), || {
+        wait_with_backoff(&format!("the readers are {expected:?}"), || {
             let status = self.ask_monitor(&["autoscale", "status"]);
             ([&status["readers"][0]["state"], &status["readers"][1]["state"]] == expected).then_some(())
         });
@@ -134,11 +133,9 @@ impl Cluster {
 
     /// The three nodes carry 75 reads a second, and each client sends five.
     fn assert_ramp_is_followed(&self) {
-        let (active, stop, acks) = (
-            &AtomicU64::new(0),
-            &AtomicBool::new(false),
-            &Mutex::new(Acknowledgements::default()),
-        );
+        let active = &AtomicU64::new(0);
+        let stop = &AtomicBool::new(false);
+        let load = self.start_load(1);
         let address = &self.balancers[0].replace(":7410", ":7412");
         let read_as = |number| {
             move || {
@@ -150,7 +147,6 @@ impl Cluster {
             }
         };
         std::thread::scope(|scope| {
-            scope.spawn(|| send_transfers(self, 0, acks, stop));
             let clients: Vec<_> = (0..READ_CLIENTS)
                 .map(|number| scope.spawn(read_as(number)))
                 .collect();
@@ -184,16 +180,11 @@ impl Cluster {
             assert!(ramp.is_ok());
             assert_eq!(errors.concat(), [""; 0]);
         });
-        let response = post_with_retry(self, "/v1/accounts/lookup", &json!({ "ids": [2] }));
-        let acknowledged = acks.lock().unwrap().ids.len();
-        assert_eq!(
-            response["accounts"][0]["credits_posted"],
-            (5 * acknowledged).to_string()
-        );
+        load.stop_and_verify();
     }
 
     fn wait_for_public_status(&self, expected: &str) {
-        wait_until(&format!("the status page says {expected}"), || {
+        wait_with_backoff(&format!("the status page says {expected}"), || {
             let text = std::fs::read(self.path().join("h2/data/status-page/status.json")).ok()?;
             (serde_json::from_slice::<Value>(&text).ok()?["status"] == expected).then_some(())
         });
@@ -203,11 +194,7 @@ impl Cluster {
         let control_all = |action: &str| {
             for process in ["node", "patroni", "etcd"] {
                 for host in ["h1", "h2", "h3"] {
-                    assert!(
-                        self.command(action, &[&format!("{host}/{process}")])
-                            .status
-                            .success()
-                    );
+                    assert!(self.run(action, &[&format!("{host}/{process}")]).status.success());
                 }
             }
         };
@@ -227,7 +214,7 @@ impl Cluster {
 
         control_all("start");
         self.wait_for_public_status("operational");
-        let details = wait_until("the downtime is measured", || {
+        let details = wait_with_backoff("the downtime is measured", || {
             Some(self.ask_monitor(&["incident", "show", id]))
                 .filter(|it| it["firing"] == json!([]) && it["incident"]["downtime_seconds"].is_number())
         });
@@ -251,12 +238,6 @@ fn readers_follow_a_ramp_and_a_total_outage_opens_one_incident() {
         prepare(directory, &webhook);
         serve_hook(directory);
     });
-    let account = |id: u32| json!({ "id": id, "ledger": 1, "code": 10 });
-    post_with_retry(
-        &cluster,
-        "/v1/accounts",
-        &json!({ "accounts": [account(1), account(2)] }),
-    );
     cluster.assert_ramp_is_followed();
     cluster.wait_for_status("healthy without the standby readers", |status| {
         status["healthy"] == true

@@ -1,6 +1,6 @@
 //! A webhook endpoint on loopback whose response a test controls.
 
-use super::mail::wait_until;
+use crate::wait::wait_with_backoff;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -41,7 +41,10 @@ pub struct Endpoint {
 
 impl Endpoint {
     pub fn listen() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self::serve(TcpListener::bind("127.0.0.1:0").unwrap())
+    }
+
+    pub fn serve(listener: TcpListener) -> Self {
         let origin = format!("http://{}", listener.local_addr().unwrap());
         let state = Arc::new(Mutex::new(("200 OK".to_owned(), Vec::new())));
         let shared = state.clone();
@@ -77,7 +80,7 @@ impl Endpoint {
     /// Waits for a transfer, and returns the ids in the order of their first arrival.
     pub fn wait_for_transfer(&self, id: u128) -> Vec<u128> {
         let arrived = || Some(self.transfer_ids()).filter(|ids| ids.contains(&id));
-        let mut ids = wait_until(&format!("transfer {id} is delivered"), arrived);
+        let mut ids = wait_with_backoff(&format!("transfer {id} is delivered"), arrived);
         let mut seen = std::collections::HashSet::new();
         ids.retain(|id| seen.insert(*id));
         ids

@@ -1,0 +1,193 @@
+//! A fresh copy of a released ledger, with the requests and responses that the release recorded for it.
+
+use super::{Release, assert_matches_recorded, items, mismatch, text, verify, write_secret};
+use harness::binary::{CommandOutput, shanraq};
+use harness::client::Client;
+use harness::node::{Node, serve_command};
+use harness::totp::totp_code;
+use harness::wait::wait_for;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use tempfile::TempDir;
+
+pub struct Recording {
+    pub expected: Value,
+    pub folder: TempDir,
+}
+
+impl Recording {
+    /// The release's main ledger.
+    pub fn of(release: Release) -> Self {
+        Self {
+            expected: release.read_json("expected.json.gz"),
+            folder: release.unpack("embedded.tar.gz"),
+        }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// The options that name the ledger's key store, if it has one.
+    pub fn key_store_options(&self) -> Vec<String> {
+        let store = self.path("key-store");
+        match store.exists() {
+            true => vec!["--key-store".to_owned(), store.display().to_string()],
+            false => Vec::new(),
+        }
+    }
+
+    /// Serves a data directory with a new archive and these further tables.
+    pub fn serve(&self, directory: &str, tables: &str) -> Node {
+        let archive = self.path("new-archive");
+        std::fs::create_dir(&archive).unwrap();
+        std::fs::write(
+            self.path("node.toml"),
+            format!("[archive]\nurl = 'file://{}'\n{tables}", archive.display()),
+        )
+        .unwrap();
+        let mut serve = serve_command(&self.path(directory));
+        Node::start(
+            serve
+                .arg("--config")
+                .arg(self.path("node.toml"))
+                .args(self.key_store_options()),
+        )
+    }
+
+    /// A client with the key of a recorded user.
+    pub fn user(&self, node: &Client, name: &str) -> Client {
+        self.expected["keys"][name]
+            .as_str()
+            .map_or_else(|| node.clone(), |key| node.with_key(key))
+    }
+
+    /// Runs a command in the copy's directory, which must succeed.
+    #[track_caller]
+    pub fn run(&self, line: &str) -> CommandOutput {
+        let output =
+            CommandOutput::capture(shanraq().args(line.split_whitespace()).current_dir(&self.folder));
+        assert_eq!(output.code, 0, "{line}: {output:?}");
+        output
+    }
+
+    /// Verifies the data directory before and after a node has served it, repeated the requests and passed `check`.
+    pub fn assert_opens(&self, check: impl FnOnce(&Node)) {
+        assert_matches_recorded(&verify(&self.path("data")), &self.expected["verify"], "verify");
+        let mut node = self.serve("data", "");
+        self.assert_responses(&node);
+        check(&node);
+        node.kill();
+        assert_eq!(verify(&self.path("data"))["ok"], true);
+    }
+
+    /// Restores the archive with nothing but the recovery key, and repeats the requests that a restore does not affect.
+    pub fn assert_restores(&self) -> Node {
+        std::fs::remove_dir_all(self.path("data")).unwrap();
+        let shares: Vec<&str> = items(&self.expected["recovery_key"]["recovery_key"])
+            .iter()
+            .map(text)
+            .collect();
+        write_secret(&self.path("shares"), &shares.join("\n"));
+        let from = format!("--from file://{}", self.path("archive").display());
+        self.run(&format!(
+            "backup unpack {from} --recovery-key-file shares --out kept"
+        ));
+        self.run(&format!(
+            "restore {from} --key-file kept/keys --to restored {}",
+            self.key_store_options().join(" ")
+        ));
+        let node = self.serve("restored", "");
+        for request in items(&self.expected["requests"])
+            .iter()
+            .filter(|it| it["not_restored"] != true)
+        {
+            self.assert_response(&node, request);
+        }
+        node
+    }
+
+    /// Repeats the recorded requests in order. The last ones write.
+    pub fn assert_responses(&self, node: &Client) {
+        for request in items(&self.expected["requests"]) {
+            self.assert_response(node, request);
+        }
+    }
+
+    fn assert_response(&self, node: &Client, request: &Value) {
+        let user = self.user(node, text(&request["who"]));
+        let (method, path) = (text(&request["method"]), text(&request["path"]));
+        let headers = request["headers"].as_object().unwrap().iter();
+        let mut headers: String = headers
+            .map(|(name, value)| format!("{name}: {}\n", text(value)))
+            .collect();
+        let body = match &request["body"] {
+            Value::Null => String::new(),
+            Value::String(file) => {
+                headers += "content-type: application/octet-stream";
+                file.clone()
+            }
+            json => json.to_string(),
+        };
+        let recorded = &request["answer"];
+        // A node that has just started may still load its lists, and a busy one ends a page of events early.
+        let (status, response) = wait_for(path, || {
+            let (status, response) = user.try_request(method, path, &headers, &body).unwrap();
+            let event_count = |page: &Value| page["events"].as_array().map(Vec::len);
+            let is_cut_short = response["has_more"] == true && event_count(&response) < event_count(recorded);
+            (status != 503 && !is_cut_short).then_some((status, response))
+        });
+        assert_eq!(status, request["status"], "{method} {path}: {response}");
+        assert_eq!(
+            mismatch(&response, recorded, request["at_least"] == true),
+            None,
+            "{method} {path}"
+        );
+    }
+
+    /// Logs in with the recorded recovery code, and with the authenticator app if one was recorded.
+    pub fn assert_logins_work(&self, node: &Client) {
+        node.call("POST", "/v1/access/login", &self.expected["login"]);
+        if let Some(user) = self.expected.get("totp") {
+            let code = totp_code(text(&user["secret"]), 0);
+            node.call(
+                "POST",
+                "/v1/access/login",
+                &json!({ "name": user["name"], "password": user["password"], "code": code }),
+            );
+        }
+    }
+
+    pub fn assert_repeated_import_books_nothing(&self, node: &Client) {
+        for (name, contents) in self.expected["payment_files"].as_object().unwrap() {
+            std::fs::write(self.path(name), text(contents)).unwrap();
+        }
+        let admin = self.user(node, "admin");
+        let totals = || admin.get("/v1/ledgers/756/trial-balance")["by_code"].take();
+        let original_totals = totals();
+        harness::binary::run_checked(
+            admin
+                .command(&command_line(&self.expected["import"]))
+                .current_dir(&self.folder),
+        );
+        assert_eq!(items(&totals()), items(&original_totals));
+    }
+
+    /// Verifies the stored evidence, and that a new export of each shard extends the checkpoint that an auditor kept.
+    pub fn assert_evidence_verifies(&self, node: &Client) {
+        for evidence in items(&self.expected["evidence"]) {
+            let line = format!("audit verify --json {}", command_line(&evidence["arguments"]));
+            assert_matches_recorded(&self.run(&line).json(), &evidence["answer"], &line);
+        }
+        for (shard, trusted) in items(&self.expected["logs"]).iter().enumerate() {
+            let export = self.path(&format!("export-{shard}")).display().to_string();
+            self.user(node, "auditor")
+                .run_ok(&format!("audit export --shard {shard} --to {export}"));
+            self.run(&format!("audit verify {export} {}", command_line(trusted)));
+        }
+    }
+}
+
+fn command_line(arguments: &Value) -> String {
+    items(arguments).iter().map(text).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,237 @@
+//! A running ledger for a test: a node, shards or a cluster, with chosen controls on.
+//! `docs/development/testing.md` has an example.
+
+mod controls;
+
+pub use controls::{AMOUNT_LIMIT, APPROVAL_THRESHOLD, Control, LISTED_NAME, TELLER_AMOUNT_MAX};
+
+use crate::binary::{run_checked, shanraq};
+use crate::client::Client;
+use crate::cluster::loopback::LoopbackTopology;
+use crate::cluster::{Cluster, public_directory};
+use crate::endpoint::Endpoint;
+use crate::load::{Accounts, Load};
+use crate::node::Node;
+use crate::totp::totp_code;
+use serde_json::{Value, json};
+use std::fs;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The processes that hold the ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// A standalone node.
+    Node,
+    /// A standalone node with this many shards.
+    Shards(usize),
+    /// Three hosts with PostgreSQL, Patroni and etcd behind HAProxy, without TLS. It needs root.
+    Cluster,
+}
+
+enum Servers {
+    Standalone(Node),
+    Cluster(Cluster),
+}
+
+/// A ledger that serves at one address, also across restarts, until it is dropped.
+pub struct Environment {
+    servers: Servers,
+    /// The administrator, or an anonymous client if authentication is off.
+    pub admin: Client,
+    /// Two people who may approve, with [`Control::Approval`].
+    pub approvers: Vec<Client>,
+    /// Receives the ledger's events, with [`Control::Webhook`].
+    pub webhook: Endpoint,
+    /// The id that is 0 within each shard.
+    shard_bases: Vec<u128>,
+    directory: TempDir,
+}
+
+impl Environment {
+    /// Starts a new ledger, and turns the controls on, together with those that they depend on.
+    pub fn start(layout: Layout, controls: &[Control]) -> Self {
+        let controls = Control::with_prerequisites(controls);
+        let directory = public_directory();
+        let webhook = Endpoint::listen();
+        for name in ["archive", "key-store"] {
+            let folder = directory.path().join(name);
+            fs::DirBuilder::new()
+                .mode(0o700)
+                .create(&folder)
+                .expect("the directory is created");
+            if layout == Layout::Cluster {
+                run_checked(Command::new("chown").arg("postgres:").arg(folder));
+            }
+        }
+        let settings: String = controls
+            .iter()
+            .map(|control| control.settings(directory.path(), &webhook))
+            .collect();
+        let (servers, address) = start_servers(layout, directory.path(), &settings);
+        let mut environment = Self {
+            servers,
+            admin: Client::new(&address),
+            approvers: Vec::new(),
+            webhook,
+            shard_bases: vec![0],
+            directory,
+        };
+        if let Layout::Shards(count) = layout {
+            environment.shard_bases = add_shards(&environment.admin, count);
+        }
+        for control in controls {
+            control.enable(&mut environment);
+        }
+        environment
+    }
+
+    /// A path in the environment's own directory, which also holds `archive` and `key-store`.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// The file with the ledger's data keys.
+    pub fn key_file(&self) -> PathBuf {
+        match &self.servers {
+            Servers::Standalone(_) => self.path("data/keys"),
+            Servers::Cluster(cluster) => cluster.path().join("secrets/ledger-keys"),
+        }
+    }
+
+    /// An account or transfer id on the last shard. A small number is itself an id on the first shard.
+    pub fn id_on_last_shard(&self, number: u128) -> u128 {
+        self.shard_bases[self.shard_bases.len() - 1] + number
+    }
+
+    /// Starts the administrator's load, from account 1 of the first shard to account 2 of the last.
+    pub fn start_load(&self, client_count: usize) -> Load {
+        let accounts = Accounts {
+            debit: 1,
+            credit: self.id_on_last_shard(2),
+        };
+        Load::start(std::slice::from_ref(&self.admin), client_count, accounts)
+    }
+
+    /// Kills the writer's process, and waits until the ledger serves again.
+    pub fn kill_and_restart(&mut self) {
+        match &mut self.servers {
+            Servers::Standalone(node) => {
+                node.kill();
+                *node = start_node(self.directory.path(), &self.admin.address);
+            }
+            Servers::Cluster(cluster) => cluster.kill_on_role("writer", "node"),
+        }
+    }
+
+    /// Adds a service account, and returns a client with its key.
+    pub fn add_service_account(&self, name: &str, role: &str) -> Client {
+        self.administer(
+            "POST",
+            "/v1/access/actors",
+            &json!({ "name": name, "kind": "program", "roles": [role] }),
+        );
+        self.client_for(&self.administer("POST", "/v1/access/keys", &json!({ "name": name })))
+    }
+
+    /// Adds a person, and returns a client with a session in which they have just shown their second factor.
+    pub fn add_person(&self, name: &str, role: &str) -> Client {
+        self.administer(
+            "POST",
+            "/v1/access/actors",
+            &json!({ "name": name, "kind": "person", "roles": [role] }),
+        );
+        let invitation = self.administer(
+            "POST",
+            &format!("/v1/access/actors/{name}/invitation"),
+            &Value::Null,
+        );
+        let invited = self.client_for(&invitation);
+        let app = invited.call("GET", "/v1/access/me/factor", &Value::Null);
+        let code = totp_code(app["secret"].as_str().expect("the secret is a string"), 0);
+        let login = json!({ "password": "nine herons over Tengiz", "factor": app["factor"], "code": code });
+        self.client_for(&invited.call("POST", "/v1/access/me/login", &login))
+    }
+
+    /// Makes a change as the administrator, and has it approved if it needs a second person. A `key` in the response
+    /// is complete, although the approver receives a part of it.
+    #[track_caller]
+    pub fn administer(&self, method: &str, path: &str, body: &Value) -> Value {
+        let (status, mut response) = self.admin.request_when_available(method, path, body);
+        let Some(proposal) = response["proposal"].as_str() else {
+            assert_eq!(status, 200, "{method} {path}: {response}");
+            return response;
+        };
+        let approved = self.approve(proposal);
+        if let (Some(Value::String(key)), Some(part)) =
+            (response.get_mut("key"), approved["key_part"].as_str())
+        {
+            key.push_str(part);
+        }
+        response
+    }
+
+    /// Approves a proposal by its id. The approver's second factor counts for five minutes after the start.
+    #[track_caller]
+    pub fn approve(&self, id: &str) -> Value {
+        let approver = &self.approvers[0];
+        let proposal = approver.call("GET", &format!("/v1/proposals/{id}"), &Value::Null);
+        approver.call(
+            "POST",
+            &format!("/v1/proposals/{id}/approval"),
+            &json!({ "hash": proposal["hash"] }),
+        )
+    }
+
+    #[track_caller]
+    fn client_for(&self, issued: &Value) -> Client {
+        self.admin.with_key(
+            issued["key"]
+                .as_str()
+                .unwrap_or_else(|| panic!("no key was issued: {issued}")),
+        )
+    }
+}
+
+/// Grows a ledger to `count` shards, and returns the id that is 0 within each.
+pub fn add_shards(admin: &Client, count: usize) -> Vec<u128> {
+    for shard in 1..count {
+        // A shard with a process of its own must first report to shard 0.
+        crate::wait::eventually(|| admin.run(&format!("shard add {shard}")).code == 0);
+    }
+    let placement = admin.get("/v1/placement");
+    let base = |shard: usize| match placement["shards"][shard]["prefix"].as_str() {
+        Some(prefix) => u128::from_str_radix(prefix, 16).expect("the prefix is hexadecimal") << 88,
+        None => 0,
+    };
+    (0..count).map(base).collect()
+}
+
+/// Returns the servers and their address for clients. `settings` holds tables that a node and a topology share.
+fn start_servers(layout: Layout, directory: &Path, settings: &str) -> (Servers, String) {
+    if layout == Layout::Cluster {
+        let topology = LoopbackTopology::reserve();
+        let cluster = Cluster::start(&[], |folder| topology.write(folder, "off", settings));
+        return (Servers::Cluster(cluster), topology.address_of(1, "balancer_api"));
+    }
+    let address = format!("127.0.0.1:{}", crate::ports::reserve(1));
+    fs::write(directory.join("node.toml"), settings).expect("the configuration is written");
+    (Servers::Standalone(start_node(directory, &address)), address)
+}
+
+fn start_node(directory: &Path, address: &str) -> Node {
+    let mut serve = shanraq();
+    serve.args([
+        "serve",
+        "--json",
+        "--config",
+        "node.toml",
+        "--dir",
+        "data",
+        "--listen",
+        address,
+    ]);
+    Node::start(serve.current_dir(directory))
+}

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The number of transfers in each flooding request.
-const FLOOD_BATCH_SIZE: u32 = 2_000;
+/// The number of transfers in each flooding request. The queue fills only if requests decode faster than they commit.
+const FLOOD_BATCH_SIZE: u32 = 100;
 /// The number of rejections after which the flood stops.
 const REJECTIONS_TO_STOP: usize = 10;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 12)]
 async fn a_flooding_key_is_rejected_and_a_light_client_never_is() {
     let limit_queue = |options: &mut node::NodeOptions| options.queue_events_max = FLOOD_BATCH_SIZE as usize;
     let server = Arc::new(Server::start_with(ApiConfig::default(), limit_queue).await);

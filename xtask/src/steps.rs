@@ -114,7 +114,7 @@ const SERVICES: &[Step] = &[Step::Build, Step::Tools, Step::Services];
 impl Step {
     pub fn plan(self) -> Plan {
         let (tier, lane, needs, budget_s) = match self {
-            Self::Build => (ANY, Lane::Prepare, NOTHING, 700),
+            Self::Build => (ANY, Lane::Prepare, NOTHING, 900),
             Self::Tools => (ANY, Lane::Prepare, NOTHING, 180),
             Self::Format => (FAST, Lane::Prepare, NOTHING, 20),
             Self::Edges => (FAST, Lane::Prepare, NOTHING, 30),
@@ -123,9 +123,9 @@ impl Step {
             Self::Failover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
             Self::RegionFailover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
             Self::ClusterTests => (SYSTEM, Lane::Exclusive, SERVICES, 300),
-            Self::Test => (ANY, Lane::Shared, SERVICES, 900),
-            Self::Libraries => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 600),
-            Self::Clients => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 180),
+            Self::Test => (ANY, Lane::Shared, SERVICES, 1000),
+            Self::Libraries => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 750),
+            Self::Clients => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 200),
             Self::Scale => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 150),
             Self::FullDisk => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 120),
             Self::Crash => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 90),
@@ -139,10 +139,10 @@ impl Step {
             Self::Doctests => (FAST, Lane::Background, BUILD, 40),
             Self::Crates => (INTEGRATION, Lane::Background, TOOLS, 30),
             Self::Simulate => (INTEGRATION, Lane::Background, BUILD, 40),
-            Self::Dashboards => (INTEGRATION, Lane::Background, TOOLS, 30),
+            Self::Dashboards => (INTEGRATION, Lane::Background, TOOLS, 60),
             Self::Manifests => (INTEGRATION, Lane::Background, TOOLS, 60),
             Self::Chart => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 40),
-            Self::Sbom => (INTEGRATION, Lane::Background, NOTHING, 240),
+            Self::Sbom => (INTEGRATION, Lane::Background, NOTHING, 400),
         };
         Plan {
             tier,

@@ -29,7 +29,7 @@ const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|clus
 const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
 const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
 /// Of the ignored tests, these need root.
-const SYSTEM_TESTS: &str = "(test(/^system::/) or package(local-cluster))";
+const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluster))";
 const POSTGRES_VERSION_TESTS: &str = "package(projection) and test(/^postgres::/) \
     or package(journal-postgres) and test(/^schema::/) or package(sentinel) and kind(test) and test(/^fence::/)";
 

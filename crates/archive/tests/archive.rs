@@ -375,6 +375,7 @@ fn second_ledger_is_rejected_if_configured() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn objects_written_by_root_inherit_the_directory_owner() {
     const NOBODY: u32 = 65_534;
     let fixture = Fixture::new(1);

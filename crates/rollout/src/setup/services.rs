@@ -121,6 +121,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs systemctl"]
     fn only_newly_installed_services_are_disabled_even_after_a_failure() {
         let root = tempfile::tempdir().unwrap();
         let services = Services::new(root.path(), root.path());

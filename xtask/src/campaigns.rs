@@ -5,7 +5,7 @@ use perf::earlier_release;
 use std::process::Command;
 use tooling::binary::{self, BuildScope};
 use tooling::kernel::KernelTuning;
-use tooling::process::{run, target_folder};
+use tooling::process::{install_packages, run, target_folder};
 
 /// Options of the crash test.
 #[derive(clap::Args)]
@@ -273,7 +273,7 @@ pub struct LayoutOptions {
 
 /// Injects faults into two regions under load, or measures them.
 pub fn regions(options: &LayoutOptions, scope: BuildScope) -> Result<()> {
-    crate::setup::install_packages(&[crate::setup::DNS_CLIENT])?;
+    install_packages(&[crate::setup::DNS_CLIENT])?;
     run_on_layout("regions", options, scope)
 }
 

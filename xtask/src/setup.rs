@@ -3,10 +3,10 @@
 use crate::tier::Tier;
 use anyhow::{Context, Result};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use tooling::binary::{self, BuildScope};
-use tooling::process::{apt_install, find_program, run, workspace_root};
+use tooling::process::{install_packages, run, workspace_root};
 use tooling::{conda, go, installed, python};
 
 /// Debian packages for the integration tier, each with a program or file that shows that it is installed.
@@ -70,17 +70,6 @@ pub fn install_services(tiers: &[Tier]) -> Result<()> {
     }
     run(Command::new(binary::build_debug("checks", BuildScope::Workspace)?).arg("install"))?;
     install_packages(&[("pgbackrest", "pgbackrest")])
-}
-
-/// Installs the Debian packages whose program or file is missing.
-pub fn install_packages(packages: &[(&str, &str)]) -> Result<()> {
-    let is_missing = |marker: &str| find_program(marker).is_none() && !Path::new(marker).is_file();
-    let missing = packages.iter().filter(|(_, marker)| is_missing(marker));
-    let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
-    match missing.is_empty() {
-        true => Ok(()),
-        false => apt_install(&missing),
-    }
 }
 
 /// The path of `cargo-nextest`. It comes from conda-forge if `micromamba` is installed, and is built from

@@ -151,3 +151,14 @@ pub fn apt_install(packages: &[&str]) -> Result<()> {
         .args(packages);
     run(command.env("DEBIAN_FRONTEND", "noninteractive"))
 }
+
+/// Installs the Debian packages whose program or file is missing.
+pub fn install_packages(packages: &[(&str, &str)]) -> Result<()> {
+    let is_missing = |marker: &str| find_program(marker).is_none() && !Path::new(marker).is_file();
+    let missing = packages.iter().filter(|(_, marker)| is_missing(marker));
+    let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
+    match missing.is_empty() {
+        true => Ok(()),
+        false => apt_install(&missing),
+    }
+}

@@ -1,9 +1,9 @@
 //! Installs the pinned tools that the Kubernetes test needs.
 
 use anyhow::{Context, Result};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tooling::conda::Package;
-use tooling::process::{apt_install, find_program};
+use tooling::process::{find_program, install_packages};
 
 const SERVER: Package = Package {
     folder: "kubernetes/server",
@@ -52,13 +52,7 @@ pub struct KubernetesBinaries {
 impl KubernetesBinaries {
     /// Installs any missing tools.
     pub fn install() -> Result<Self> {
-        let missing = DEBIAN_PACKAGES
-            .iter()
-            .filter(|(_, file)| !Path::new(file).exists());
-        let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
-        if !missing.is_empty() {
-            apt_install(&missing)?;
-        }
+        install_packages(&DEBIAN_PACKAGES)?;
         let install_package = |package: &Package| {
             let programs = package.bin_directory()?;
             programs.context(MICROMAMBA_REQUIRED)

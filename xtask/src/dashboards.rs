@@ -22,7 +22,7 @@ pub fn check() -> Result<()> {
         let mut command = Command::new(python::DASHBOARDS.tool_path(name)?);
         command
             .current_dir(workspace_root())
-            .env("PYTHONDONTWRITEBYTECODE", "1");
+            .env("PYTHONPYCACHEPREFIX", tooling::python::bytecode_cache());
         Ok(command)
     };
     run(tool("ruff")?.args(["check", "--no-cache", "testing/tooling/python"]))?;

@@ -6,6 +6,7 @@ use crate::report::{StepOutcome, Verdict, name_of, run_timed, summarize};
 use anyhow::Result;
 use clap::ValueEnum;
 use status::StatusFile;
+use std::io::Write;
 use std::process::Command;
 use std::time::Instant;
 use tooling::process::{run as run_command, workspace_root};
@@ -74,7 +75,7 @@ pub fn run(options: &Options) -> Result<()> {
     {
         let name = name_of(suite);
         if options.status || status.is_current(&name)? && !options.again {
-            println!("{name:<20} {}", status.describe(&name)?);
+            writeln!(std::io::stdout(), "{name:<20} {}", status.describe(&name)?)?;
         } else {
             outcomes.push(run_and_record(*suite, &status)?);
         }

@@ -91,7 +91,7 @@ pub fn summarize(outcomes: &[StepOutcome], total: Duration) -> Result<()> {
         println!("{outcome}");
     }
     println!("{:<20} {:>5} s", "all", total.as_secs());
-    let is_ci = std::env::var("CI").is_ok_and(|value| value.eq_ignore_ascii_case("true") || value == "1");
+    let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
     judge(outcomes, is_ci)
 }
 

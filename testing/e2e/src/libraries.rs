@@ -65,7 +65,7 @@ impl Checks {
         command
             .current_dir(workspace_root())
             .env("PATH", &self.path)
-            .env("PYTHONDONTWRITEBYTECODE", "1");
+            .env("PYTHONPYCACHEPREFIX", tooling::python::bytecode_cache());
         command
     }
 

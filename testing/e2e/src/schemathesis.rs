@@ -28,10 +28,12 @@ pub fn run(options: &Options, scope: BuildScope) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut schemathesis = Command::new(python::SCHEMATHESIS.tool_path("schemathesis")?);
     schemathesis.current_dir(folder.path());
-    schemathesis.env("PYTHONDONTWRITEBYTECODE", "1").env(
-        "SCHEMATHESIS_HOOKS",
-        workspace_root().join("testing/tooling/python/hooks.py"),
-    );
+    schemathesis
+        .env("PYTHONPYCACHEPREFIX", tooling::python::bytecode_cache())
+        .env(
+            "SCHEMATHESIS_HOOKS",
+            workspace_root().join("testing/tooling/python/hooks.py"),
+        );
     schemathesis
         .arg("--config-file")
         .arg(workspace_root().join("testing/tooling/python/schemathesis.toml"));

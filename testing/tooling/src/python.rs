@@ -71,6 +71,11 @@ impl Tools {
     }
 }
 
+/// The value for `PYTHONPYCACHEPREFIX`. It keeps compiled modules between runs, and out of the checkout.
+pub fn bytecode_cache() -> PathBuf {
+    installed::tools_folder().join("python-bytecode")
+}
+
 fn install(folder: &Path, requirements: &Path) -> Result<()> {
     if capture(Command::new("python3").args(["-c", "import ensurepip, venv"])).is_err() {
         apt_install(&["python3", "python3-venv"])?;

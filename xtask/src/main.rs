@@ -40,6 +40,15 @@ enum Task {
     Test(gate::Options),
     /// Install everything that the Rust tests need. Requires root.
     Setup,
+    /// Run the whole-bank test: every control, money route and kind of change, with kills, restores and replays.
+    Bank {
+        /// The first seed.
+        #[arg(long, default_value_t = 0)]
+        first: u64,
+        /// The number of seeds.
+        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+        seeds: u64,
+    },
     /// Run the cluster tests that the merge gate leaves out, such as the migration to TLS. Requires root.
     Clusters {
         /// Run only the tests that match this nextest filterset.
@@ -104,6 +113,7 @@ fn main() -> ExitCode {
     let result = match Cli::parse().task {
         Task::Test(options) => gate::run(&options),
         Task::Setup => setup::install(),
+        Task::Bank { first, seeds } => tier::test_bank(first, seeds),
         Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),
         Task::Bench(options) => bench::run(&options),

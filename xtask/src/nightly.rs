@@ -26,6 +26,8 @@ pub struct Options {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Suite {
+    /// Run 200 seeds of the whole-bank test.
+    Bank,
     /// Run the cluster tests that the merge gate leaves out.
     Clusters,
     /// Install, upgrade and remove the Debian package and the container image.
@@ -108,6 +110,7 @@ fn run_and_record(suite: Suite, status: &StatusFile) -> Result<StepOutcome> {
 impl Suite {
     fn arguments(self) -> &'static [&'static str] {
         match self {
+            Self::Bank => &["bank"],
             Self::Clusters => &["clusters"],
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],

@@ -39,6 +39,8 @@ pub enum Step {
     Libraries,
     /// Generate clients from the OpenAPI specification, compile them, and run them against a node.
     Clients,
+    /// Run the first seeds of the whole-bank test.
+    Bank,
     /// Compare every kind of query over 50,000 transfers with the reference model.
     Scale,
     /// Fill the disk of a running node.
@@ -128,6 +130,7 @@ impl Step {
             Self::Clients => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 200),
             Self::Scale => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 150),
             Self::FullDisk => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 120),
+            Self::Bank => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 240),
             Self::Crash => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 90),
             Self::NewerPostgres => (INTEGRATION, Lane::Shared, SERVICES, 90),
             Self::Vault => (INTEGRATION, Lane::Shared, SERVICES, 60),
@@ -177,6 +180,7 @@ impl Step {
             Self::Tools => setup::install_tools(tiers),
             Self::Services => setup::install_services(tiers),
             Self::Test => tier::test(tiers, filter),
+            Self::Bank => tier::test_bank(0, 16),
             Self::ClusterTests => tier::test_gate_clusters(),
             Self::Vault => tier::test_with_vault(),
             Self::Doctests => run_command(binary::with_clippy(&mut cargo(&[

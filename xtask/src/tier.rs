@@ -27,6 +27,7 @@ pub enum Tier {
 const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|cluster)|audit_trail::witness)::/) \
     or package(local-cluster) and test(/^(loopback|netns|alerts::situations)::/))";
 const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
+const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
 const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
 /// Of the ignored tests, these need root.
 const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluster))";
@@ -37,7 +38,7 @@ const POSTGRES_VERSION_TESTS: &str = "package(projection) and test(/^postgres::/
 pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
     let selection = match filter {
         Some(filter) => format!("({filter}) - {LONG_TESTS}"),
-        None => format!("all() - {LONG_TESTS} - {CLUSTER_TESTS} - {VAULT_TESTS}"),
+        None => format!("all() - {LONG_TESTS} - {CLUSTER_TESTS} - {VAULT_TESTS} - {BANK_SEEDS}"),
     };
     if Tier::value_variants().iter().all(|tier| tiers.contains(tier)) {
         return run(&mut nextest_command(&selection, "all")?);
@@ -55,6 +56,15 @@ pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
 
 pub fn test_gate_clusters() -> Result<()> {
     run(&mut nextest_command(CLUSTER_TESTS, "all")?)
+}
+
+/// Runs seeds of the whole-bank test.
+pub fn test_bank(first: u64, count: u64) -> Result<()> {
+    let mut command = nextest_command(BANK_SEEDS, "all")?;
+    command
+        .env("BANK_FIRST_SEED", first.to_string())
+        .env("BANK_SEEDS", count.to_string());
+    run(command.arg("--no-capture"))
 }
 
 pub fn test_with_vault() -> Result<()> {

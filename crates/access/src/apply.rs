@@ -55,7 +55,7 @@ impl Access {
                 roles,
                 attributes,
             } => self.add_actor(Actor {
-                number: self.actors.last().map_or(1, |(last, _)| last + 1),
+                number: self.number_for(name),
                 name: name.clone(),
                 kind: *kind,
                 roles: roles.clone(),

@@ -14,6 +14,7 @@ mod apply;
 mod change;
 mod key;
 mod link;
+mod reservation;
 mod result;
 mod snapshot;
 

@@ -221,6 +221,20 @@ pub enum ApiError {
         reason: controls::Reason,
         proposal: Option<u64>,
     },
+    #[error(
+        "a second person must approve this request. It waits as proposal {proposal}, and nothing else was done; repeat \
+         the request once that is approved"
+    )]
+    RepeatAfterApproval { proposal: u64 },
+    #[error(
+        "an approver has rejected this request as proposal {proposal}, with the reason {reason:?}; nothing was done"
+    )]
+    ProposalRejected { proposal: u64, reason: String },
+    #[error(
+        "a hold or scheduled transfer of this request waits for the replay of lost history; nothing was done. Retry with \
+         the same ids"
+    )]
+    AwaitsReplay,
     /// The rules for proposals and cases refuse the request.
     #[error("{0}; nothing was done")]
     ControlsRefused(controls::Refusal),
@@ -382,7 +396,9 @@ impl ApiError {
             Self::UploadInterrupted { .. } => problem_type("API-0042", "upload-interrupted", "The upload was interrupted", S::INTERNAL_SERVER_ERROR, Code::Aborted),
             Self::StatementRefused(_) => problem_type("API-0043", "statement-refused", "The statement cannot be produced", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StatementTooLarge { .. } => problem_type("API-0044", "statement-too-large", "The statement is too large", S::UNPROCESSABLE_ENTITY, Code::OutOfRange),
-            Self::ApprovalRequired { .. } => problem_type("API-0060", "approval-required", "A second person must approve the request", S::FORBIDDEN, Code::PermissionDenied),
+            Self::ProposalRejected { .. } => problem_type("API-0074", "proposal-rejected", "An approver has rejected the request", S::FORBIDDEN, Code::PermissionDenied),
+            Self::AwaitsReplay => problem_type("API-0075", "awaits-replay", "The transfer waits for a replay", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::ApprovalRequired { .. } | Self::RepeatAfterApproval { .. } => problem_type("API-0060", "approval-required", "A second person must approve the request", S::FORBIDDEN, Code::PermissionDenied),
             Self::ControlsRefused(controls::Refusal::StaleSecondFactor) => problem_type("API-0062", "second-factor-too-old", "A recent second factor is required", S::FORBIDDEN, Code::PermissionDenied),
             Self::ControlsRefused(_) | Self::NothingToPropose(_) => problem_type("API-0061", "controls-refused", "The approval rules refuse the request", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::AuditDisabled => problem_type("API-0063", "audit-disabled", "The audit trail is off", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
@@ -434,6 +450,7 @@ impl ApiError {
             | Self::PartnerUnavailable
             | Self::ShardUnavailable(_)
             | Self::AccountKeysUnavailable
+            | Self::AwaitsReplay
             | Self::ScreeningUnavailable => Some(UNHEALTHY_RETRY_AFTER),
             _ => None,
         }
@@ -547,6 +564,7 @@ impl ApiError {
             }
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
             Self::ApprovalRequired { proposal, .. } => problem.proposal = proposal.map(|id| id.to_string()),
+            Self::RepeatAfterApproval { proposal } => problem.proposal = Some(proposal.to_string()),
             Self::InvalidFile { line, .. } => problem.line = *line,
             Self::IdempotencyKeyReused => problem.header = Some(IDEMPOTENCY_KEY_HEADER),
             Self::Syntax { line, column, .. } => {
@@ -649,6 +667,11 @@ mod tests {
             ApiError::PartnerUnavailable,
             ApiError::NoRegions,
             ApiError::ScreeningUnavailable,
+            ApiError::AwaitsReplay,
+            ApiError::ProposalRejected {
+                proposal: 1,
+                reason: String::new(),
+            },
             ApiError::ComplianceRefused(String::new()),
             ApiError::AccountKeysUnavailable,
             ApiError::CardNumber(String::new()),

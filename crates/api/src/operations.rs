@@ -16,7 +16,7 @@ use axum::http::Method;
 
 use Permission::{
     CloseBooks, Compliance, ManageAccess, ManageAccounts, ManageWebhooks, Nothing, Operate, OwnAccess, Post,
-    Privacy, ReadAccess, ReadAudit, ReadBooks, ReadControls, Review, Watch,
+    Privacy, ReadAccess, ReadAudit, ReadBooks, ReadControls, Replay, Review, Watch,
 };
 use RequiredNode::{AnyNode, Reader, Writer};
 use RequiredShard::{Any, Named, OwnerOfTransfer};
@@ -48,7 +48,7 @@ const LIST_PARAMETERS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(crate) static OPERATIONS: [Operation; 172] = [
+pub(crate) static OPERATIONS: [Operation; 177] = [
     Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
         .on_shard(Any).changes_state()
         .rest(RestBinding::new("POST", "/v1/accounts", Schema("AccountResults"))
@@ -609,6 +609,23 @@ pub(crate) static OPERATIONS: [Operation; 172] = [
         .changes_state().long_running()
         .rest(RestBinding::new("POST", "/v1/periods", Schema("ClosedPeriod"))
             .request_body("ClosePeriod").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422])),
+    Operation::new(Writer, Replay, "getRecovery", "Get the gaps in the ledger's history, and what waits for a replay.")
+        .rest(RestBinding::new("GET", "/v1/recovery", Schema("RecoveryStatus"))),
+    Operation::new(Writer, Replay, "beginReplay", "Begin to replay a list of lost history.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/recovery/replay", Schema("RecoveryStatus"))
+            .request_body("BeginReplay").error_statuses(&[422])),
+    Operation::new(Writer, Replay, "replayBatch", "Replay a batch of that list, in the names of its makers.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/recovery/replay/batch", Schema("ReplayResults"))
+            .request_body("ReplayBatch").error_statuses(&[422])),
+    Operation::new(Writer, Replay, "endReplay", "End your replay, or the wait of some of its transfers.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/recovery/replay/end", Schema("RecoveryStatus"))
+            .request_body("EndReplay").error_statuses(&[422])),
+    Operation::new(Writer, Replay, "waiveReplay", "Give up the replay, so that nothing waits for it any more.")
+        .changes_state()
+        .rest(RestBinding::new("POST", "/v1/recovery/waiver", Schema("RecoveryStatus")).error_statuses(&[422])),
     Operation::new(Writer, Privacy, "getPrivacy", "Get the state of account keys, erasures, retention and legal holds.")
         .rest(RestBinding::new("GET", "/v1/privacy", Schema("PrivacyStatus"))),
     Operation::new(Writer, Privacy, "enablePrivacy", "Encrypt all new customer text with the keys of its accounts, so that it can be erased.")

@@ -41,6 +41,8 @@ pub enum Permission {
     Privacy,
     /// Manage one's own webhooks. With `Operate`, also list and remove those of others.
     ManageWebhooks,
+    /// Replay lost history in the names of its makers, or waive that.
+    Replay,
 }
 
 impl Permission {
@@ -65,6 +67,7 @@ impl Permission {
             Self::CloseBooks => "close_books",
             Self::Privacy => "privacy",
             Self::ManageWebhooks => "manage_webhooks",
+            Self::Replay => "replay",
         }
     }
 }

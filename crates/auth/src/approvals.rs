@@ -5,6 +5,7 @@ use crate::action::{APPROVE_PROPOSAL, GET_APPROVAL_RULES, LOOKUP_TRANSFERS};
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Caller, Gateway, Permission, Request};
 use access::ActorKind;
+use controls::contract::{Approval, ChangeKind};
 use controls::{
     Action, Content, Controls, ExternalSubject, NewProposal, Proposal, ProposalStatus, Reason, Refusal,
     Setting,
@@ -12,6 +13,7 @@ use controls::{
 use data_encoding::BASE64;
 use http::HeaderMap;
 use ledger::{CONTROLS_SINCE, Events, Height, Transfer};
+use node::SubmitError;
 use node::{Proposer, Reply, RequestBody, SystemClock};
 use std::sync::Arc;
 
@@ -101,6 +103,76 @@ impl Gateway {
         self.act(request, Action::Set(setting)).await.map(drop)
     }
 
+    /// Runs a change whose contract may demand approval beforehand. `difference` describes it if the contract's condition
+    /// holds. Without an approval, the change becomes a proposal.
+    pub(crate) async fn with_second_person<T>(
+        &self,
+        request: Request<'_>,
+        kind: ChangeKind,
+        difference: Option<controls::Difference>,
+        change: impl Future<Output = Result<T, AuthError>>,
+    ) -> Result<T, AuthError> {
+        let has_rules = !self.is_in_cluster || self.node.rules_version() >= ledger::RECOVERY_SINCE;
+        let is_protected = matches!(kind.contract().approval, Approval::Beforehand(_))
+            && self.node.is_approval_enabled()
+            && has_rules;
+        let Some(difference) = difference.filter(|_| is_protected) else {
+            return change.await;
+        };
+        let operation = controls::Operation { kind, difference };
+        let maker = request.caller.actor().map_or(0, |user| user.number);
+        match self
+            .node
+            .controls()
+            .approval_of(maker, &operation, self.node.ledger_time())
+        {
+            Some(proposal) => self
+                .act(request, Action::UseApproval { proposal })
+                .await
+                .map(drop)?,
+            None => self.set_or_propose(request, Setting::Allow(operation)).await?,
+        }
+        change.await
+    }
+
+    /// Like [`Self::set_control`], for a setting whose approval does nothing until its maker returns. It is therefore safe to
+    /// propose for a program that did not ask for that.
+    pub(crate) async fn set_or_propose(
+        &self,
+        request: Request<'_>,
+        setting: Setting,
+    ) -> Result<(), AuthError> {
+        let mut caller = request.caller.clone();
+        caller.wants_proposal.get_or_insert(true);
+        self.set_control(
+            Request {
+                caller: &caller,
+                ..request
+            },
+            setting,
+        )
+        .await
+    }
+
+    /// Says what has become of the proposal that holds a request.
+    pub(crate) fn with_proposal_status(&self, error: SubmitError) -> AuthError {
+        let SubmitError::ApprovalRequired {
+            proposal: Some(proposal),
+            ..
+        } = error
+        else {
+            return error.into();
+        };
+        match self.node.controls().proposal(proposal) {
+            Some(it) if let Some(decision) = it.rejection() => AuthError::ProposalRejected {
+                proposal,
+                reason: decision.note.clone(),
+            },
+            Some(it) if it.request.content.needs_repeat() => AuthError::RepeatAfterApproval { proposal },
+            _ => error.into(),
+        }
+    }
+
     /// Whether any transfers can need approval.
     #[must_use]
     pub fn has_amount_rules(&self) -> bool {
@@ -152,6 +224,16 @@ impl Gateway {
                 .pending_proposal(maker, &hash, SystemClock::wall_clock_now())
                 .cloned()
         };
+        if let Some(rejected) =
+            self.node
+                .controls()
+                .rejected_proposal(maker, &hash, SystemClock::wall_clock_now())
+        {
+            return Err(self.with_proposal_status(SubmitError::ApprovalRequired {
+                reason: Reason::ProtectedChange,
+                proposal: Some(rejected.id),
+            }));
+        }
         if pending().is_none() {
             let proposal = NewProposal {
                 content,
@@ -255,6 +337,7 @@ impl Gateway {
                 Permission::Compliance,
                 Permission::CloseBooks,
                 Permission::Privacy,
+                Permission::Replay,
             ];
             return Ok(actions
                 .any(|it| shows_changes.contains(&it.permission) && self.admit(request.caller, it).is_ok()));

@@ -77,6 +77,15 @@ impl Request<'_> {
         }
     }
 
+    /// Like [`Self::note`], without the ids that the record has already.
+    pub(crate) fn note_missing(&self, kind: SubjectKind, mut ids: Vec<u128>) {
+        if let Some(notes) = &self.caller.audit_notes {
+            let collected = notes.lock();
+            ids.retain(|id| !collected.subjects.contains(&(kind, *id)));
+        }
+        self.note(kind, ids);
+    }
+
     pub(crate) fn note_write(&self, write: &Write) {
         match (&self.caller.audit_notes, write) {
             (None, _) => {}

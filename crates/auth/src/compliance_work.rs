@@ -8,13 +8,14 @@ use compliance::{Service, StatementImport, Subject};
 use controls::compliance::{
     ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter, LimitSubject, Target,
 };
+use controls::contract::{ChangeKind, PersonalData};
 use controls::{Refusal, Setting};
 use evidence::record::SubjectKind;
 use ledger::{Account, AccountId, Events, Height, Transfer, TransferFlags, TransferId};
 use node::{Preconditions, ReadError, Reply, RequestBody, Screened, SubmitError};
 use policy::{Environment, Verdict};
 use reconciliation::Report;
-use records::{Collection, PutDocument};
+use records::PutDocument;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ use std::time::{Duration, Instant};
 const RESCREEN_WAIT: Duration = Duration::from_secs(2);
 
 /// The transfers that have metadata. A void moves no money, so it always passes.
-fn payment_subjects(transfers: &Events<Transfer>) -> Vec<Subject> {
+pub(crate) fn payment_subjects(transfers: &Events<Transfer>) -> Vec<Subject> {
     let with_metadata = transfers
         .metadata
         .iter()
@@ -38,7 +39,7 @@ fn payment_subjects(transfers: &Events<Transfer>) -> Vec<Subject> {
         .collect()
 }
 
-fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Subject {
+pub(crate) fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Subject {
     Subject {
         target: Target::Holder(account),
         transfer: None,
@@ -125,7 +126,7 @@ impl Gateway {
         self.screen(request, subjects).await
     }
 
-    async fn screen(
+    pub(crate) async fn screen(
         &self,
         request: Request<'_>,
         subjects: Vec<Subject>,
@@ -154,7 +155,10 @@ impl Gateway {
         loop {
             let screened = match &body {
                 RequestBody::PutDocuments(documents) => {
-                    let is_label = |it: &&PutDocument| it.collection == Collection::AccountLabels;
+                    let is_label = |it: &&PutDocument| {
+                        state::document_kind(it.collection).contract().personal_data
+                            == PersonalData::AccountKey
+                    };
                     let labels = documents
                         .iter()
                         .filter(is_label)
@@ -221,11 +225,27 @@ impl Gateway {
         action: ComplianceAction,
         attachment: Vec<u8>,
     ) -> Result<Height, AuthError> {
+        let removal = match &action {
+            ComplianceAction::ImportList { list, .. } if self.node.is_approval_enabled() => {
+                self.compliance
+                    .names_removed_from_own_list(list, &attachment)
+                    .await?
+            }
+            _ => None,
+        };
         let command = controls::Command {
             attachment: attachment.into(),
             ..controls::Command::new(0, controls::Action::Compliance(action))
         };
-        self.submit_to_controls(request, RequestBody::Controls(Box::new(command)))
+        if let Some(refusal) = removal.as_ref().and_then(|_| {
+            self.node
+                .controls()
+                .refusal(&self.node.access(), self.node.ledger_time(), &command)
+        }) {
+            return Err(SubmitError::ControlsRefused(refusal).into());
+        }
+        let submit = self.submit_to_controls(request, RequestBody::Controls(Box::new(command)));
+        self.with_second_person(request, ChangeKind::ImportList, removal, submit)
             .await
     }
 

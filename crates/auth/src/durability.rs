@@ -5,6 +5,7 @@
 use crate::books::decrypt;
 use crate::{AuthError, Caller, Gateway, Request};
 use arc_swap::ArcSwap;
+use controls::contract::ChangeKind;
 use http::HeaderMap;
 use ledger::{CONTROLS_SINCE, Height, LedgerId, TimestampNs};
 use node::{RequestBody, SubmitError};
@@ -51,6 +52,20 @@ pub(crate) struct DurabilityCache(ArcSwap<(TimestampNs, Arc<LedgerDurabilities>)
 pub type LedgerDurabilities = BTreeMap<LedgerId, LedgerDurability>;
 
 impl LedgerDurability {
+    /// Whether this setting loses fewer writes than the other one. `None` is the default.
+    #[must_use]
+    pub fn is_stronger_than(self, other: Option<Self>) -> bool {
+        self.need() > other.map_or(Need::Local, Self::need)
+    }
+
+    fn describe(self) -> &'static str {
+        match self.need() {
+            Need::Local => "local",
+            Need::RegionIfPaired => "region, or local while the partner is gone",
+            Need::Region | Need::RegionAlways => "region",
+        }
+    }
+
     fn need(self) -> Need {
         match (self.durability, self.may_degrade) {
             (Durability::Local, _) => Need::Local,
@@ -190,7 +205,21 @@ impl Gateway {
         self.require_rules(CONTROLS_SINCE)?;
         let json = serde_json::to_vec(&setting).expect("a setting serializes to JSON");
         let document = self.document(Collection::LedgerDurability, ledger.0.into(), &json);
-        self.put_documents(request, vec![document]).await
+        let current = self.ledger_durabilities()?.get(&ledger).copied();
+        let lowering = current
+            .filter(|it| it.is_stronger_than(Some(setting)))
+            .map(|current| controls::Difference {
+                item: format!("durability of ledger {}", ledger.0),
+                before: current.describe().to_owned(),
+                after: setting.describe().to_owned(),
+            });
+        self.with_second_person(
+            request,
+            ChangeKind::Durability,
+            lowering,
+            self.put_documents(request, vec![document]),
+        )
+        .await
     }
 
     /// Whether it matters which ledgers a request of this caller touches.
@@ -228,7 +257,9 @@ impl Gateway {
             (RequestBody::DescribeLedger(description), None) => {
                 need_of_ledgers(&settings, [description.ledger])
             }
-            (RequestBody::CancelScheduled(_), None) => need_of_ledgers(&settings, [LedgerId(0)]),
+            (RequestBody::CancelScheduled(_) | RequestBody::Replay(_), None) => {
+                need_of_ledgers(&settings, [LedgerId(0)])
+            }
             (RequestBody::PutDocuments(_), None) => Need::RegionIfPaired,
             // Operators must be able to log in and revoke rights in every state.
             (

@@ -55,6 +55,12 @@ pub enum AuthError {
     /// A shard cannot be added or weighted, for the reason given.
     #[error("{0}")]
     PlacementRefused(String),
+    /// An approver has rejected this same request.
+    #[error("proposal {proposal} was rejected")]
+    ProposalRejected { proposal: u64, reason: String },
+    /// The request waits as a proposal, and its maker must repeat it after the approval.
+    #[error("the request waits as proposal {proposal}")]
+    RepeatAfterApproval { proposal: u64 },
     /// The deadline passed before the request was submitted.
     #[error("the deadline passed")]
     DeadlineExceeded,

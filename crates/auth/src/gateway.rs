@@ -116,6 +116,11 @@ impl Gateway {
         self.node.can_write()
     }
 
+    /// See [`Node::survives_automatic_failover`].
+    pub async fn survives_automatic_failover(&self) -> bool {
+        self.node.survives_automatic_failover().await
+    }
+
     /// See [`Node::ledger_time`].
     #[must_use]
     pub fn ledger_time(&self) -> TimestampNs {
@@ -152,6 +157,12 @@ impl Gateway {
         self.trail.write_metrics(exposition);
         self.compliance.write_metrics(exposition);
         self.privacy.write_metrics(exposition);
+        exposition
+            .gauge(
+                "shanraq_transfers_awaiting_replay",
+                "Holds and scheduled transfers that wait until a replay ends or is waived.",
+            )
+            .value(self.node.controls().recovery().waiting().len());
         let mut found = exposition.counter(
             "shanraq_card_numbers_total",
             "Texts in requests that held a card number.",
@@ -247,6 +258,7 @@ impl Gateway {
         mut preconditions: Preconditions,
     ) -> Result<QueuedWrite, AuthError> {
         self.make_erasable(&mut body)?;
+        self.note_subjects(request, &body);
         let release = self.admit_write(request.caller, &body, ledgers)?;
         // One batch of an import is not a useful proposal, because the rest of its file would not follow.
         if preconditions.proposer.is_none() && preconditions.import_lock_holder.is_none() {
@@ -292,7 +304,7 @@ impl Gateway {
             self.release_write(release, times.block.map(|block| block.height), deadline)
                 .await?;
         }
-        Ok(reply?)
+        reply.map_err(|error| self.with_proposal_status(error))
     }
 
     /// Waits for an unfiltered read.

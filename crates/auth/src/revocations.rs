@@ -1,8 +1,8 @@
 //! Determines which later access changes a restored ledger must keep. This module does no I/O.
 //!
 //! A restore undoes grants, because an intruder's changes may be the reason for it. It does not undo
-//! revocations. The one exception is that later administrators are added if the revocations would otherwise
-//! leave none.
+//! revocations. The
+//! exceptions are later administrators and approvers, who are added if too few would be left otherwise.
 
 use crate::login::ISSUER_SETTING_PREFIX;
 use access::{Access, Actor, Change, ChangeResult, Command};
@@ -16,7 +16,32 @@ pub struct Revocations {
     pub command: Option<Command>,
     /// Differences that a person has to review.
     pub warnings: Vec<String>,
+    /// The names of all revocations, including those that were left out.
+    pub restrictions: BTreeSet<String>,
+    /// The grants that are undone.
+    pub undone: Vec<String>,
 }
+
+/// What else the command must do.
+#[derive(Debug, Default)]
+pub struct RevocationOptions {
+    /// Changes to make first.
+    pub first_changes: Vec<Change>,
+    /// The restrictions that the operator leaves out.
+    pub left_out: BTreeSet<String>,
+    /// Whether approval will be on.
+    pub needs_approvers: bool,
+}
+
+/// The later users who keep what they were granted.
+#[derive(Clone, Copy)]
+struct LaterGrants {
+    administrators: bool,
+    approvers: bool,
+}
+
+/// Approval needs this many people.
+const APPROVERS_MIN: usize = 2;
 
 /// Compares the access state at the restore target with the `latest` one.
 ///
@@ -25,26 +50,28 @@ pub struct Revocations {
 pub fn revocations(
     restored: &Access,
     latest: &Access,
+    options: &RevocationOptions,
     now: TimestampNs,
 ) -> Result<Revocations, ChangeResult> {
     let mut warnings = review_warnings(restored, latest);
     // The journal has no system actor for such changes, so they carry the name of an administrator.
-    let Some(author) = restored
+    let author = restored
         .actors()
-        .find(|user| restored.requires_authentication() && is_active_administrator(user))
-    else {
+        .find(|user| restored.requires_authentication() && is_active_administrator(user));
+    let Some(author) = author else {
         return Ok(Revocations {
-            command: None,
             warnings,
+            undone: undone_grants(restored, latest, now),
+            ..Revocations::default()
         });
     };
-    let mut result = ChangeResult::Done;
-    for adds_administrators in [false, true] {
-        let mut changes = setting_changes(restored, latest);
+    let changes_with = |grants: LaterGrants| {
+        let mut changes = [options.first_changes.clone(), setting_changes(restored, latest)].concat();
         // The author goes last, because they may lose the right to make further changes.
         let others = latest.actors().filter(|user| user.name != author.name);
         for user in others.chain(latest.actor_by_name(&author.name)) {
-            let keeps_later_grants = adds_administrators && is_active_administrator(user);
+            let keeps_later_grants = grants.administrators && is_active_administrator(user)
+                || grants.approvers && can_approve(user);
             changes.extend(
                 UserChanges {
                     restored,
@@ -55,28 +82,106 @@ pub fn revocations(
                 .changes(now),
             );
         }
-        if changes.is_empty() {
-            return Ok(Revocations {
-                command: None,
-                warnings,
-            });
-        }
+        changes
+    };
+    let attempt = |grants: LaterGrants| {
+        let mut changes = changes_with(grants);
+        changes.retain(|it| restriction_name(it).is_none_or(|name| !options.left_out.contains(&name)));
         let command = Command {
             actor: author.number,
             changes,
         };
-        result = restored.clone().apply(now, &command);
-        if result == ChangeResult::Done {
-            if adds_administrators {
-                warnings.push("no administrator from the restore target could still log in, so the latest administrators and their keys were added".to_owned());
-            }
-            return Ok(Revocations {
-                command: Some(command),
-                warnings,
-            });
+        let mut result = restored.clone();
+        match result.apply(now, &command) {
+            ChangeResult::Done => Ok((command, result)),
+            refusal => Err(refusal),
         }
+    };
+    let lacks_approvers = |access: &Access| {
+        options.needs_approvers && access.actors().filter(|it| can_approve(it)).count() < APPROVERS_MIN
+    };
+    let mut grants = LaterGrants {
+        administrators: false,
+        approvers: false,
+    };
+    let restrictions = changes_with(grants).iter().filter_map(restriction_name).collect();
+    grants.administrators = attempt(grants).is_err();
+    grants.approvers = lacks_approvers(&attempt(grants)?.1);
+    let (command, result) = attempt(grants)?;
+    warnings.extend(grants.administrators.then(|| ADMINISTRATORS_ADDED.to_owned()));
+    warnings.extend(grants.approvers.then(|| {
+        if lacks_approvers(&result) {
+            TOO_FEW_APPROVERS
+        } else {
+            APPROVERS_ADDED
+        }
+        .to_owned()
+    }));
+    Ok(Revocations {
+        command: Some(command).filter(|it| !it.changes.is_empty()),
+        warnings,
+        restrictions,
+        undone: undone_grants(&result, latest, now),
+    })
+}
+
+const ADMINISTRATORS_ADDED: &str = "no administrator from the restore target could still log in, so the latest administrators and their keys were added";
+const APPROVERS_ADDED: &str = "fewer than two approvers from the restore target could still log in, so the latest approvers and their logins were added";
+const TOO_FEW_APPROVERS: &str = "approval is on, but fewer than two approvers can log in; add one, or see `shanraq access recover --help`";
+
+fn can_approve(user: &Actor) -> bool {
+    controls::is_approver(user) && !user.credentials.is_empty()
+}
+
+/// The name by which an operator can leave a revocation out.
+fn restriction_name(change: &Change) -> Option<String> {
+    match change {
+        Change::EndKey { id, .. } => Some(format!("key:{id}")),
+        Change::Set { name, .. } => name
+            .strip_prefix(ISSUER_SETTING_PREFIX)
+            .map(|name| format!("issuer:{name}")),
+        Change::ChangeActor { name, .. } => Some(format!("user:{name}")),
+        Change::SetCredential { name, .. } | Change::ResetCredentials { name } => {
+            Some(format!("login:{name}"))
+        }
+        Change::AddActor { .. } | Change::AddKey { .. } | Change::SetPolicies { .. } => None,
     }
-    Err(result)
+}
+
+/// Describes what `latest` grants and `result` does not.
+fn undone_grants(result: &Access, latest: &Access, now: TimestampNs) -> Vec<String> {
+    let mut undone = Vec::new();
+    for later in latest.actors().filter(|user| !user.is_disabled) {
+        let name = &later.name;
+        let Some(user) = result.actor_by_name(name) else {
+            undone.push(format!("adding the user {name}"));
+            continue;
+        };
+        undone.extend(user.is_disabled.then(|| format!("enabling the user {name}")));
+        undone.extend(
+            later
+                .roles
+                .difference(&user.roles)
+                .map(|role| format!("giving {name} the role {role}")),
+        );
+        let logins = later
+            .credentials
+            .keys()
+            .filter(|kind| !user.credentials.contains_key(*kind));
+        undone.extend(logins.map(|kind| format!("setting the credential {kind:?} of {name}")));
+        let keys = latest.keys_of(later).filter(|key| {
+            key.session.is_none() && latest.is_key_valid(key, now) && result.key(&key.id).is_none()
+        });
+        undone.extend(keys.map(|key| format!("adding the key {} of {name}", key.id)));
+    }
+    let issuers = latest.settings_with_prefix(ISSUER_SETTING_PREFIX);
+    let added = issuers.filter(|(name, _)| {
+        result
+            .setting(&format!("{ISSUER_SETTING_PREFIX}{name}"))
+            .is_none()
+    });
+    undone.extend(added.map(|(name, _)| format!("adding the issuer {name:?}")));
+    undone
 }
 
 fn is_active_administrator(user: &Actor) -> bool {
@@ -89,10 +194,7 @@ fn review_warnings(restored: &Access, latest: &Access) -> Vec<String> {
     if latest.requires_authentication() && !restored.requires_authentication() {
         warnings.push("authentication was enabled later, so the restored ledger admits everybody until `shanraq access init`".to_owned());
     }
-    if latest.policies() != restored.policies() {
-        warnings
-            .push("the policies were changed later, and the restored ledger has the earlier ones".to_owned());
-    }
+
     for (name, earlier) in restored.settings_with_prefix(ISSUER_SETTING_PREFIX) {
         if latest
             .setting(&format!("{ISSUER_SETTING_PREFIX}{name}"))
@@ -129,7 +231,9 @@ fn setting_changes(restored: &Access, latest: &Access) -> Vec<Change> {
         value: None,
     });
     let markers = latest.settings_with_prefix("").filter(|(name, value)| {
-        !name.starts_with(ISSUER_SETTING_PREFIX) && restored.setting(name) != Some(value)
+        !name.starts_with(ISSUER_SETTING_PREFIX)
+            && !Access::is_reservation(name)
+            && restored.setting(name) != Some(value)
     });
     let markers = markers.map(|(name, value)| Change::Set {
         name: name.to_owned(),
@@ -352,7 +456,9 @@ mod tests {
     }
 
     fn apply_revocations(restored: &Access, latest: &Access) -> (Access, Vec<String>) {
-        let Revocations { command, warnings } = revocations(restored, latest, NOW).unwrap();
+        let Revocations {
+            command, warnings, ..
+        } = revocations(restored, latest, &Default::default(), NOW).unwrap();
         let Command { actor, changes } = command.unwrap();
         (with_changes(restored, actor, changes), warnings)
     }
@@ -425,12 +531,13 @@ mod tests {
     #[test]
     fn an_unchanged_or_unauthenticated_ledger_gets_no_command() {
         assert!(
-            revocations(&bank_access(), &bank_access(), NOW)
+            revocations(&bank_access(), &bank_access(), &Default::default(), NOW)
                 .unwrap()
                 .command
                 .is_none()
         );
-        let unauthenticated = revocations(&Access::default(), &bank_access(), NOW).unwrap();
+        let unauthenticated =
+            revocations(&Access::default(), &bank_access(), &Default::default(), NOW).unwrap();
         assert!(
             unauthenticated.command.is_none() && unauthenticated.warnings[0].contains("admits everybody")
         );

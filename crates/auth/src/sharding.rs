@@ -1,6 +1,7 @@
 //! The operations on the placement of shards, and the node's side of the traffic between shards.
 
 use crate::{AuthError, Caller, Gateway, Identity, Request};
+use controls::contract::ChangeKind;
 use ledger::SHARDS_SINCE;
 use node::{GrowthError, Node, Placement, ShardId, ShardStatus, ShardTransport};
 use std::convert::Infallible;
@@ -118,7 +119,26 @@ impl Gateway {
         self.admit(request.caller, request.action)?;
         self.require_rules(SHARDS_SINCE)?;
         let node = self.node.clone();
-        finish(request, async move { node.add_shard(shard, weight).await }).await
+        // A request that is bound to fail needs no approval, and its sender should learn why at once.
+        if let Some(conflict) = self.node.controls().conflict_with_shards() {
+            return Err(
+                node::SubmitError::ControlsRefused(controls::Refusal::NotWithShards(conflict)).into(),
+            );
+        }
+        if shard.0 > self.shard_count() {
+            return Err(AuthError::PlacementRefused(format!(
+                "the next shard has the number {}",
+                self.shard_count()
+            )));
+        }
+        let addition = (shard.0 == self.shard_count()).then(|| controls::Difference {
+            item: format!("shard {shard}"),
+            before: String::new(),
+            after: "added for good, which rules out daily totals and limits per user".to_owned(),
+        });
+        let add = finish(request, async move { node.add_shard(shard, weight).await });
+        self.with_second_person(request, ChangeKind::AddShard, addition, add)
+            .await
     }
 
     /// Sets a shard's share of new customers.

@@ -6,6 +6,7 @@ use crate::action::LIST_EVENTS;
 use crate::books::decrypt;
 use crate::caller::Proof;
 use crate::{AuthError, Caller, Gateway, Identity, Permission, Request};
+use controls::contract::ChangeKind;
 use ledger::{ActorId, TimestampNs};
 use node::ReadError;
 use records::Collection;
@@ -44,6 +45,28 @@ pub struct WebhookProgress {
     pub cursor: String,
     /// The endpoint answered 410 Gone, which stops delivery until a replay.
     pub is_gone: bool,
+}
+
+impl Webhook {
+    /// What an approver sees. The path and the query may hold a token, so only their hash is shown.
+    fn describe(&self) -> controls::Difference {
+        let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
+        let host = rest.split(['/', '?']).next().unwrap_or_default();
+        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, self.url.as_bytes());
+        let types = if self.types.is_empty() {
+            "all events".to_owned()
+        } else {
+            self.types.join(", ")
+        };
+        controls::Difference {
+            item: "new webhook".to_owned(),
+            before: String::new(),
+            after: format!(
+                "{scheme}://{host}\nreceives {types}\nSHA-256 of the URL: {}",
+                storage::hex(hash.as_ref())
+            ),
+        }
+    }
 }
 
 impl Gateway {
@@ -168,7 +191,8 @@ impl Gateway {
             return Err(AuthError::invalid_field("/url", detail));
         }
         let id = self.webhook_ids().last().map_or(1, |last| last + 1);
-        self.write_document(request, Collection::Webhooks, id, Some(webhook))
+        let write = self.write_document(request, Collection::Webhooks, id, Some(webhook));
+        self.with_second_person(request, ChangeKind::Webhook, Some(webhook.describe()), write)
             .await?;
         Ok(id)
     }

@@ -4,14 +4,13 @@
 //! automatic actions, so that a replay can reproduce or compare them.
 
 use anyhow::{Context, Result};
+use controls::privacy::Privacy;
 use jiff::Timestamp;
-use journal::{Command, Entry, Results};
-use ledger::{
-    Account, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
-    DescribeLedgerResult, EventMetadata, Events, Transfer,
-};
+use ledger::{Account, AccountId, CreateTransferResult, Events, Transfer};
+use node::replay::Effect;
 use node::{MetadataCipher, Withheld};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use serde_json::value::RawValue;
 use std::fmt::Display;
 use wire::v1 as proto;
@@ -44,6 +43,21 @@ pub struct DiscardedEntry {
     /// Holds that expired.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub expired: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<LabelLine>,
+    /// One [`node::replay::Proof`] for each chain and for each other item of the line.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub proofs: Vec<String>,
+}
+
+/// The name and aliases that an account was given.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LabelLine {
+    pub account_id: String,
+    /// Absent if it is erased, or needs the key store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label: Option<Box<RawValue>>,
 }
 
 /// The result of a scheduled transfer when it became due.
@@ -158,118 +172,188 @@ fn flag_bits(
 }
 
 impl DiscardedEntry {
-    /// The effects of an entry on the books, or `None` if it had none.
-    pub fn from_entry(entry: &Entry, cipher: &MetadataCipher) -> Result<Option<Self>> {
-        let mut effects = Self {
-            booked: Timestamp::from_nanosecond(entry.timestamp.0.into())?,
-            ..Self::default()
-        };
-        match (entry.command.ledger_body(), &entry.results) {
-            (Some(CommandBody::CreateAccounts(events)), Results::Accounts(results)) => {
-                let created = events_with_result(events, results, CreateAccountResult::Created);
-                effects.accounts = created
-                    .map(|(account, encrypted)| {
-                        AccountLine::from_account(
-                            account,
-                            decrypt_metadata(cipher, [account.id; 2], encrypted)?,
-                        )
-                    })
-                    .collect::<Result<_>>()?;
-            }
-            (Some(CommandBody::CreateTransfers(events)), Results::Transfers(results)) => {
-                let failed = events
-                    .events
-                    .iter()
-                    .zip(results)
-                    // A control's refusal has the result `id_already_failed`.
-                    .filter(|(_, result)| {
-                        result.burns_id() || **result == CreateTransferResult::IdAlreadyFailed
-                    });
-                let failed = failed.filter(|_| !node::is_marker_command(&entry.command));
-                effects.failed = failed.map(|(transfer, _)| transfer.id.0.to_string()).collect();
-                let created = events_with_result(events, results, CreateTransferResult::Created);
-                effects.transfers = created
-                    .map(|(transfer, encrypted)| {
-                        let accounts = [transfer.debit_account_id, transfer.credit_account_id];
-                        TransferLine::from_transfer(transfer, decrypt_metadata(cipher, accounts, encrypted)?)
-                    })
-                    .collect::<Result<_>>()?;
-                if matches!(entry.command, Command::Refund(_)) {
-                    effects.refunds = std::mem::take(&mut effects.transfers);
-                }
-            }
-            (
-                Some(CommandBody::DescribeLedger(ledger)),
-                Results::Described(DescribeLedgerResult::Described),
-            ) => effects.ledgers.push(LedgerLine {
+    /// What the list shows of one step.
+    pub(crate) fn from_effect(effect: &Effect, text: &TextReader<'_>) -> Result<Self> {
+        let mut shown = Self::default();
+        match effect {
+            Effect::Described(ledger) => shown.ledgers.push(LedgerLine {
                 ledger: ledger.ledger.0,
                 name: ledger.name.clone(),
                 currency: ledger.currency.clone(),
                 scale: ledger.scale.into(),
             }),
-            (Some(CommandBody::CancelScheduled(ids)), Results::Cancelled(results)) => {
-                let is_cancelled =
-                    |(_, result): &(_, &CancelTransferResult)| **result == CancelTransferResult::Cancelled;
-                let cancelled = ids.iter().zip(results).filter(is_cancelled);
-                effects.cancelled = cancelled.map(|(id, _)| id.0.to_string()).collect();
+            Effect::Accounts(chain) => {
+                for (account, metadata) in with_metadata(chain) {
+                    shown.accounts.push(AccountLine::from_account(
+                        account,
+                        text.read([account.id; 2], metadata)?,
+                    )?);
+                }
             }
-            (Some(CommandBody::ApplyScheduled(events)), Results::Transfers(results)) => {
-                let executed =
-                    events
-                        .events
-                        .iter()
-                        .zip(results)
-                        .map(|(transfer, result)| ScheduledExecution {
-                            id: transfer.id.0.to_string(),
-                            result: result.name().to_owned(),
-                        });
-                effects.executed = executed.collect();
+            Effect::Transfers { chain, is_refund } => {
+                let lines = if *is_refund {
+                    &mut shown.refunds
+                } else {
+                    &mut shown.transfers
+                };
+                for (transfer, metadata) in with_metadata(chain) {
+                    let accounts = [transfer.debit_account_id, transfer.credit_account_id];
+                    lines.push(TransferLine::from_transfer(
+                        transfer,
+                        text.read(accounts, metadata)?,
+                    )?);
+                }
             }
-            (_, Results::Expired(ids)) => effects.expired = ids.iter().map(|id| id.0.to_string()).collect(),
-            _ => {}
+            Effect::Failed(transfer, _) => shown.failed.push(transfer.id.0.to_string()),
+            Effect::Stopped(id, CreateTransferResult::ScheduledTransferCancelled) => {
+                shown.cancelled.push(id.0.to_string())
+            }
+            Effect::Stopped(id, result) => shown.executed.push(ScheduledExecution {
+                id: id.0.to_string(),
+                result: result.name().to_owned(),
+            }),
+            Effect::Executed(id, _) => shown.executed.push(ScheduledExecution {
+                id: id.0.to_string(),
+                result: CreateTransferResult::Created.name().to_owned(),
+            }),
+            Effect::Expired(id) => shown.expired.push(id.0.to_string()),
+            Effect::Labeled(account, label) => shown.labels.push(LabelLine {
+                account_id: account.0.to_string(),
+                label: text.read([*account; 2], Some(label))?,
+            }),
         }
-        let created_count =
-            effects.ledgers.len() + effects.accounts.len() + effects.transfers.len() + effects.refunds.len();
-        let other_effect_count =
-            effects.failed.len() + effects.cancelled.len() + effects.executed.len() + effects.expired.len();
-        Ok((created_count + other_effect_count > 0).then_some(effects))
+        Ok(shown)
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.ledgers.extend(other.ledgers);
+        self.accounts.extend(other.accounts);
+        self.transfers.extend(other.transfers);
+        self.refunds.extend(other.refunds);
+        self.failed.extend(other.failed);
+        self.cancelled.extend(other.cancelled);
+        self.executed.extend(other.executed);
+        self.expired.extend(other.expired);
+        self.labels.extend(other.labels);
+    }
+
+    /// Divides the line into what [`Self::from_effect`] would show of each step.
+    pub(crate) fn into_items(self) -> Vec<Self> {
+        let mut items = Vec::new();
+        items.extend(self.ledgers.into_iter().map(|it| Self {
+            ledgers: vec![it],
+            ..Self::default()
+        }));
+        items.extend(chains(self.accounts, |it| &it.flags).map(|accounts| Self {
+            accounts,
+            ..Self::default()
+        }));
+        items.extend(chains(self.transfers, |it| &it.flags).map(|transfers| Self {
+            transfers,
+            ..Self::default()
+        }));
+        items.extend(chains(self.refunds, |it| &it.flags).map(|refunds| Self {
+            refunds,
+            ..Self::default()
+        }));
+        items.extend(self.failed.into_iter().map(|it| Self {
+            failed: vec![it],
+            ..Self::default()
+        }));
+        items.extend(self.cancelled.into_iter().map(|it| Self {
+            cancelled: vec![it],
+            ..Self::default()
+        }));
+        items.extend(self.executed.into_iter().map(|it| Self {
+            executed: vec![it],
+            ..Self::default()
+        }));
+        items.extend(self.expired.into_iter().map(|it| Self {
+            expired: vec![it],
+            ..Self::default()
+        }));
+        items.extend(self.labels.into_iter().map(|it| Self {
+            labels: vec![it],
+            ..Self::default()
+        }));
+        items
+    }
+
+    /// A hash that survives a JSON tool's changes to spacing, escapes, the order of keys and the form of numbers.
+    pub(crate) fn sha256(&self) -> Vec<u8> {
+        fn normalize_numbers(value: &mut Value) {
+            match value {
+                Value::Number(number) => *value = number.as_f64().into(),
+                Value::Array(items) => items.iter_mut().for_each(normalize_numbers),
+                Value::Object(fields) => fields.values_mut().for_each(normalize_numbers),
+                _ => {}
+            }
+        }
+        let mut json = serde_json::to_string(self).expect("a line serializes to JSON");
+        // Metadata that no value can hold, such as half of a surrogate pair, counts as it is written.
+        if let Ok(mut value) = serde_json::from_str::<Value>(&json) {
+            normalize_numbers(&mut value);
+            value.sort_all_objects();
+            json = value.to_string();
+        }
+        aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, json.as_bytes())
+            .as_ref()
+            .to_vec()
     }
 }
 
-/// Returns the events with the wanted result, and their metadata.
-fn events_with_result<'a, E, R: PartialEq>(
-    events: &'a Events<E>,
-    results: &'a [R],
-    wanted: R,
-) -> impl Iterator<Item = (&'a E, Option<&'a EventMetadata>)> {
-    let mut metadata = events.metadata.iter().peekable();
-    let with_results = (0_u32..).zip(events.events.iter().zip(results));
-    with_results.filter_map(move |(index, (event, result))| {
-        let event_metadata = metadata.next_if(|it| it.index == index);
-        (*result == wanted).then_some((event, event_metadata))
+fn chains<L>(lines: Vec<L>, flags: fn(&L) -> &Vec<String>) -> impl Iterator<Item = Vec<L>> {
+    let mut lines = lines.into_iter();
+    std::iter::from_fn(move || {
+        let last = lines
+            .as_slice()
+            .iter()
+            .position(|line| flags(line).iter().all(|flag| flag != "linked"));
+        let chain: Vec<L> = lines
+            .by_ref()
+            .take(last.map_or(usize::MAX, |last| last + 1))
+            .collect();
+        Some(chain).filter(|it| !it.is_empty())
     })
 }
 
-fn decrypt_metadata(
-    cipher: &MetadataCipher,
-    accounts: [ledger::AccountId; 2],
-    encrypted: Option<&EventMetadata>,
-) -> Result<Option<Box<RawValue>>> {
-    let Some(encrypted) = encrypted else {
-        return Ok(None);
-    };
-    match cipher.decrypt(&encrypted.sealed).context("metadata")? {
-        Ok(json) if !accounts.iter().any(|id| cipher.is_destroyed(*id)) => {
-            Ok(Some(RawValue::from_string(String::from_utf8(json)?)?))
+fn with_metadata<E>(chain: &Events<E>) -> impl Iterator<Item = (&E, Option<&[u8]>)> {
+    let mut metadata = chain.metadata.iter().peekable();
+    (0..).zip(&chain.events).map(move |(index, event)| {
+        (
+            event,
+            metadata.next_if(|it| it.index == index).map(|it| &*it.sealed),
+        )
+    })
+}
+
+/// Decrypts text for the list, unless one of its owners is erased or about to be.
+pub(crate) struct TextReader<'a> {
+    pub cipher: &'a MetadataCipher,
+    pub privacy: &'a Privacy,
+}
+
+impl TextReader<'_> {
+    fn read(&self, accounts: [AccountId; 2], encrypted: Option<&[u8]>) -> Result<Option<Box<RawValue>>> {
+        let is_erased = |id: AccountId| self.cipher.is_destroyed(id) || self.privacy.erasure(id.0).is_some();
+        let Some(encrypted) =
+            encrypted.filter(|it| !MetadataCipher::owners(it).chain(accounts).any(is_erased))
+        else {
+            return Ok(None);
+        };
+        match self.cipher.decrypt(encrypted).context("metadata")? {
+            Ok(json) => Ok(Some(RawValue::from_string(String::from_utf8(json)?)?)),
+            Err(Withheld::KeyUnavailable) => {
+                static WARNING: std::sync::Once = std::sync::Once::new();
+                WARNING.call_once(|| {
+                    eprintln!(
+                        "warning: the list does not show the text that needs the key store; see --key-store"
+                    )
+                });
+                Ok(None)
+            }
+            Err(Withheld::Erased) => Ok(None),
         }
-        Err(Withheld::KeyUnavailable) => {
-            static WARNING: std::sync::Once = std::sync::Once::new();
-            WARNING.call_once(|| {
-                eprintln!("warning: the list lacks the metadata that needs the key store; see --key-store")
-            });
-            Ok(None)
-        }
-        _ => Ok(None),
     }
 }
 

@@ -21,7 +21,7 @@ pub struct BackupSettings {
 
 impl BackupSettings {
     /// Opens the part of the archive that belongs to the node's shard.
-    pub(crate) fn open_store(&self) -> Result<Store, ArchiveError> {
+    pub fn open_store(&self) -> Result<Store, ArchiveError> {
         Store::open_shard(&self.archive.place, self.node_options.shard)
     }
 }

@@ -118,6 +118,50 @@ impl Service {
         }))
     }
 
+    /// Describes the names that importing this list would remove from the bank's own list, if there are any.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if a list cannot be read.
+    pub async fn names_removed_from_own_list(
+        &self,
+        summary: &ListSummary,
+        encoded: &[u8],
+    ) -> Result<Option<controls::Difference>, ComplianceError> {
+        const NAMES_SHOWN_MAX: usize = 100;
+        let controls = self.node.controls();
+        let in_force = controls.compliance().screening().lists.get(&summary.source);
+        let Some(in_force) = in_force.filter(|_| summary.source == screening::Source::Custom.name()) else {
+            return Ok(None);
+        };
+        // A name that becomes a weak alias, or that of another kind of party, matches less than before.
+        let names = |bytes: &[u8]| -> Result<BTreeSet<String>, ComplianceError> {
+            let list = List::decode(bytes).or(Err(ComplianceError::Unreadable("a sanctions list")))?;
+            let names = list.entries.iter().flat_map(|entry| {
+                entry.names.iter().map(|name| {
+                    format!(
+                        "{:?} ({:?}{})",
+                        name.text,
+                        entry.kind,
+                        if name.is_weak { ", weak" } else { "" }
+                    )
+                })
+            });
+            Ok(names.collect())
+        };
+        let removed =
+            &names(&self.node.attachment(TimestampNs(in_force.imported.at)).await?)? - &names(encoded)?;
+        let shown: Vec<&str> = removed.iter().take(NAMES_SHOWN_MAX).map(String::as_str).collect();
+        Ok((!removed.is_empty()).then(|| controls::Difference {
+            item: format!("sanctions list {}", summary.source),
+            before: shown.join("\n"),
+            after: format!(
+                "{} names are removed by the list {}",
+                removed.len(),
+                summary.sha256
+            ),
+        }))
+    }
+
     /// Screens a request that the user `sender` submits. Returns `None` if screening is off or cannot run; the
     /// sequencer tells the two apart. The work stops at the deadline, because a hostile name can take 0.3 s.
     pub async fn screen(
@@ -270,9 +314,11 @@ fn observation(target: Target, transfer: Option<&Transfer>, sender: &str) -> Obs
             id,
         ),
         Target::WaitingPayment(_) => (format!("{payment} was waiting and is now blocked."), 0),
-        Target::Payment(_) | Target::Pattern => {
-            (format!("{payment} was submitted by {sender} and not booked."), 0)
-        }
+        Target::Pattern => (
+            format!("{payment} was booked in lost history, and {sender} replays it."),
+            0,
+        ),
+        Target::Payment(_) => (format!("{payment} was submitted by {sender} and not booked."), 0),
     };
     let accounts = transfer.map_or([holder, 0], |it| [it.debit_account_id.0, it.credit_account_id.0]);
     let transfers = transfer.map_or([0, 0], |it| [it.id.0, it.pending_id.0]);

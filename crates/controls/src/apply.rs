@@ -110,6 +110,8 @@ impl Controls {
             Action::StartLog(identity) => self.audit.log = Some(Arc::new(identity.clone())),
             Action::Audit(batch) => self.audit.record_batch(now, batch),
             Action::Notarize { .. } => {}
+            Action::UseApproval { proposal } => self.use_approval(*proposal, now),
+            Action::Recovery(action) => self.apply_recovery(access, now, action),
             Action::Compliance(action) => {
                 if let ComplianceAction::Freeze { account, .. } = action {
                     self.outdate_proposals(now, &freeze_item(*account));
@@ -151,7 +153,7 @@ impl Controls {
         }
     }
 
-    fn set(&mut self, access: &Access, now: TimestampNs, actor: u64, setting: &Setting) {
+    pub(crate) fn set(&mut self, access: &Access, now: TimestampNs, actor: u64, setting: &Setting) {
         let name = name_of(access, actor);
         let who = name.unwrap_or("anonymous");
         match setting {
@@ -184,6 +186,9 @@ impl Controls {
                 }
                 self.audit.settings = Some(Arc::new(settings.clone()));
             }
+            Setting::Allow(_) => return,
+            Setting::BeginReplay(list) => self.recovery.begin_replay(actor, list),
+            Setting::WaiveReplay => self.recovery.end_replays(),
             Setting::Compliance(setting) => self.compliance.set(now.0, actor, setting),
             Setting::Privacy(setting) => self.privacy.set(Stamp { by: actor, at: now.0 }, setting),
         }
@@ -192,7 +197,7 @@ impl Controls {
 
     fn record_exception(&mut self, access: &Access, now: TimestampNs, exception: &Exception) {
         match exception {
-            Exception::SignOn => {}
+            Exception::SignOn | Exception::LostHistory => {}
             Exception::Recovery {
                 name,
                 disables_approval,
@@ -210,14 +215,8 @@ impl Controls {
                 }
             }
             Exception::Restore => {
-                let detail = "The ledger was restored from its archive. Later entries, approvals and audit records are \
-                              gone, and the transparency log continues under a new origin.";
-                self.open_case(now, CaseKind::Restore, "ledger", None, detail.to_owned());
-                self.audit.end_log();
-                self.privacy.set_inherited(true);
-                // A proposal may have been rejected, or paid elsewhere, in the part that was lost.
-                self.outdate_proposals(now, crate::content::APPROVAL_ITEM);
-                self.external = Default::default();
+                self.open_restore_case(now, "The ledger was restored from its archive");
+                self.fork(now);
             }
         }
     }

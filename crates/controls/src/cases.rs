@@ -24,6 +24,8 @@ pub enum CaseKind {
     UnapprovedDataKey,
     /// The audit trail was turned off.
     AuditDisabled,
+    /// An operator left out a restriction of lost history.
+    RestrictionLeftOut,
     /// A witness has seen another history.
     Fork,
     /// A user was refused many different requests.
@@ -40,13 +42,14 @@ pub enum CaseKind {
 
 impl CaseKind {
     /// Every kind.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Setup,
         Self::Recovery,
         Self::Restore,
         Self::EmergencySettings,
         Self::UnapprovedDataKey,
         Self::AuditDisabled,
+        Self::RestrictionLeftOut,
         Self::Fork,
         Self::RefusalBurst,
         Self::PasswordGuessing,
@@ -65,6 +68,7 @@ impl CaseKind {
             Self::EmergencySettings => "emergency_settings",
             Self::UnapprovedDataKey => "unapproved_data_key",
             Self::AuditDisabled => "audit_disabled",
+            Self::RestrictionLeftOut => "restriction_left_out",
             Self::Fork => "fork",
             Self::RefusalBurst => "refusal_burst",
             Self::PasswordGuessing => "password_guessing",
@@ -82,7 +86,7 @@ impl CaseKind {
 }
 
 /// A case.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Case {
     /// The case's number, starting at 1.
     pub id: u64,
@@ -103,7 +107,7 @@ pub struct Case {
 }
 
 /// How a case was closed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CaseClosure {
     /// The actor number of the user who closed it.
     pub by: u64,
@@ -136,10 +140,12 @@ impl Controls {
         })
     }
 
-    /// These cases and those of the compliance staff share one sequence of numbers.
-    pub(crate) fn last_case_id(&self) -> u64 {
+    /// The last number that a case has had. These cases and those of the compliance staff share one sequence.
+    #[must_use]
+    pub fn last_case_id(&self) -> u64 {
         let last = self.cases.last().map_or(0, |(id, _)| *id);
-        last.max(self.compliance.last_case_id())
+        let lost = self.recovery.gaps().map(|(_, gap)| gap.last_case);
+        lost.fold(last.max(self.compliance.last_case_id()), u64::max)
     }
 
     pub(crate) fn open_case(
@@ -162,7 +168,8 @@ impl Controls {
             user: user.map(str::to_owned),
             detail,
             opened_at: now.0,
-            needs_approver: kind.is_exception() && self.approval.is_some(),
+            needs_approver: kind.is_exception() && self.approval.is_some()
+                || crate::recovery::is_about_legal_hold(kind, subject),
             closure: None,
         };
         self.cases.insert_mut(id, Arc::new(case));

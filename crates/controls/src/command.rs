@@ -3,6 +3,7 @@
 
 use crate::compliance::{ComplianceAction, Finding};
 use crate::privacy::PrivacyAction;
+use crate::recovery::RecoveryAction;
 use crate::{AuditBatch, CaseKind, Content, ExternalSubject, LogIdentity, NewProposal, Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -102,6 +103,13 @@ pub enum Action {
     Compliance(ComplianceAction),
     /// A step of data protection that needs no second person.
     Privacy(PrivacyAction),
+    /// Uses up the sender's approved [`crate::Operation`].
+    UseApproval {
+        /// The proposal's number.
+        proposal: u64,
+    },
+    /// A step of recovery from lost history.
+    Recovery(RecoveryAction),
 }
 
 /// A way to change access without a second person.
@@ -117,8 +125,10 @@ pub enum Exception {
         /// Whether approval is also turned off, because no approver can log in any more.
         disables_approval: bool,
     },
-    /// The ledger was restored from its archive, which forks its history.
+    /// The ledger was restored from its archive under a rules version before [`ledger::RECOVERY_SINCE`].
     Restore,
+    /// The changes carry over the revocations of lost history.
+    LostHistory,
 }
 
 impl Command {
@@ -146,6 +156,7 @@ impl Command {
             Action::Set(Setting::Audit { .. }) => self.actor == 0,
             Action::Compliance(action) => action.is_from_system(),
             Action::Privacy(action) => action.is_from_system(),
+            Action::Recovery(action) => action.is_from_system(),
             _ => false,
         }
     }
@@ -157,6 +168,7 @@ impl Command {
             Action::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Action::Privacy(_) => ledger::PRIVACY_SINCE,
             Action::Executed { .. } => ledger::SHARDS_SINCE,
+            Action::UseApproval { .. } | Action::Recovery(_) => ledger::RECOVERY_SINCE,
             Action::Set(setting) => setting.first_rules_version(),
             Action::Propose(new) => match &new.content {
                 Content::Setting(setting) => setting.first_rules_version(),

@@ -1,7 +1,9 @@
 //! What a proposal would do, and how that differs from the current state.
 
 use crate::compliance::ComplianceSetting;
+use crate::contract::ChangeKind;
 use crate::privacy::PrivacySetting;
+use crate::recovery::ReplayList;
 use crate::{APPROVER, ApprovalRules, AuditSettings, Controls};
 use access::{Access, ActorKind, Change, Key};
 use ledger::{Events, Transfer};
@@ -64,6 +66,23 @@ pub enum Setting {
     Compliance(ComplianceSetting),
     /// An erasure, or a change to account keys, legal holds or retention.
     Privacy(PrivacySetting),
+    /// Lets the maker perform an operation once.
+    Allow(Operation),
+    /// Lets the maker replay a list of lost history.
+    BeginReplay(ReplayList),
+    /// Gives up the replay, so that the holds and scheduled transfers that wait for it follow the clock again.
+    WaiveReplay,
+}
+
+/// A protected operation that an approval cannot perform by itself, because it returns a secret, takes several steps or
+/// has content that the state cannot read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation {
+    /// The kind of change.
+    pub kind: ChangeKind,
+    /// What the approver sees. It must determine the operation.
+    pub difference: Difference,
 }
 
 /// Something that needs approval but is stored outside the replicated state.
@@ -105,12 +124,16 @@ impl ExternalSubject {
 }
 
 impl Setting {
-    pub(crate) fn item(&self) -> String {
+    /// What the change concerns; see [`Difference::item`].
+    #[must_use]
+    pub fn item(&self) -> String {
         match self {
             Self::Approval(_) => APPROVAL_ITEM.to_owned(),
             Self::Audit { .. } => "audit settings".to_owned(),
             Self::Compliance(setting) => setting.item(),
             Self::Privacy(setting) => setting.item(),
+            Self::Allow(operation) => operation.difference.item.clone(),
+            Self::BeginReplay(_) | Self::WaiveReplay => "replay of lost history".to_owned(),
         }
     }
 
@@ -119,6 +142,7 @@ impl Setting {
             Self::Approval(_) | Self::Audit { .. } => ledger::CONTROLS_SINCE,
             Self::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Self::Privacy(_) => ledger::PRIVACY_SINCE,
+            Self::Allow(_) | Self::BeginReplay(_) | Self::WaiveReplay => ledger::RECOVERY_SINCE,
         }
     }
 }
@@ -141,6 +165,12 @@ impl Content {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("strings and numbers always serialize to JSON")
+    }
+
+    /// Whether the maker must repeat the request after its approval.
+    #[must_use]
+    pub fn needs_repeat(&self) -> bool {
+        matches!(self, Self::Setting(Setting::Allow(_) | Setting::BeginReplay(_)))
     }
 
     /// The proposed transfers, if any.
@@ -193,6 +223,24 @@ impl Content {
             Self::Setting(Setting::Privacy(setting)) => {
                 let (before, after) = controls.privacy().describe_change(setting);
                 vec![difference(setting.item(), before, after)]
+            }
+            Self::Setting(Setting::Allow(operation)) => vec![operation.difference.clone()],
+            Self::Setting(setting @ Setting::BeginReplay(list)) => {
+                let check = "compare the hash with that of `shanraq transfer replay FILE --dry-run`";
+                let after = format!(
+                    "list {}\nits transfers bypass limits, freezes and approval\n{check}",
+                    list.sha256
+                );
+                vec![difference(setting.item(), "", after)]
+            }
+            Self::Setting(setting @ Setting::WaiveReplay) => {
+                let count = controls.recovery().waiting().len();
+                let before = format!("{count} holds and scheduled transfers wait");
+                vec![difference(
+                    setting.item(),
+                    before,
+                    "waived: they expire or run when they are due",
+                )]
             }
             Self::External { subject, value } => {
                 let before = controls.external_value(*subject).unwrap_or_default();

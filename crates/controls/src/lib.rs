@@ -15,10 +15,12 @@ mod cases;
 mod command;
 pub mod compliance;
 mod content;
+pub mod contract;
 mod events;
 pub mod privacy;
 mod proposals;
 mod protection;
+pub mod recovery;
 mod refusal;
 mod sharding;
 mod snapshot;
@@ -26,7 +28,7 @@ mod snapshot;
 pub use audit::{AuditBatch, AuditSettings, LogIdentity, UserActivity, Witness};
 pub use cases::{Case, CaseClosure, CaseKind};
 pub use command::{Action, Command, Exception};
-pub use content::{Content, Difference, ExternalSubject, Setting};
+pub use content::{Content, Difference, ExternalSubject, Operation, Setting};
 pub use proposals::{Decision, NewProposal, Proposal, ProposalStatus};
 pub use protection::{AmountRule, ApprovalRules, GuardedCommand, Permit, Reason};
 pub use refusal::{Refusal, is_approver};
@@ -65,6 +67,7 @@ pub struct Controls {
     audit: audit::AuditState,
     compliance: compliance::Compliance,
     privacy: privacy::Privacy,
+    recovery: recovery::Recovery,
     /// Whether a shard was ever added.
     is_sharded: bool,
 }

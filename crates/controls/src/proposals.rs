@@ -1,6 +1,7 @@
 //! Proposals: requests that wait for a second person.
 
 use crate::content::{APPROVAL_ITEM, POLICIES_ITEM, user_item};
+use crate::content::{Operation, Setting};
 use crate::{Content, Controls, DAY_NS, Difference, Reason};
 use access::{Access, Change};
 use ledger::{ActorId, TimestampNs};
@@ -32,7 +33,7 @@ pub struct NewProposal {
 }
 
 /// A stored proposal.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The proposal's number, starting at 1.
     pub id: u64,
@@ -65,7 +66,7 @@ pub struct Proposal {
 }
 
 /// How a proposal ended.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// Neither `Pending` nor `Expired`.
     pub status: ProposalStatus,
@@ -122,6 +123,14 @@ impl Proposal {
         self.stopped_at.unwrap_or(starts_at.saturating_add(LIFETIME_NS))
     }
 
+    /// The decision, if an approver rejected the proposal.
+    #[must_use]
+    pub fn rejection(&self) -> Option<&Decision> {
+        self.decision
+            .as_ref()
+            .filter(|it| it.status == ProposalStatus::Rejected)
+    }
+
     /// The status at this time.
     #[must_use]
     pub fn status(&self, now: TimestampNs) -> ProposalStatus {
@@ -132,10 +141,14 @@ impl Proposal {
         }
     }
 
-    /// Whether this is an approved payment file, or a deferred request, that may still be paid.
+    /// Whether this is an approved payment file, deferred request or operation that may still be carried out.
     #[must_use]
     pub fn is_payable(&self, now: TimestampNs) -> bool {
-        (self.is_deferred || matches!(self.request.content, Content::PaymentFile { .. }))
+        (self.is_deferred
+            || matches!(
+                self.request.content,
+                Content::PaymentFile { .. } | Content::Setting(Setting::Allow(_))
+            ))
             && self.status(now) == ProposalStatus::Approved
             && now.0 < self.expires_at()
     }
@@ -164,6 +177,61 @@ impl Controls {
         self.proposals().find(|it| {
             it.maker == maker && it.request.hash == hash && it.status(now) == ProposalStatus::Pending
         })
+    }
+
+    /// The maker's rejected proposal with this hash. Transfers have ids of their own, so their rejection lasts. Any other
+    /// request can be proposed again after a day.
+    #[must_use]
+    pub fn rejected_proposal(&self, maker: u64, hash: &str, now: TimestampNs) -> Option<&Arc<Proposal>> {
+        self.proposals().rfind(|it| {
+            let lasts = matches!(it.request.content, Content::Transfers { .. });
+            let stands = |decision: &Decision| lasts || now.0 < decision.at.saturating_add(LIFETIME_NS);
+            it.maker == maker && it.request.hash == hash && it.rejection().is_some_and(stands)
+        })
+    }
+
+    /// The number of the approved proposal that lets the maker perform this operation.
+    #[must_use]
+    pub fn approval_of(&self, maker: u64, operation: &Operation, now: TimestampNs) -> Option<u64> {
+        let content = Content::Setting(Setting::Allow(operation.clone()));
+        let mut usable = self
+            .proposals()
+            .filter(|it| it.maker == maker && it.is_payable(now));
+        usable.find(|it| it.request.content == content).map(|it| it.id)
+    }
+
+    /// The last number that a proposal has had.
+    #[must_use]
+    pub fn last_proposal_id(&self) -> u64 {
+        self.last_proposal
+    }
+
+    pub(crate) fn use_approval(&mut self, id: u64, now: TimestampNs) {
+        self.edit_proposal(id, |proposal| proposal.stopped_at = Some(now.0));
+    }
+
+    /// Stores a proposal that was rejected in lost history. It keeps its number, unless another one has that.
+    pub(crate) fn carry_rejection(&mut self, rejected: &Proposal) {
+        let is_its_own = |it: &Arc<Proposal>| {
+            it.created_at == rejected.created_at
+                && it
+                    .decision
+                    .as_ref()
+                    .is_none_or(|it| it.status != ProposalStatus::Approved)
+        };
+        let id = if self.proposal(rejected.id).is_none_or(is_its_own) {
+            rejected.id
+        } else {
+            self.last_proposal + 1
+        };
+        self.last_proposal = self.last_proposal.max(id);
+        self.proposals.insert_mut(
+            id,
+            Arc::new(Proposal {
+                id,
+                ..rejected.clone()
+            }),
+        );
     }
 
     pub(crate) fn add_proposal(

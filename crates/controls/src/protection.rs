@@ -1,6 +1,7 @@
 //! Decides which commands need a second person, and tracks what that decision depends on.
 
 use crate::content::{access_difference, is_invitation, is_marker_setting};
+use crate::contract::{Approval, ChangeKind};
 use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
@@ -59,7 +60,7 @@ pub enum GuardedCommand<'a> {
     Access(&'a access::Command),
     /// A command of this state machine.
     Controls(&'a Command),
-    /// Anything else. It never needs approval.
+    /// A change that cannot become a proposal. Its contract says why, or that it is approved beforehand.
     Other,
 }
 
@@ -226,24 +227,27 @@ impl Controls {
             }
             // A command that fails changes nothing, and its sender should learn why at once.
             GuardedCommand::Access(command) => {
-                command
-                    .changes
-                    .iter()
-                    .any(|change| is_protected(access, command.actor, change))
-                    && access.clone().apply(now, command) == ChangeResult::Done
+                command.changes.iter().any(|change| {
+                    is_protected_kind(change.into(), || is_protected(access, command.actor, change))
+                }) && access.clone().apply(now, command) == ChangeResult::Done
             }
-            GuardedCommand::Controls(command) => match &command.action {
-                Action::Set(Setting::Approval(rules)) => rules.as_ref() != self.approval(),
-                Action::Set(Setting::Audit {
-                    settings,
-                    restarts_log,
-                }) => *restarts_log || settings != self.audit_settings(),
-                Action::Set(Setting::Compliance(_) | Setting::Privacy(_)) => true,
-                _ => false,
-            },
+            GuardedCommand::Controls(command) => {
+                is_protected_kind(command.action.kind(), || self.has_effect(&command.action))
+            }
             GuardedCommand::Other => false,
         };
         Ok(is_protected.then_some(Reason::ProtectedChange))
+    }
+
+    fn has_effect(&self, action: &Action) -> bool {
+        match action {
+            Action::Set(Setting::Approval(rules)) => rules.as_ref() != self.approval(),
+            Action::Set(Setting::Audit {
+                settings,
+                restarts_log,
+            }) => *restarts_log || settings != self.audit_settings(),
+            _ => true,
+        }
     }
 
     fn exceeded_limit<E>(
@@ -423,6 +427,14 @@ impl Controls {
 /// Whether the key lets its holder set a new password and second factor without presenting the old ones.
 pub(crate) fn can_reset_login(owner: &access::Actor, key: &access::Key) -> bool {
     is_invitation(key) || key.session.is_none() && !owner.credentials.values().any(|it| it.proves_alone)
+}
+
+/// Whether a change of this kind must become a proposal. `applies` judges the change itself.
+fn is_protected_kind(kind: ChangeKind, applies: impl FnOnce() -> bool) -> bool {
+    match kind.contract().approval {
+        Approval::Always | Approval::If(_) => applies(),
+        Approval::Beforehand(_) | Approval::Never(_) | Approval::System => false,
+    }
 }
 
 /// Everything is protected except revocations and changes to one's own credentials.

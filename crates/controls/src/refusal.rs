@@ -3,6 +3,7 @@
 use crate::cases::CASES_MAX;
 use crate::compliance::ComplianceRefusal;
 use crate::content::{is_invitation, new_approvers};
+use crate::privacy::PrivacyAction;
 use crate::privacy::PrivacyRefusal;
 use crate::protection::can_reset_login;
 use crate::{
@@ -48,6 +49,8 @@ pub enum Refusal {
     CaseIsClosed,
     OwnCase,
     Duplicate,
+    NoReplay,
+    DestructionSuspended(u64),
     Compliance(ComplianceRefusal),
     Privacy(PrivacyRefusal),
     NotWithShards(crate::NotWithShards),
@@ -145,7 +148,19 @@ impl Controls {
                 let checked = self.compliance.check(action, self.approval.is_some());
                 checked.map_err(Refusal::Compliance)
             }
+            Action::UseApproval { proposal } => {
+                let proposal = self
+                    .proposal(*proposal)
+                    .filter(|it| it.maker == actor && it.is_payable(now));
+                require(proposal.is_some(), Refusal::Duplicate)
+            }
+            Action::Recovery(action) => self.recovery.check(actor, action),
             Action::Privacy(action) => {
+                if let (PrivacyAction::BeginDestruction { .. }, Some(case)) =
+                    (action, self.case_that_suspends_destruction())
+                {
+                    return Err(Refusal::DestructionSuspended(case));
+                }
                 let checked = self.privacy.check(&self.compliance, now.0, action);
                 checked.map_err(Refusal::Privacy)
             }
@@ -172,6 +187,12 @@ impl Controls {
         if let Setting::Privacy(setting) = setting {
             let checked = self.privacy.check_setting(&self.compliance, setting);
             return checked.map_err(Refusal::Privacy);
+        }
+        if matches!(
+            setting,
+            Setting::Allow(_) | Setting::BeginReplay(_) | Setting::WaiveReplay
+        ) {
+            return Ok(());
         }
         let is_initial =
             actor == 0 && matches!(setting, Setting::Audit { .. }) && !self.is_audit_configured();
@@ -370,6 +391,10 @@ impl fmt::Display for Refusal {
             Self::CaseIsClosed => "the case is already closed",
             Self::OwnCase => "the case is about you, so another person must close it",
             Self::Duplicate => "this was already recorded",
+            Self::NoReplay => "you have begun no replay of this list; run `shanraq transfer replay` again",
+            Self::DestructionSuspended(case) => {
+                return write!(formatter, "a legal hold was left out, so no key is destroyed until an approver closes case {case}");
+            }
             Self::Compliance(refusal) => return refusal.fmt(formatter),
             Self::Privacy(refusal) => return refusal.fmt(formatter),
             Self::NotWithShards(conflict) => return conflict.fmt(formatter),

@@ -1,7 +1,7 @@
 //! The controls of a ledger with several shards. Shard 0 decides every command, and the other shards keep a replica.
 
 use crate::compliance::{ComplianceSetting, Finding, LimitSubject};
-use crate::{Action, ApprovalRules, Command, Controls, Setting};
+use crate::{ApprovalRules, Command, Controls, Setting};
 use access::Access;
 use ledger::TimestampNs;
 use std::fmt;
@@ -27,7 +27,9 @@ fn user_limit(subject: LimitSubject) -> Option<NotWithShards> {
 }
 
 impl Setting {
-    pub(crate) fn conflict_with_shards(&self) -> Option<NotWithShards> {
+    /// Why a ledger with shards cannot have this setting, if there is a reason.
+    #[must_use]
+    pub fn conflict_with_shards(&self) -> Option<NotWithShards> {
         match self {
             Self::Approval(rules) => daily_total(rules.as_ref()),
             Self::Compliance(ComplianceSetting::Limit { subject, caps, .. }) => {
@@ -43,10 +45,7 @@ impl Command {
     /// shard 0 stores audit records.
     #[must_use]
     pub fn is_replicated(&self) -> bool {
-        !matches!(
-            self.action,
-            Action::Audit(_) | Action::StartLog(_) | Action::Notarize { .. }
-        )
+        self.action.kind().contract().shards == crate::contract::Shards::Replicated
     }
 }
 

@@ -4,6 +4,7 @@ use crate::audit::AuditState;
 use crate::compliance::Compliance;
 use crate::content::ExternalValue;
 use crate::privacy::Privacy;
+use crate::recovery::Recovery;
 use crate::{
     ApprovalRules, AuditSettings, Case, Controls, ExternalSubject, LogIdentity, Proposal, UserActivity,
 };
@@ -41,6 +42,8 @@ struct Snapshot {
     privacy: Privacy,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_sharded: bool,
+    #[serde(default, skip_serializing_if = "Recovery::is_unused")]
+    recovery: Recovery,
 }
 
 fn pairs<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<(K, V)> {
@@ -79,6 +82,7 @@ impl Controls {
             compliance: self.compliance.clone(),
             privacy: self.privacy.clone(),
             is_sharded: self.is_sharded,
+            recovery: self.recovery.clone(),
         };
         serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
     }
@@ -103,6 +107,7 @@ impl Controls {
             compliance: it.compliance,
             privacy: it.privacy,
             is_sharded: it.is_sharded,
+            recovery: it.recovery,
             cases: it.cases.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             audit: AuditState {
                 settings: it.audit_settings.map(Arc::new),

@@ -4,6 +4,7 @@
 use crate::record::{NODE_STOPPED, Record, decode_all};
 use crate::{VerifyError, format_time};
 use access::Access;
+use controls::recovery::RecoveryAction;
 use controls::{Action, AuditBatch, CaseKind, Content, Controls, Exception};
 use data_encoding::HEXLOWER;
 use journal::{Block, Entry};
@@ -108,14 +109,27 @@ impl<'a> Review<'a> {
             Results::Transfers(results) => &results[..],
             _ => &[],
         };
-        if matches!(guarded, controls::GuardedCommand::Transfers { .. }) {
+        if matches!(
+            entry.command.ledger_body(),
+            Some(ledger::CommandBody::CreateTransfers(_))
+        ) {
             self.findings.transfers += results
                 .iter()
                 .filter(|it| **it == CreateTransferResult::Created)
                 .count() as u64;
         }
         // A transfer that was created had an unused id. The others moved no money.
-        let is_new = |index: usize| Ok::<_, Infallible>(results[index] == CreateTransferResult::Created);
+        let is_new =
+            |index: usize| Ok::<_, Infallible>(results.get(index) == Some(&CreateTransferResult::Created));
+        if entry.command.needs_replay()
+            && self.controls.approval().is_some()
+            && !self.controls.recovery().is_replaying()
+        {
+            return Err("lost history was replayed without approval".to_owned());
+        }
+        if let Some(findings) = entry.command.reported_findings() {
+            self.controls.apply(&self.access, now, &findings);
+        }
         if let Ok(Some(reason)) = self.controls.requirement(&self.access, now, guarded, is_new) {
             return Err(format!(
                 "a request by {} was not approved, although {reason}",
@@ -137,6 +151,8 @@ impl<'a> Review<'a> {
                     self.controls.record_access(&before, now, command, result);
                 }
             }
+            // The chain that a step begins is checked in the entry that holds its results.
+            Command::Shard(_) => {}
             _ => self
                 .controls
                 .record_command(&self.access, now, guarded, |index| results[index]),
@@ -216,17 +232,35 @@ impl<'a> Review<'a> {
                 self.last_restore_height = Some(height);
                 self.streams_by_node.clear();
             }
+            Action::Recovery(RecoveryAction::RecordGap(gap)) => {
+                let (cause, after) = (gap.cause.name(), format_time(gap.after));
+                self.findings.notes.push(format!(
+                    "Block {height} records that history after {after} was lost ({cause})."
+                ));
+                self.last_restore_height = Some(height);
+                self.streams_by_node.clear();
+            }
             _ => {}
         }
-        let known = self.findings.cases.last().map_or(0, |it| it.id);
-        let opened = self.controls.cases().next_back().filter(|it| it.id > known);
-        self.findings.cases.extend(opened.map(|case| CaseFinding {
-            id: case.id,
-            kind: case.kind,
-            time: time(),
-            detail: case.detail.clone(),
-            closed_by: None,
-        }));
+        // A case that is carried over keeps its number, which need not be the highest.
+        let candidates = if matches!(command.action, Action::Recovery(_)) {
+            usize::MAX
+        } else {
+            1
+        };
+        let newest = self.controls.cases().rev().take(candidates);
+        let opened: Vec<_> = newest
+            .filter(|case| self.findings.cases.iter().rev().all(|it| it.id != case.id))
+            .collect();
+        self.findings
+            .cases
+            .extend(opened.iter().rev().map(|case| CaseFinding {
+                id: case.id,
+                kind: case.kind,
+                time: time(),
+                detail: case.detail.clone(),
+                closed_by: None,
+            }));
         Ok(())
     }
 
@@ -279,8 +313,8 @@ impl<'a> Review<'a> {
     /// User names cannot contain parentheses.
     fn name(&self, actor: u128) -> String {
         self.access
-            .actor(ActorId(actor))
-            .map_or("(anonymous)", |user| &user.name)
+            .name_of(ActorId(actor))
+            .unwrap_or("(anonymous)")
             .to_owned()
     }
 }

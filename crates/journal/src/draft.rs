@@ -3,8 +3,9 @@
 //! A draft must not depend on the hash chain, keys or files.
 
 use crate::codec::{
-    BODY_VERSION, BODY_VERSION_ACCESS, BODY_VERSION_FIRST, BODY_VERSION_RECORDS, BODY_VERSION_SCHEDULED,
-    ByteSink, EVENTS_PER_GROUP, EventBuffer, kind, put_account, put_result_codes, put_transfer,
+    BODY_VERSION, BODY_VERSION_ACCESS, BODY_VERSION_CONTROLS, BODY_VERSION_FIRST, BODY_VERSION_RECORDS,
+    BODY_VERSION_SCHEDULED, ByteSink, EVENTS_PER_GROUP, EventBuffer, kind, put_account, put_result_codes,
+    put_transfer,
 };
 use crate::merkle::LeafBoundaries;
 use crate::{Block, Entry, Results};
@@ -90,6 +91,8 @@ impl Draft {
             BODY_VERSION_ACCESS
         } else if self.rules_version < CONTROLS_SINCE {
             BODY_VERSION_RECORDS
+        } else if self.rules_version < ledger::RECOVERY_SINCE {
+            BODY_VERSION_CONTROLS
         } else {
             BODY_VERSION
         }
@@ -115,6 +118,7 @@ impl Draft {
                 return self.put_shard_command(start, step, &shards::StepRecord::new(step, outcome));
             }
             Command::Ledger(command) | Command::Refund(command) => command,
+            Command::Replayed(replayed) => &replayed.command,
         };
         match &command.body {
             CommandBody::CreateAccounts(events) => {
@@ -250,13 +254,18 @@ impl Draft {
         self.last_timestamp = timestamp;
         self.entry_count += 1;
         let start = self.body.len();
+        if let Command::Replayed(replayed) = command {
+            self.body.push(kind::REPLAYED);
+            self.body
+                .put_bytes(&shards::codec::encode(&(replayed.origin, replayed.verdict)));
+        }
         let kind = match command.ledger_body() {
             None if *command == Command::BeginEpoch => kind::BEGIN_EPOCH,
             None if matches!(command, Command::Documents(_)) => kind::PUT_DOCUMENTS,
             None if matches!(command, Command::Controls(_)) => kind::CONTROLS,
             None if matches!(command, Command::Shard(_)) => kind::SHARD,
             None => kind::ACCESS,
-            Some(_) if matches!(command, Command::Refund(_)) => kind::REFUND,
+            Some(_) if command.is_refund() => kind::REFUND,
             Some(CommandBody::CreateAccounts(_)) => kind::CREATE_ACCOUNTS,
             Some(CommandBody::CreateTransfers(_)) => kind::CREATE_TRANSFERS,
             Some(CommandBody::ExpirePending { .. }) => kind::EXPIRE_PENDING,

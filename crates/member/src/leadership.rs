@@ -76,6 +76,7 @@ pub(crate) struct LeadershipTask {
     pub(crate) address: WriterAddress,
     /// The writer can never get another permit to respond.
     pub(crate) permit_has_ended: Arc<AtomicBool>,
+    pub(crate) term_guard: Arc<dyn crate::TermGuard>,
 }
 
 /// Why the takeover of the journal failed.
@@ -327,6 +328,9 @@ impl LeadershipTask {
         self.spawn_primary_watch(server.clone(), abort, attempt_finished, move || {
             abort_handle.begin_term_elapsed()
         })?;
+        self.term_guard
+            .prepare(&self.node, &mut journal, record.as_ref())
+            .map_err(TakeoverError::Retryable)?;
         self.node.promote(Box::new(journal))?;
         let node = self.node.clone();
         self.spawn_primary_watch(server, abort, &self.requests_drained, move || {

@@ -20,5 +20,5 @@ mod reporter;
 mod reports;
 
 pub use error::MemberError;
-pub use member::{Member, MemberExit, MemberOptions, MemberStatus, open_reader};
+pub use member::{Member, MemberExit, MemberOptions, MemberStatus, TermGuard, open_reader};
 pub use region::{CopyStatus, PatroniKeys, RecordStore, RegionOptions, RegionStatus, Site, StoreError};

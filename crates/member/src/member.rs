@@ -36,8 +36,22 @@ const FINAL_ELECTION_BACKOFF: Duration = Duration::from_hours(24);
 /// How long an exiting process waits for etcd.
 const RESIGN_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Runs before an elected member begins a term. It may refuse the journal, or append to it.
+pub trait TermGuard: Send + Sync {
+    /// `record` is that of the regions, if there are any.
+    ///
+    /// # Errors
+    /// Why the member must not lead now. It tries again later.
+    fn prepare(
+        &self,
+        node: &Node,
+        journal: &mut journal_postgres::PostgresJournal,
+        record: Option<&regions::Record>,
+    ) -> Result<(), Box<dyn std::error::Error>>;
+}
+
 /// Options for a member.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct MemberOptions {
     /// The node's data directory and limits.
     pub node: NodeOptions,
@@ -52,6 +66,7 @@ pub struct MemberOptions {
     pub expected_members: BTreeSet<String>,
     /// Set if the cluster spans regions.
     pub regions: Option<RegionOptions>,
+    pub term_guard: Arc<dyn TermGuard>,
 }
 
 /// Why a member exited.
@@ -143,6 +158,7 @@ impl Member {
             mut election,
             expected_members,
             regions,
+            term_guard,
         } = options;
         let name = election.member.name.clone();
         election.check()?;
@@ -205,6 +221,7 @@ impl Member {
             region: region.clone(),
             address,
             permit_has_ended: Arc::default(),
+            term_guard,
         };
         let leader_info = LeaderInfo {
             elector: elector.clone(),

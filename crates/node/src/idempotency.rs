@@ -61,6 +61,7 @@ pub fn consumes_key(reply: &Reply) -> bool {
         | Reply::Controls(_)
         | Reply::RulesActivated(_)
         | Reply::Shards(_)
+        | Reply::Replayed(_)
         | Reply::ImportLocksHeld(_) => true,
     }
 }
@@ -81,15 +82,22 @@ pub fn marker_command(actor: ActorId, markers: &IdempotencyMarkers) -> Command {
 /// Whether a command only records idempotency markers. Journal readers may skip such commands.
 #[must_use]
 pub fn is_marker_command(command: &state::Command) -> bool {
-    let Some(CommandBody::CreateTransfers(Events { events, .. })) = command.ledger_body() else {
-        return false;
+    markers_in(command).is_some()
+}
+
+/// The markers that a command records, if it does nothing else.
+#[must_use]
+pub fn markers_in(command: &state::Command) -> Option<IdempotencyMarkers> {
+    let CommandBody::CreateTransfers(Events { events, .. }) = command.ledger_body()? else {
+        return None;
     };
-    let [key, request] = &events[..] else { return false };
+    let [key, request] = &events[..] else { return None };
     let markers = IdempotencyMarkers {
         key: key.id,
         request: request.id,
     };
-    *key == marker_transfer(markers.key, &markers) && *request == marker_transfer(markers.request, &markers)
+    (*key == marker_transfer(markers.key, &markers) && *request == marker_transfer(markers.request, &markers))
+        .then_some(markers)
 }
 
 fn marker_transfer(id: TransferId, markers: &IdempotencyMarkers) -> Transfer {

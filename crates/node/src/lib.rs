@@ -32,6 +32,7 @@ mod reads;
 mod recent;
 mod recovery;
 mod release_gate;
+pub mod replay;
 mod reply;
 mod sequencer;
 mod sequencing;
@@ -53,7 +54,7 @@ pub use clock_agreement::{
 pub use cluster::{ClusterView, MemberAddress, WriterLocation};
 pub use error::{NodeError, STEPPED_DOWN_EXIT_CODE};
 pub use health::HealthFailure;
-pub use idempotency::is_marker_command;
+pub use idempotency::{is_marker_command, markers_in};
 pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;
 pub use messages::*;

@@ -54,6 +54,8 @@ pub enum RequestBody {
     },
     /// Apply steps of the cross-shard protocol in order, up to the first that is refused or that fills the block.
     Shards(Vec<shards::Command>),
+    /// Reproduce a step of lost history. The caller has checked its proof.
+    Replay(Box<crate::replay::Step>),
 }
 
 impl RequestBody {
@@ -68,6 +70,7 @@ impl RequestBody {
             | Self::ActivateRules(_)
             | Self::LockImports(_)
             | Self::Controls(_)
+            | Self::Replay(_)
             | Self::CheckPaymentFile { .. }
             | Self::RenewImportLocks(_) => 1,
             Self::CancelScheduled(ids) => ids.len(),
@@ -109,6 +112,7 @@ pub enum Reply {
     /// The command of the controls is in the block at this height, or the payment file may be paid.
     Controls(Height),
     Shards(StepsApplied),
+    Replayed(crate::replay::StepResult),
 }
 
 /// The result of [`RequestBody::Shards`].
@@ -200,7 +204,7 @@ pub enum SubmitError {
     #[error("the request needs approval: {reason}")]
     ApprovalRequired {
         reason: controls::Reason,
-        /// The number of the pending proposal that holds the request.
+        /// The number of the pending or rejected proposal that holds the request.
         proposal: Option<u64>,
     },
     /// The controls refuse the command. Nothing was done.
@@ -209,6 +213,9 @@ pub enum SubmitError {
     /// Screening is on, and the request could not be screened or must wait for a rescreen. Nothing was done.
     #[error("the request cannot be screened now; nothing was done")]
     ScreeningUnavailable,
+    /// The request ends a hold or a scheduled transfer that a replay has yet to decide. Nothing was done.
+    #[error("the transfer waits for a replay; nothing was done")]
+    AwaitsReplay,
     /// The request is of a kind that cannot cross shards. Nothing was done.
     #[error("{0}; nothing was done")]
     NotAcrossShards(NotAcrossShards),

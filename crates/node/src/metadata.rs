@@ -108,6 +108,14 @@ impl MetadataCipher {
         encrypted.map(Into::into)
     }
 
+    /// The accounts whose keys encrypt a text. There are none for text under a data key alone.
+    pub fn owners(encrypted: &[u8]) -> impl Iterator<Item = AccountId> {
+        Header::parse(encrypted)
+            .into_iter()
+            .flat_map(|it| it.accounts())
+            .map(AccountId)
+    }
+
     /// Whether the key store says that the account is erased.
     pub fn is_destroyed(&self, account: AccountId) -> bool {
         self.account_keys

@@ -82,6 +82,7 @@ impl Metrics {
             | crate::Reply::Controls(_)
             | crate::Reply::RulesActivated(_)
             | crate::Reply::Shards(_)
+            | crate::Reply::Replayed(_)
             | crate::Reply::ImportLocksHeld(_) => {}
         }
     }

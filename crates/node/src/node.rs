@@ -106,10 +106,23 @@ impl Node {
     /// # Errors
     /// [`NodeError`]. Nothing was changed, except that a torn tail may have been truncated.
     pub fn open(options: &NodeOptions, progress: impl FnMut(Height, Height)) -> Result<Self, NodeError> {
+        Self::open_checked(options, |_| Ok(()), progress)
+    }
+
+    /// Like [`Node::open`], unless `check` refuses the journal.
+    ///
+    /// # Errors
+    /// Those of [`Node::open`] and of `check`.
+    pub fn open_checked<E: From<NodeError>>(
+        options: &NodeOptions,
+        check: impl FnOnce(&RecoverySource) -> Result<(), E>,
+        progress: impl FnMut(Height, Height),
+    ) -> Result<Self, E> {
         let lock = lock_directory(&options.directory)?;
         let storage: Arc<dyn Storage> = Arc::new(FileSystem);
         let local_journal = OpenJournal::local(&storage, options)?;
         let (source, writer) = (local_journal.source(), WriterId(random_u128()));
+        check(&source)?;
         let start_mode = StartMode::Writer {
             term: Term {
                 epoch: source.head.epoch + 1,
@@ -118,7 +131,9 @@ impl Node {
             journal: local_journal.journal,
             preparer: local_journal.preparer,
         };
-        Self::start(options, storage, lock, &source, start_mode, progress)
+        Ok(Self::start(
+            options, storage, lock, &source, start_mode, progress,
+        )?)
     }
 
     /// Recovers from a remote journal and starts as a follower. The node receives further blocks through

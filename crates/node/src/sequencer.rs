@@ -12,6 +12,7 @@ mod batch;
 mod cross_shard;
 mod dedicated_blocks;
 mod job;
+mod replay;
 mod screening;
 mod waiting_reads;
 
@@ -186,6 +187,7 @@ impl<A: Archive> Sequencer<A> {
         }
         let command = match action_for(request) {
             RequestAction::Command(command) => command,
+            RequestAction::Replay(step) => return self.apply_replay_step(now, &step, deadline, reply),
             RequestAction::Shards(steps) => return self.apply_steps(now, instant, steps, reply),
             RequestAction::ActivateRules(version) => {
                 return self.request_rules_activation(now, version, reply);
@@ -234,7 +236,8 @@ impl<A: Archive> Sequencer<A> {
             reply.send(Err(SubmitError::LockLost));
             return Ok(());
         }
-        if let Some(rejection) = self.rejection_for(&command) {
+        let awaits_replay = self.awaits_replay(&command)?.then_some(SubmitError::AwaitsReplay);
+        if let Some(rejection) = self.rejection_for(&command).or(awaits_replay) {
             reply.send(Err(rejection));
             return Ok(());
         }
@@ -339,6 +342,9 @@ impl<A: Archive> Sequencer<A> {
     /// # Errors
     /// [`NodeError::Archive`], which is fatal.
     pub fn apply_scheduled(&mut self, now: TimestampNs) -> Result<bool, NodeError> {
+        if self.apply_next_stop(now)? {
+            return Ok(true);
+        }
         let ledger = self.state.ledger();
         if self.next_scheduled().is_none_or(|due| due > now) {
             return Ok(false);
@@ -361,7 +367,7 @@ impl<A: Archive> Sequencer<A> {
     /// # Errors
     /// [`NodeError::Archive`], which is fatal.
     pub fn expire_holds(&mut self, now: TimestampNs) -> Result<bool, NodeError> {
-        if self.state.ledger().next_expiry().is_none_or(|due| due > now) {
+        if self.next_expiry().is_none_or(|due| due > now) {
             return Ok(false);
         }
         let body = CommandBody::ExpirePending {
@@ -424,11 +430,20 @@ impl<A: Archive> Sequencer<A> {
 
     /// When the next pending or scheduled transfer is due.
     pub fn next_due_at(&self) -> Option<TimestampNs> {
-        let ledger = self.state.ledger();
-        [ledger.next_expiry(), self.next_scheduled()]
+        let next_stop = self.state.next_stop().map(|_| TimestampNs(0));
+        [self.next_expiry(), self.next_scheduled(), next_stop]
             .into_iter()
             .flatten()
             .min()
+    }
+
+    fn next_expiry(&self) -> Option<TimestampNs> {
+        self.state.ledger().next_expiry().filter(|_| !self.is_paused())
+    }
+
+    /// Whether this restored shard still waits for the restrictions that shard 0 has carried over.
+    fn is_paused(&self) -> bool {
+        self.state.controls().recovery().is_paused()
     }
 
     /// Whether a pending or scheduled transfer is due.

@@ -8,6 +8,7 @@
 #![deny(missing_docs)]
 
 mod action;
+mod carry_over;
 mod cedar;
 mod clock;
 mod compare;
@@ -21,6 +22,7 @@ mod samples;
 mod source;
 
 pub use action::{Action, PolicyControl, Target, schema};
+pub use carry_over::{have_same_effect, with_restrictions};
 pub use compare::{Comparer, Difference};
 pub use event::{Environment, Event, Flags, KnownFields, Party};
 pub use grant::{Decision, Evaluator, Grant, Verdict};

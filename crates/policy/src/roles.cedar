@@ -21,7 +21,11 @@ permit (
 );
 
 @id("role-operator")
-permit (principal in Role::"operator", action in [Action::"watch", Action::"operate", Action::"manage_webhooks"], resource);
+permit (
+    principal in Role::"operator",
+    action in [Action::"watch", Action::"operate", Action::"manage_webhooks", Action::"replay"],
+    resource
+);
 
 @id("role-security-officer")
 permit (

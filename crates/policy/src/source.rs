@@ -103,6 +103,16 @@ pub(crate) fn split_statements(text: &str) -> Vec<Statement<'_>> {
     statements
 }
 
+/// The tokens of a text, without comments and white space.
+pub(crate) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+    let all = std::iter::from_fn(move || {
+        let (token, after) = rest.split_at(token_length(Some(rest.as_bytes()).filter(|it| !it.is_empty())?));
+        rest = after;
+        Some(token)
+    });
+    all.filter(|token| !token.starts_with("//") && !is_whitespace(token, 0))
+}
+
 fn is_whitespace(text: &str, offset: usize) -> bool {
     text[offset..].starts_with(char::is_whitespace)
 }

@@ -91,8 +91,21 @@ impl Service {
         let Some(keys) = controls.privacy().keys() else {
             return Ok(());
         };
-        let may_write = self.node.is_first_writer() && !keys.is_inherited;
-        let state = (keys.id, controls.privacy().destruction_revision(), may_write);
+        let mut may_write = self.node.is_first_writer() && !keys.is_inherited;
+        let revision = controls.privacy().destruction_revision();
+        // A failover must not bring back a legal hold whose keys are gone.
+        if may_write
+            && !progress
+                .synchronized
+                .is_current(&(keys.id, revision, true), SYNCHRONIZE_INTERVAL)
+            && controls
+                .privacy()
+                .erasures()
+                .any(|(_, it)| it.stage == ErasureStage::Destroying)
+        {
+            may_write = self.node.is_copied_to_partner().await;
+        }
+        let state = (keys.id, revision, may_write);
         if !progress.probed.is_current(&(), PROBE_INTERVAL) {
             progress.probed = LastRun(Some(((), Instant::now())));
             if !self.with_store(move |store| store.is_reachable(keys.id)).await? {
@@ -131,6 +144,7 @@ impl Service {
         let (privacy, now) = (controls.privacy(), now_ns().max(self.node.ledger_time().0));
         if privacy.keys().is_none_or(|keys| keys.is_inherited)
             || !self.node.is_first_writer()
+            || controls.case_that_suspends_destruction().is_some()
             || progress.checked.is_current(&privacy.revision(), CHECK_INTERVAL)
         {
             return Ok(());

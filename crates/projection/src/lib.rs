@@ -29,6 +29,7 @@ pub use connect::postgres::ConnectOptions;
 pub use error::ProjectionError;
 pub use options::ProjectorOptions;
 pub use projector::{Projector, StepResult, rebuild, run};
+pub use replica::Replica;
 pub use schema::{PARTITION_S_DEFAULT, SCHEMA_VERSION, migrate};
 pub use source::{BlockSource, PostgresSource, ReaderSource, WalStatus};
 pub use target::{Position, position, reset};

@@ -31,8 +31,9 @@ pub(crate) struct StoredState {
     pub(crate) transfer_rows: u64,
 }
 
-#[derive(Debug)]
-pub(crate) struct Replica {
+/// The accounts and open holds that follow from the blocks applied so far.
+#[derive(Debug, Default)]
+pub struct Replica {
     ledger: Ledger,
     outcome: Outcome,
 }
@@ -94,7 +95,7 @@ impl Replica {
     /// # Errors
     /// [`ProjectionError::ReplayDiffers`] and `UnknownRules`. The state is then between two blocks and must
     /// be dropped.
-    pub(crate) fn apply(
+    pub fn apply(
         &mut self,
         block: &Block,
         mut on_outcome: impl FnMut(&Outcome),
@@ -151,7 +152,8 @@ impl Replica {
                 }
                 (CommandBody::CancelScheduled(_), Results::Cancelled(_)) => {}
                 (CommandBody::ExpirePending { .. }, Results::Expired(ids)) => {
-                    self.apply_command(location, entry.timestamp, command)?;
+                    // The replica does not know which holds wait for a replay, so it follows the recorded ids.
+                    self.ledger.expire_holds(entry.timestamp, ids, &mut self.outcome);
                     if self.outcome.expired != *ids {
                         return replay_differs(location, "different pending transfers expired");
                     }
@@ -266,7 +268,20 @@ impl Replica {
         command: &Command,
         event_count: usize,
     ) -> Result<(), ProjectionError> {
+        // A hold that waited for a replay is resolved after its timeout.
+        let ends_at = TimestampNs(timestamp.0 + event_count as u64);
+        let late = match &command.body {
+            CommandBody::CreateTransfers(it)
+                if self.ledger.next_expiry().is_some_and(|due| due <= ends_at) =>
+            {
+                &it.events[..]
+            }
+            _ => &[],
+        };
+        late.iter()
+            .for_each(|it| self.ledger.suspend_timer(it.pending_id));
         self.apply_command(location, timestamp, command)?;
+        late.iter().for_each(|it| self.ledger.resume_timer(it.pending_id));
         let Outcome {
             accounts, transfers, ..
         } = &self.outcome;

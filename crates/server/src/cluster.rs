@@ -3,8 +3,10 @@
 use crate::cluster_metrics::ClusterMetrics;
 use crate::config::{ClusterConfig, Config};
 use crate::journal;
+use crate::lost_blocks::{Guard, KnownHeads};
 use anyhow::{Context, Result};
 use backup::archiving::require_own_archive;
+use backup::lost_history::VisibleBlocks;
 use backup::settings::BackupSettings;
 use connect::{Secret, Token, TokenSource};
 use member::{Member, MemberExit, MemberOptions};
@@ -20,6 +22,7 @@ pub(crate) fn join(
     config: &Config,
     cluster: &ClusterConfig,
     backup: Option<&BackupSettings>,
+    heads: &KnownHeads,
 ) -> Result<Member> {
     let node_options = config.node_options();
     let mut postgres = config
@@ -32,6 +35,8 @@ pub(crate) fn join(
     })?;
     if let Some(backup) = backup {
         require_own_archive(backup, || Ok(member::open_reader(&postgres, &keys).is_empty()?))?;
+        let reader = Arc::new(member::open_reader(&postgres, &keys));
+        heads.ask_archive(backup, &keys, move || Ok(Arc::new(VisibleBlocks::new(reader)?)));
     }
     let mut election = cluster.election_options()?;
     let proofs = storage::Derived::new(&keys, storage::member_proofs);
@@ -42,6 +47,10 @@ pub(crate) fn join(
         postgres,
         election,
         regions: cluster.region_options()?,
+        term_guard: Arc::new(Guard {
+            heads: heads.clone(),
+            backup: backup.cloned(),
+        }),
         expected_members: cluster
             .sentinel
             .as_ref()

@@ -1,8 +1,10 @@
 //! Opens the journal of a standalone node, in a data directory or in PostgreSQL, and replays it.
 
 use crate::config::Config;
+use crate::lost_blocks::{self, KnownHeads};
 use anyhow::Result;
 use backup::data_directory;
+use backup::lost_history::VisibleBlocks;
 use indicatif::{ProgressBar, ProgressStyle};
 use journal::{AppendError, BlockReader, Journal};
 use journal_postgres::{PostgresJournal, PostgresOptions, PostgresReader};
@@ -31,16 +33,28 @@ fn placeholder_keys() -> KeyRing {
 }
 
 /// Opens the node as the writer, with a progress bar for a long replay.
-pub(crate) fn open(config: &Config, tasks: &mut TaskRunner) -> Result<Node> {
+pub(crate) fn open(config: &Config, heads: &KnownHeads, tasks: &mut TaskRunner) -> Result<Node> {
+    let require_complete = |blocks: Arc<dyn journal::BlockReader>, keys: &KeyRing| {
+        if let Some(backup) = config.backup_settings()? {
+            let blocks = blocks.clone();
+            heads.ask_archive(&backup, keys, move || Ok(blocks));
+        }
+        lost_blocks::require_complete(&*blocks, heads.newest())
+    };
     let options = config.node_options();
     with_progress(|progress| match config.postgres_options()? {
-        None => Ok(Node::open(&options, progress)?),
+        None => Node::open_checked(
+            &options,
+            |source| require_complete(source.journal_reader.clone(), &source.keys),
+            progress,
+        ),
         Some(postgres) => {
             let keys = read_or_create_keys(&DataLayout::new(&options).key_file, |temporary_keys| {
                 let connect = postgres.connect.clone();
                 Ok(PostgresReader::open(connect, postgres.shard, temporary_keys)?)
             })?;
             let journal = PostgresJournal::open(postgres.clone(), keys.clone())?;
+            require_complete(Arc::new(VisibleBlocks::new(journal.postgres_reader())?), &keys)?;
             let source = RecoverySource::from_reader(journal.reader(), keys.clone())?;
             let node = Node::follow(&options, &source, Arc::new(|| ()), progress)?;
             match node.promote(Box::new(journal)) {

@@ -3,6 +3,7 @@
 
 use crate::config::Config;
 use crate::embedded_shards::EmbeddedServers;
+use crate::lost_blocks::{HeadFileTask, KnownHeads};
 use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
 use api::{ApiConfig, Listeners, ShardsConfig};
@@ -100,18 +101,26 @@ impl Server {
         api_config.shards = Some(shards);
         let key_file = DataLayout::new(&config.node_options()).key_file;
         data_keys::wait_for_provider(&key_file);
+        let heads = KnownHeads::load(config)?;
         let (node, member) = match &config.cluster {
             Some(cluster) => {
-                let member = cluster::join(config, cluster, backup.as_ref())?;
+                let member = cluster::join(config, cluster, backup.as_ref(), &heads)?;
+                if !cluster.only_reads {
+                    tasks.spawn(heads.etcd_task(cluster, member.node())?)?;
+                }
+                if member.node().release_gate().is_some() {
+                    tasks.spawn(backup::lost_history::salvage::SalvageTask(member.node().clone()))?;
+                }
                 (member.node().clone(), Some(Arc::new(member)))
             }
             None => {
                 if let Some(backup) = &backup {
                     require_own_archive(backup, || journal::is_empty(config))?;
                 }
-                (journal::open(config, &mut tasks)?, None)
+                (journal::open(config, &heads, &mut tasks)?, None)
             }
         };
+        tasks.spawn(HeadFileTask::new(&heads, &node))?;
         let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
         api_config.collectors.push(key_metrics);
         data_keys::load_account_keys(&node);

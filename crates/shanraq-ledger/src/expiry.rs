@@ -23,7 +23,7 @@ impl Ledger {
         count
     }
 
-    fn expire(&mut self, id: TransferId, timestamp: TimestampNs, outcome: &mut Outcome) {
+    pub(crate) fn expire(&mut self, id: TransferId, timestamp: TimestampNs, outcome: &mut Outcome) {
         let Some(&pending) = self.pendings.get(id) else {
             panic!("transfer {id} is due but not open")
         };

@@ -67,6 +67,8 @@ pub(crate) struct DueTable<T> {
     free_slots: Vec<u32>,
     index: HashTable<u32>,
     due_order: BTreeSet<(TimestampNs, u64, TransferId)>,
+    /// The ids that are left out of `due_order`, whether or not the table has them.
+    suspended: BTreeSet<TransferId>,
     is_ranked: bool,
     hasher: IdHasher,
 }
@@ -78,6 +80,7 @@ impl<T: DueItem> DueTable<T> {
             free_slots: Vec::new(),
             index: HashTable::new(),
             due_order: BTreeSet::new(),
+            suspended: BTreeSet::new(),
             is_ranked: false,
             hasher,
         }
@@ -93,7 +96,25 @@ impl<T: DueItem> DueTable<T> {
     #[inline]
     fn due_key(&self, item: &T) -> Option<(TimestampNs, u64, TransferId)> {
         let rank = if self.is_ranked { item.rank() } else { 0 };
-        Some((item.due_time()?, rank, item.id()))
+        Some((item.due_time()?, rank, item.id())).filter(|_| !self.is_suspended(item.id()))
+    }
+
+    #[inline]
+    pub(crate) fn is_suspended(&self, id: TransferId) -> bool {
+        self.suspended.contains(&id)
+    }
+
+    pub(crate) fn suspend(&mut self, id: TransferId) {
+        if let Some(due_key) = self.get(id).and_then(|item| self.due_key(item)) {
+            self.due_order.remove(&due_key);
+        }
+        self.suspended.insert(id);
+    }
+
+    pub(crate) fn resume(&mut self, id: TransferId) {
+        self.suspended.remove(&id);
+        self.due_order
+            .extend(self.get(id).and_then(|item| self.due_key(item)));
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -51,7 +51,8 @@ impl Ledger {
         };
         // The transfer is due but has not been released yet.
         refuse_if!(
-            open_pending.due_time().is_some_and(|due| due <= context.now),
+            open_pending.due_time().is_some_and(|due| due <= context.now)
+                && !self.pendings.is_suspended(event.pending_id),
             Code::PendingTransferExpired
         );
         let imported = event.flags.contains(Flags::IMPORTED);

@@ -100,11 +100,7 @@ impl Ledger {
         command: &Command,
         outcome: &mut Outcome,
     ) -> Result<(), ArchiveFault> {
-        outcome.clear();
-        let first_timestamp = TimestampNs(now.0.max(self.last_timestamp.0 + 1));
-        outcome.timestamp = first_timestamp;
-        outcome.first_row = self.rows();
-        outcome.first_account = AccountNumber(self.accounts.len());
+        let first_timestamp = self.begin_command(now, outcome);
         let event_count = match &command.body {
             CommandBody::CreateAccounts(events) => {
                 self.create_accounts(archive, guard.closed_before(), first_timestamp, events, outcome)?;
@@ -130,6 +126,17 @@ impl Ledger {
         };
         self.pass(TimestampNs(first_timestamp.0 + event_count.max(1) as u64 - 1));
         Ok(())
+    }
+
+    /// Resets the outcome, and returns the timestamp of the command's first event.
+    #[inline]
+    pub(crate) fn begin_command(&self, now: TimestampNs, outcome: &mut Outcome) -> TimestampNs {
+        outcome.clear();
+        let first_timestamp = TimestampNs(now.0.max(self.last_timestamp.0 + 1));
+        outcome.timestamp = first_timestamp;
+        outcome.first_row = self.rows();
+        outcome.first_account = AccountNumber(self.accounts.len());
+        first_timestamp
     }
 
     /// Advances the last timestamp to `to`. Used for events that another state machine handles.

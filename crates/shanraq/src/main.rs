@@ -60,7 +60,7 @@ enum Command {
     Journal(commands::journal::JournalArgs),
     Migrate(commands::migrate::MigrateArgs),
     Backup(commands::backup::BackupArgs),
-    Restore(commands::restore::RestoreArgs),
+    Restore(Box<commands::restore::RestoreArgs>),
     Drill(commands::drill::DrillArgs),
     Projection(commands::projection::ProjectionArgs),
     Profile(commands::profile::ProfileArgs),

@@ -2,6 +2,7 @@
 
 mod acme;
 mod audit_trail;
+mod bank;
 mod command_line;
 mod currencies;
 mod environment;

@@ -227,7 +227,7 @@ impl Shards {
         self.check_address(peer, envelope.to)?;
         self.channel(peer).check_envelope(envelope)?;
         let is_expected = match &envelope.message {
-            Message::Prepare { attempt, share } => {
+            Message::Prepare { attempt, share } | Message::PrepareReplayed { attempt, share, .. } => {
                 !self.prepared.contains_key(&(peer, *attempt))
                     && share.legs.iter().all(|leg| is_portable(&leg.transfer))
             }

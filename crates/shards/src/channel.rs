@@ -46,7 +46,7 @@ impl Envelope {
         const ITEM_BYTES: usize = 200;
         ITEM_BYTES
             + match &self.message {
-                Message::Prepare { share, .. } => {
+                Message::Prepare { share, .. } | Message::PrepareReplayed { share, .. } => {
                     let metadata = share.legs.iter().filter_map(|leg| leg.metadata.as_ref());
                     share.legs.len() * ITEM_BYTES + metadata.map(|it| it.len()).sum::<usize>()
                 }

@@ -78,13 +78,13 @@ pub use struct_codec;
 /// Encodes an enum as its tag and its fields. The tags are part of the disk format and must never be renumbered.
 #[macro_export]
 macro_rules! enum_codec {
-    ($name:ty { $($tag:literal => $variant:ident $(($value:ident))? $({ $($field:ident),+ })?),+ $(,)? }) => {
+    ($name:ty { $($tag:literal => $variant:ident $(($($value:ident),+))? $({ $($field:ident),+ })?),+ $(,)? }) => {
         impl $crate::codec::Codec for $name {
             fn write(&self, out: &mut Vec<u8>) {
                 match self {
-                    $(Self::$variant $(($value))? $({ $($field),+ })? => {
+                    $(Self::$variant $(($($value),+))? $({ $($field),+ })? => {
                         out.push($tag);
-                        $($crate::codec::Codec::write($value, out);)?
+                        $($($crate::codec::Codec::write($value, out);)+)?
                         $($($crate::codec::Codec::write($field, out);)+)?
                     })+
                 }
@@ -93,9 +93,9 @@ macro_rules! enum_codec {
             fn read(input: &mut &[u8]) -> Result<Self, $crate::DecodeError> {
                 match <u8 as $crate::codec::Codec>::read(input)? {
                     $($tag => {
-                        $(let $value = $crate::codec::Codec::read(input)?;)?
+                        $($(let $value = $crate::codec::Codec::read(input)?;)+)?
                         $($(let $field = $crate::codec::Codec::read(input)?;)+)?
-                        Ok(Self::$variant $(($value))? $({ $($field),+ })?)
+                        Ok(Self::$variant $(($($value),+))? $({ $($field),+ })?)
                     })+
                     _ => Err($crate::DecodeError::Invalid(stringify!($name))),
                 }

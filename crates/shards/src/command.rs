@@ -1,6 +1,6 @@
 //! The commands that a shard journals for the protocol, and what comes of them.
 
-use crate::codec::{self, DecodeError, enum_codec, struct_codec};
+use crate::codec::{self, Codec, DecodeError, enum_codec, struct_codec};
 use crate::message::Message;
 use crate::{ChannelFault, Envelope, PlacementError, Prefix, Receipt};
 use ledger::{
@@ -19,8 +19,50 @@ pub struct Chain {
     pub events: Events<Transfer>,
     /// What the controls need to know when the chain is decided.
     pub conditions: Conditions,
+    /// Set if the chain is replayed. No control then refuses it, and a failure uses none of its ids.
+    pub origin: Option<Origin>,
 }
-struct_codec! { Chain { actor, is_refund, events, conditions } }
+
+/// Where and when a replayed event first happened. Further events of its command are one nanosecond later each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The shard.
+    pub shard: crate::ShardId,
+    /// The event's timestamp.
+    pub at: TimestampNs,
+}
+struct_codec! { Origin { shard, at } }
+
+/// The bits of a chain's flags byte.
+const IS_REFUND: u8 = 1;
+const HAS_ORIGIN: u8 = 2;
+
+impl Codec for Chain {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.actor.write(out);
+        out.push(u8::from(self.is_refund) * IS_REFUND + u8::from(self.origin.is_some()) * HAS_ORIGIN);
+        self.events.write(out);
+        self.conditions.write(out);
+        self.origin.iter().for_each(|origin| origin.write(out));
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        let actor = Codec::read(input)?;
+        let flags = u8::read(input)?;
+        if flags & !(IS_REFUND | HAS_ORIGIN) != 0 {
+            return Err(DecodeError::Invalid("flags of a chain"));
+        }
+        Ok(Self {
+            actor,
+            is_refund: flags & IS_REFUND != 0,
+            events: Codec::read(input)?,
+            conditions: Codec::read(input)?,
+            origin: (flags & HAS_ORIGIN != 0)
+                .then(|| Codec::read(input))
+                .transpose()?,
+        })
+    }
+}
 
 /// What was established about a chain before it began. Only the [`crate::Controls`] read it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,8 +189,10 @@ pub enum Answer {
     Vetoed(u16),
     /// Nothing was booked and no id was used. The caller should repeat the request.
     Busy,
+    /// A replayed chain would fail with this result. No id was used.
+    NotReplayed(CreateTransferResult),
 }
-enum_codec! { Answer { 1 => Decided { replies, refused_by }, 2 => Vetoed(code), 3 => Busy } }
+enum_codec! { Answer { 1 => Decided { replies, refused_by }, 2 => Vetoed(code), 3 => Busy, 4 => NotReplayed(result) } }
 
 /// What one command did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

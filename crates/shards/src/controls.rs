@@ -33,6 +33,9 @@ pub trait Controls {
     /// The control that refuses the transfer.
     fn admit(&mut self, actor: ActorId, candidate: Candidate<'_>, scope: Scope) -> Result<(), Control>;
 
+    /// Makes [`Controls::admit`] refuse nothing for the rest of this step, whose chain was first booked at this time.
+    fn admit_as_replayed(&mut self, _first_booked_at: TimestampNs) {}
+
     /// See [`Guard::commit`].
     fn commit(&mut self);
 

@@ -99,7 +99,11 @@ impl Step<'_> {
         };
         self.state.claims.extend(voting.claims());
         for (peer, share) in shares {
-            self.send(peer, Message::Prepare { attempt, share });
+            let prepare = match chain.origin {
+                None => Message::Prepare { attempt, share },
+                Some(crate::Origin { at, .. }) => Message::PrepareReplayed { attempt, share, at },
+            };
+            self.send(peer, prepare);
         }
         self.await_votes(attempt, voting)
     }
@@ -161,6 +165,15 @@ impl Step<'_> {
         if let Some(code) = self.controls.veto(self.ledger, self.archive, chain)? {
             return Ok(Answer::Vetoed(code));
         }
+        if let Some(origin) = chain.origin {
+            self.controls.admit_as_replayed(origin.at);
+            let objections = self.own_objection(chain)?.into_iter().chain(voting.objection);
+            return match objections.min_by_key(Objection::rank).map(|it| it.cause) {
+                None => self.run_chain(chain),
+                Some(Cause::Rejected(result)) => Ok(Answer::NotReplayed(result)),
+                Some(Cause::Busy | Cause::Invalid | Cause::Refused(_)) => Ok(Answer::Busy),
+            };
+        }
         match voting.objection {
             Some(objection) if !self.fails_first(chain, objection)? => self.fail(chain, objection),
             _ => self.run_chain(chain),
@@ -169,6 +182,13 @@ impl Step<'_> {
 
     /// Whether the chain fails on this shard before a single ledger would have reached the objection.
     fn fails_first(&mut self, chain: &Chain, objection: Objection) -> Result<bool, Fault> {
+        Ok(self
+            .own_objection(chain)?
+            .is_some_and(|own| own.rank() <= objection.rank()))
+    }
+
+    /// Previews the chain on this shard.
+    fn own_objection(&mut self, chain: &Chain) -> Result<Option<Objection>, Fault> {
         let events = Events {
             events: evaluated(&chain.events.events).to_vec(),
             metadata: chain.events.metadata.clone(),
@@ -182,7 +202,7 @@ impl Step<'_> {
         let (replies, refused_by) = self
             .ledger
             .preview_guarded(&self.archive, &mut guard, now, &events)?;
-        Ok(objection_of(&replies, refused_by).is_some_and(|own| own.rank() <= objection.rank()))
+        Ok(objection_of(&replies, refused_by))
     }
 
     /// Runs the chain under the ledger's rules, which book it, or fail it and consume the culprit's id.

@@ -32,7 +32,7 @@ mod snapshot;
 pub use channel::{ChannelFault, Envelope, Position, Receipt};
 pub use codec::DecodeError;
 pub use command::{
-    Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Refusal, StepRecord,
+    Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Origin, Refusal, StepRecord,
 };
 pub use controls::{Controls, NoControls, Scope};
 pub use machine::{Host, InDoubt, Shards};

@@ -328,6 +328,10 @@ impl Step<'_> {
         channel.receive(envelope.position, timestamp);
         match &envelope.message {
             Message::Prepare { attempt, share } => self.prepare(peer, *attempt, share)?,
+            Message::PrepareReplayed { attempt, share, at } => {
+                self.controls.admit_as_replayed(*at);
+                self.prepare(peer, *attempt, share)?;
+            }
             Message::Vote { attempt, vote } => self.count_vote(peer, *attempt, vote)?,
             Message::Commit(attempt) => self.book_prepared(peer, *attempt)?,
             Message::Abort(attempt) => self.release_prepared(peer, *attempt)?,

@@ -30,6 +30,12 @@ pub(crate) enum Message {
     Placement(Placement),
     /// Bytes that only the caller reads.
     Payload(EncryptedMetadata),
+    /// Like `Prepare`, for a chain that was first booked at `at`.
+    PrepareReplayed {
+        attempt: AttemptId,
+        share: Share,
+        at: ledger::TimestampNs,
+    },
 }
 enum_codec! {
     Message {
@@ -41,6 +47,7 @@ enum_codec! {
         6 => Expire(hold),
         7 => Placement(placement),
         8 => Payload(bytes),
+        9 => PrepareReplayed { attempt, share, at },
     }
 }
 

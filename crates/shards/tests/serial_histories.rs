@@ -264,6 +264,7 @@ impl History {
 
     fn create_transfers(&mut self, request: Events<Transfer>) -> Checked {
         let chain = Chain {
+            origin: None,
             actor: ActorId(0),
             is_refund: false,
             events: self.place(&request),

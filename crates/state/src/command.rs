@@ -1,5 +1,6 @@
 //! The commands and results that the journal records. This module must not depend on their encoding.
 
+use crate::Replayed;
 use access::ChangeResult;
 use controls::GuardedCommand;
 use ledger::{
@@ -26,6 +27,8 @@ pub enum Command {
     /// A step of the cross-shard protocol. If it decides a chain, the next entry repeats that chain as a ledger
     /// command with its results, so that readers of the journal need not know the protocol.
     Shard(Box<shards::Command>),
+    /// A ledger command that reproduces one of lost history.
+    Replayed(Box<Replayed>),
 }
 
 impl Command {
@@ -46,6 +49,7 @@ impl Command {
                 _ => ActorId(0),
             },
             Self::BeginEpoch => ActorId(0),
+            Self::Replayed(replayed) => replayed.command.actor,
             Self::Ledger(command) | Self::Refund(command) => command.actor,
             Self::Documents(command) => command.actor,
             Self::Access(command) => ActorId(command.actor.into()),
@@ -61,7 +65,14 @@ impl Command {
                 None
             }
             Self::Ledger(command) | Self::Refund(command) => Some(command),
+            Self::Replayed(replayed) => Some(&replayed.command),
         }
+    }
+
+    /// Whether the transfers of [`Command::ledger_command`] count against the refund cap.
+    #[must_use]
+    pub fn is_refund(&self) -> bool {
+        matches!(self, Self::Refund(_)) || matches!(self, Self::Replayed(it) if it.is_refund)
     }
 
     /// The operation of [`Command::ledger_command`].
@@ -79,6 +90,7 @@ impl Command {
             Self::Refund(_) | Self::Documents(_) => ledger::RECORDS_SINCE,
             Self::Controls(command) => command.first_rules_version(),
             Self::Shard(_) => ledger::SHARDS_SINCE,
+            Self::Replayed(_) => ledger::RECOVERY_SINCE,
         }
     }
 
@@ -86,6 +98,8 @@ impl Command {
     #[must_use]
     pub fn guarded(&self) -> GuardedCommand<'_> {
         match (self, self.ledger_body()) {
+            // The replay was approved as a whole.
+            _ if self.origin().is_some() => GuardedCommand::Other,
             (Self::Access(command), _) => GuardedCommand::Access(command),
             (Self::Controls(command), _) => GuardedCommand::Controls(command),
             (Self::Shard(command), _) => match &**command {
@@ -123,6 +137,8 @@ impl Command {
     #[must_use]
     pub fn is_from_client(&self) -> bool {
         match self.ledger_body() {
+            // The maker of a replayed command may have lost access since.
+            _ if self.origin().is_some() => false,
             Some(
                 CommandBody::CreateAccounts(_)
                 | CommandBody::CreateTransfers(_)

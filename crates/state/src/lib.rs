@@ -9,11 +9,15 @@
 #![deny(missing_docs)]
 
 mod command;
+mod kinds;
+mod replayed;
 mod replication;
 mod sharding;
 mod snapshot;
 
 pub use command::{Command, Results};
+pub use kinds::document_kind;
+pub use replayed::{Replayed, Verdict};
 pub use sharding::vetoed_refund;
 pub use snapshot::Snapshot;
 
@@ -41,6 +45,8 @@ pub struct State {
     decision: Option<shards::Decision>,
     /// The attempts that the last step of the cross-shard protocol ended.
     answers: Vec<(shards::AttemptId, shards::Answer)>,
+    /// The stopped transfers that are still on the schedule.
+    open_stops: std::collections::BTreeSet<ledger::TransferId>,
 }
 
 /// Why a block cannot be applied.
@@ -131,6 +137,9 @@ impl State {
     pub fn controls_refusal(&self, now: TimestampNs, command: &Command) -> Option<Refusal> {
         let command = match command {
             Command::Controls(command) => command,
+            _ if command.needs_replay() && !self.controls.recovery().is_replaying() => {
+                return Some(Refusal::NoReplay);
+            }
             Command::Shard(step)
                 if matches!(**step, shards::Command::Start(_) | shards::Command::AddShard(_)) =>
             {
@@ -160,7 +169,7 @@ impl State {
         archive: &A,
         command: &Command,
     ) -> Result<Option<RefundRefusal>, ArchiveFault> {
-        let Command::Refund(command) = command else {
+        let Some(command) = command.ledger_command().filter(|_| command.is_refund()) else {
             return Ok(None);
         };
         match &command.body {
@@ -226,6 +235,9 @@ impl State {
                 return Ok(());
             }
             Command::Ledger(command) => self.apply_to_ledger(archive, first_timestamp, command, outcome)?,
+            Command::Replayed(replayed) => {
+                self.apply_replayed(archive, first_timestamp, replayed, outcome)?
+            }
             Command::BeginEpoch => self.advance_time(first_timestamp, outcome),
             Command::Access(command) => {
                 self.advance_time(first_timestamp, outcome);
@@ -249,13 +261,16 @@ impl State {
             }
             Command::Controls(command) => {
                 self.advance_time(first_timestamp, outcome);
+                let before = self.controls.recovery().clone();
                 self.controls.apply(&self.access, first_timestamp, command);
+                self.follow_recovery(&before, &command.action);
                 self.usage.refuse_next(command.findings());
                 self.replicate_controls(first_timestamp, command);
                 return Ok(());
             }
         }
         self.inform_other_shards(command, outcome);
+        self.follow_schedule(command);
         let result_at = |index: usize| outcome.transfers[index].result;
         self.controls
             .record_command(&self.access, first_timestamp, command.guarded(), result_at);

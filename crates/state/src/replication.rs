@@ -6,6 +6,7 @@
 use crate::{Command, State};
 use access::{Access, ChangeResult};
 use controls::Controls;
+use controls::contract::Shards;
 use ledger::{
     ActorId, Archive, ArchiveFault, CommandBody, DescribeLedgerResult, EncryptedMetadata, LedgerDescription,
     Outcome, TimestampNs,
@@ -55,6 +56,16 @@ fn decode_controls_command(json: &[u8]) -> Result<controls::Command, ArchiveFaul
 }
 
 impl Command {
+    /// The command with which shard 0 records the findings that this command delivers from another shard.
+    #[must_use]
+    pub fn reported_findings(&self) -> Option<controls::Command> {
+        let Self::Shard(step) = self else { return None };
+        match codec::decode(step.payload()?).ok()? {
+            Update::Findings(json) => controls::Command::decode(&json, &[]),
+            _ => None,
+        }
+    }
+
     /// The ledger description that this command delivers from shard 0.
     #[must_use]
     pub fn replicated_description(&self) -> Option<LedgerDescription> {
@@ -108,7 +119,10 @@ impl State {
                 let labels = command
                     .documents
                     .iter()
-                    .filter(|it| it.collection == Collection::AccountLabels);
+                    .filter(|it| crate::document_kind(it.collection).contract().shards == Shards::Replicated);
+                let labels = labels.inspect(|it| {
+                    assert_eq!(it.collection, Collection::AccountLabels, "no other update exists")
+                });
                 let labels: Vec<_> = labels.map(|it| (it.key, it.value.clone())).collect();
                 if !labels.is_empty() {
                     self.replicate(|| Update::Labels(labels));
@@ -163,6 +177,7 @@ impl State {
             Update::Initial { access, controls } => {
                 self.access = Access::decode(&access).map_err(|_| invalid("access state"))?;
                 self.controls = Controls::decode(&controls).map_err(|_| invalid("state of the controls"))?;
+                self.rebuild_timers();
             }
             Update::Access { at, command } => {
                 let command = access::Command::decode(&command).ok_or_else(|| invalid("access command"))?;
@@ -171,8 +186,10 @@ impl State {
                 self.controls.record_access(&before, at, &command, result);
             }
             Update::Controls { at, command } => {
-                self.controls
-                    .apply_replicated(&self.access, at, &decode_controls_command(&command)?);
+                let command = decode_controls_command(&command)?;
+                let before = self.controls.recovery().clone();
+                self.controls.apply_replicated(&self.access, at, &command);
+                self.follow_recovery(&before, &command.action);
             }
             Update::Ledger(description) => {
                 let (actor, body) = (ActorId(0), CommandBody::DescribeLedger(description));

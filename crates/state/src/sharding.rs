@@ -1,8 +1,9 @@
 //! Runs the cross-shard protocol beside the other state machines, and connects it with their controls.
 
 use crate::{Command, State};
+use controls::GuardedCommand;
 use controls::compliance::{Compliance, Sides, Usage};
-use controls::{Action, GuardedCommand};
+use controls::contract::{self, ChangeKind};
 use ledger::{
     AccountNumber, ActorId, Archive, ArchiveFault, Candidate, CommandBody, Control, Ledger, Outcome,
     TimestampNs, Transfer,
@@ -23,6 +24,7 @@ struct ShardControls<'a> {
     compliance: &'a Compliance,
     usage: &'a mut Usage,
     records: &'a mut Records,
+    is_paused: bool,
 }
 
 impl shards::Controls for ShardControls<'_> {
@@ -48,6 +50,10 @@ impl shards::Controls for ShardControls<'_> {
         )
     }
 
+    fn admit_as_replayed(&mut self, first_booked_at: TimestampNs) {
+        self.usage.set_replayed(Some(first_booked_at));
+    }
+
     fn commit(&mut self) {
         self.usage.commit();
     }
@@ -68,7 +74,8 @@ impl shards::Controls for ShardControls<'_> {
     ) -> Result<Option<u16>, ArchiveFault> {
         let conditions = &chain.conditions;
         self.usage.set_refused(conditions.refused.iter().map(|id| id.0));
-        if conditions.screening_revision != self.compliance.screening().revision
+        if self.is_paused
+            || conditions.screening_revision != self.compliance.screening().revision
             || conditions
                 .missing_accounts
                 .iter()
@@ -137,20 +144,24 @@ impl State {
                 None => Ok(Some(Refusal::WrongShard)),
             };
         };
-        let needs_first_shard = match command {
-            Command::Shard(step) => return shards.check(&self.ledger, archive, now, step),
-            Command::BeginEpoch => false,
-            Command::Access(_) | Command::Documents(_) => true,
-            Command::Controls(command) => {
-                command.findings().is_empty() && !matches!(command.action, Action::StartLog(_))
+        let is_local = |kind: ChangeKind| kind.contract().shards == contract::Shards::Local;
+        let needs_first_shard = match (command, command.ledger_body()) {
+            (Command::Shard(step), _) => return shards.check(&self.ledger, archive, now, step),
+            // A failure touches no account, so it needs no other shard.
+            (Command::Replayed(it), _) if let crate::Verdict::Failed(id, _) = it.verdict => {
+                return shards.check_local(
+                    &self.ledger,
+                    archive,
+                    &CommandBody::CancelScheduled(vec![id]),
+                    false,
+                );
             }
-            Command::Ledger(it) | Command::Refund(it) => match &it.body {
-                CommandBody::DescribeLedger(_) => true,
-                body => {
-                    let is_refund = matches!(command, Command::Refund(_));
-                    return shards.check_local(&self.ledger, archive, body, is_refund);
-                }
-            },
+            (_, Some(body)) if is_local(crate::kinds::ledger_kind(body)) => {
+                return shards.check_local(&self.ledger, archive, body, command.is_refund());
+            }
+            // An added shard enforces its findings, and passes them to shard 0.
+            (Command::Controls(command), _) if !command.findings().is_empty() => false,
+            _ => !command.kinds().into_iter().all(is_local),
         };
         Ok((needs_first_shard && self.is_added_shard()).then_some(Refusal::WrongShard))
     }
@@ -185,6 +196,7 @@ impl State {
                 compliance: self.controls.compliance(),
                 usage: &mut self.usage,
                 records: &mut self.records,
+                is_paused: self.controls.recovery().is_paused(),
             },
         };
         let effects = shards.apply(host, now, step).map_err(|fault| match fault {
@@ -192,6 +204,7 @@ impl State {
             other => ArchiveFault(Box::new(other)),
         })?;
         self.usage.set_refused([]);
+        self.usage.set_replayed(None);
         (*outcome, self.decision, self.answers) = (effects.outcome, effects.decision, effects.answers);
         if let Some(payload) = effects.payload {
             self.apply_update(archive, &payload)?;
@@ -219,7 +232,8 @@ impl State {
         };
         let chain = decision.chain;
         Some((
-            Command::transfers(chain.actor, chain.events, chain.is_refund),
+            Command::transfers(chain.actor, chain.events, chain.is_refund)
+                .replayed(chain.origin, crate::Verdict::ByRules),
             outcome,
         ))
     }

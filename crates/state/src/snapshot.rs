@@ -125,7 +125,7 @@ impl State {
             ));
         }
         ledger.follow_rules(rules_version);
-        Ok(Self {
+        let mut state = Self {
             ledger,
             access,
             records,
@@ -133,7 +133,9 @@ impl State {
             usage: Usage::from(counters),
             shards,
             ..Self::default()
-        })
+        };
+        state.rebuild_timers();
+        Ok(state)
     }
 }
 

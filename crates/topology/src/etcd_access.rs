@@ -112,6 +112,7 @@ pub fn etcd_roles(topology: &Topology) -> Vec<EtcdRole> {
             name: "node",
             permissions: vec![
                 prefix(format!("/shanraq/{LEDGER}/election/")),
+                single_key(format!("/shanraq/{LEDGER}/journal-head")),
                 prefix(settings_prefix.clone()).read_only(),
                 prefix(format!("{settings_prefix}nodes/")),
                 // The sentinel needs the three single keys below to depose a primary, name its successor and

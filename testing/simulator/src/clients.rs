@@ -357,6 +357,7 @@ impl Clients {
                 | Reply::DocumentsWritten
                 | Reply::Controls(_)
                 | Reply::Shards(_)
+                | Reply::Replayed(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

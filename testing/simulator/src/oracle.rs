@@ -173,7 +173,11 @@ impl Oracle {
                     self.model.controls.apply(&command.action);
                     self.model.advance_time(entry.timestamp)
                 }
-                Command::Access(_) | Command::Refund(_) | Command::Documents(_) | Command::Shard(_) => {
+                Command::Access(_)
+                | Command::Refund(_)
+                | Command::Documents(_)
+                | Command::Shard(_)
+                | Command::Replayed(_) => {
                     return Err(Violation(format!(
                         "block {height}, entry {index}: a kind of command that no client sent"
                     )));

@@ -38,6 +38,8 @@ impl From<AuthError> for ApiError {
                 "cursor",
                 "is from another ledger, or from events that a restore or a failover discarded; continue with `since`",
             ),
+            AuthError::RepeatAfterApproval { proposal } => Self::RepeatAfterApproval { proposal },
+            AuthError::ProposalRejected { proposal, reason } => Self::ProposalRejected { proposal, reason },
             AuthError::NoRegions => Self::NoRegions,
             AuthError::RulesNotActive => Self::RulesNotActive,
             AuthError::DeadlineExceeded => Self::DeadlineExceeded,
@@ -95,6 +97,7 @@ impl From<SubmitError> for ApiError {
             SubmitError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
             SubmitError::ScreeningUnavailable => Self::ScreeningUnavailable,
             SubmitError::ControlsRefused(refusal) => Self::ControlsRefused(refusal),
+            SubmitError::AwaitsReplay => Self::AwaitsReplay,
             SubmitError::LockLost => Self::LockLost,
             SubmitError::AccessRevoked => {
                 Self::Unauthenticated("a key is required, or yours is no longer valid")

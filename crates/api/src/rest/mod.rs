@@ -20,6 +20,7 @@ pub(crate) mod openapi;
 pub(crate) mod params;
 mod payment_files;
 mod privacy;
+mod recovery;
 mod regions;
 pub(crate) mod requests;
 mod routes;

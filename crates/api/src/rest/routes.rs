@@ -1,6 +1,7 @@
 //! Binds each REST operation to its handler. The method and path come from the operation table.
 
 use super::login::{issuers, page, passkeys, sign_on};
+use super::recovery;
 use super::{
     access, accounts, approvals, audit, cases, compliance, diagnostics, events, handlers, login, monitoring,
     payment_files, privacy, schedule, statements, transfers, webhooks,
@@ -154,6 +155,11 @@ pub(super) fn route(operation: &Operation, rest: &RestBinding) -> MethodRouter<A
         "listLimits" => on(method, compliance::limits::list),
         "setLimit" => on(method, compliance::limits::set),
         "removeLimit" => on(method, compliance::limits::remove),
+        "getRecovery" => on(method, recovery::get),
+        "beginReplay" => on(method, recovery::begin),
+        "replayBatch" => on(method, recovery::replay),
+        "endReplay" => on(method, recovery::end),
+        "waiveReplay" => on(method, recovery::waive),
         "listFreezes" => on(method, compliance::freezes::list),
         "freezeAccount" | "unfreezeAccount" => on(method, compliance::freezes::change),
         "getMonitoringRules" => on(method, compliance::monitoring::get),

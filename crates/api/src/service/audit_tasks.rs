@@ -32,10 +32,7 @@ pub(crate) async fn commit_batch(
     let batch = bytes.ok().and_then(|bytes| Batch::decode(&bytes.ok()?));
     let batch =
         batch.ok_or_else(|| ApiError::invalid_parameter("body", "is not a batch of audit records"))?;
-    state
-        .with_trail(move |trail| trail.commit_batch(&batch))
-        .await
-        .ok_or(ApiError::Internal)??;
+    state.store_batch(batch).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -145,14 +142,24 @@ impl ApiState {
         }
     }
 
+    /// Commits a batch on the writer. It counts as stored only when an automatic region failover cannot lose it.
+    async fn store_batch(&self, batch: Batch) -> Result<(), ApiError> {
+        self.with_trail(move |trail| trail.commit_batch(&batch))
+            .await
+            .ok_or(ApiError::Internal)??;
+        self.gateway
+            .survives_automatic_failover()
+            .await
+            .then_some(())
+            .ok_or(ApiError::OutcomeUnknown)
+    }
+
     /// Returns `Some(true)` once the batch is committed.
     async fn send_to_writer(&self, batch: Batch) -> Option<bool> {
         let Some((cluster, WriterLocation::Remote(writer))) =
             self.cluster.as_ref().map(|it| (it, it.members.writer()))
         else {
-            return self
-                .with_trail(move |trail| trail.commit_batch(&batch).is_ok())
-                .await;
+            return Some(self.store_batch(batch).await.is_ok());
         };
         let request =
             Request::post(format!("http://{}{COMMIT_PATH}", writer.peer_address())).version(Version::HTTP_2);

@@ -426,7 +426,7 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("approver", &["read_books", "review", "approve"]),
-    ("operator", &["watch", "operate", "manage_webhooks"]),
+    ("operator", &["watch", "operate", "manage_webhooks", "replay"]),
     (
         "security_officer",
         &[

@@ -5,11 +5,11 @@ use super::accounts::account_ids;
 use super::effects::resolves_hold;
 use crate::{AuthError, Gateway};
 use controls::compliance::{ComplianceAction, ComplianceSetting};
+use controls::contract::PersonalData;
 use controls::privacy::{PrivacyAction, PrivacySetting};
 use controls::{Action, Setting};
 use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
 use node::RequestBody;
-use records::Collection;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
@@ -108,6 +108,12 @@ impl Gateway {
             }
             _ => Vec::new(),
         };
+        debug_assert_eq!(
+            !texts.is_empty(),
+            action.kind().contract().personal_data == PersonalData::StaffText,
+            "the contract declares the text of {:?}",
+            action.kind()
+        );
         texts
             .into_iter()
             .try_for_each(|(field, text)| self.check_for_card_number(field, text))
@@ -196,10 +202,9 @@ impl Gateway {
             | RequestBody::Refund(events)
             | RequestBody::CheckPaymentFile { events, .. } => self.make_events_erasable(events),
             RequestBody::PutDocuments(documents) => {
-                for label in documents
-                    .iter_mut()
-                    .filter(|it| it.collection == Collection::AccountLabels)
-                {
+                for label in documents.iter_mut().filter(|it| {
+                    state::document_kind(it.collection).contract().personal_data == PersonalData::AccountKey
+                }) {
                     if let Some(set) = self.node.key_set()? {
                         self.node
                             .make_erasable(&set, [AccountId(label.key); 2], &mut label.value)?;
@@ -207,7 +212,15 @@ impl Gateway {
                 }
                 Ok(())
             }
-            _ => Ok(()),
+            // A replayed step keeps its original ciphertext, and the compliance service encrypts the text of cases.
+            RequestBody::Replay(_) | RequestBody::Controls(_) => Ok(()),
+            RequestBody::DescribeLedger(_)
+            | RequestBody::CancelScheduled(_)
+            | RequestBody::ChangeAccess(_)
+            | RequestBody::ActivateRules(_)
+            | RequestBody::LockImports(_)
+            | RequestBody::RenewImportLocks(_)
+            | RequestBody::Shards(_) => Ok(()),
         }
     }
 

@@ -10,12 +10,14 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, Receipt, UploadStatus, VisibleTransfer};
 use crate::action::GET_APPROVAL_RULES;
 use crate::{AuthError, Gateway, PROBE_LEDGER, Request};
+use controls::recovery::{Gap, RecoveryAction};
 use foldhash::HashMap;
 use journal::{Entry, Results};
 use ledger::{
     CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer, TransferFlags,
     TransferId,
 };
+use node::replay::Origin;
 use node::{ReadError, Withheld};
 use records::{Collection, Document};
 use state::Command;
@@ -28,8 +30,19 @@ const CAUSES_PER_STEP_MAX: usize = 4_096;
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The names of all event types. They are part of the API.
-pub const EVENT_TYPES: [&str; 11] = [
-    BOOKED, PLACED, POSTED, VOIDED, EXPIRED, APPLIED, FAILED, PROPOSED, APPROVED, REJECTED, IMPORTED,
+pub const EVENT_TYPES: [&str; 12] = [
+    BOOKED,
+    PLACED,
+    POSTED,
+    VOIDED,
+    EXPIRED,
+    APPLIED,
+    FAILED,
+    PROPOSED,
+    APPROVED,
+    REJECTED,
+    IMPORTED,
+    HISTORY_LOST,
 ];
 const BOOKED: &str = "transfer.booked";
 const PLACED: &str = "hold.placed";
@@ -42,6 +55,7 @@ const PROPOSED: &str = "proposal.created";
 const APPROVED: &str = "proposal.approved";
 const REJECTED: &str = "proposal.rejected";
 const IMPORTED: &str = "import.finished";
+const HISTORY_LOST: &str = "history.lost";
 
 /// Selects a page of events.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +73,8 @@ pub struct Event {
     /// One of [`EVENT_TYPES`].
     pub kind: &'static str,
     pub timestamp: TimestampNs,
+    /// Where and when a replayed event first happened.
+    pub origin: Option<Origin>,
     /// The position after this event.
     pub cursor: EventCursor,
     pub subject: EventSubject,
@@ -72,6 +88,7 @@ pub enum EventSubject {
     /// The number of a new proposal is unknown once the controls no longer keep it.
     Proposal(Option<u64>),
     Import(u128, Receipt),
+    Gap(Box<Gap>),
 }
 
 /// Events in the order of their timestamps.
@@ -88,6 +105,7 @@ pub struct EventPage {
 struct Cause {
     kind: &'static str,
     timestamp: TimestampNs,
+    origin: Option<Origin>,
     source: Source,
 }
 
@@ -100,6 +118,7 @@ enum Source {
     },
     Proposal(u64),
     Receipt(u128, EncryptedMetadata),
+    Gap(Box<Gap>),
 }
 
 /// The cause at a position of an entry, if there is one.
@@ -112,6 +131,9 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
             (IMPORTED, Source::Receipt(document.key, document.value.clone()))
         }
         (Command::Controls(command), ..) if index == 0 => match command.action {
+            controls::Action::Recovery(RecoveryAction::RecordGap(ref gap)) => {
+                (HISTORY_LOST, Source::Gap(gap.clone()))
+            }
             controls::Action::Propose(_) => (PROPOSED, Source::NewProposal { maker: command.actor }),
             controls::Action::Approve { proposal, .. } => (APPROVED, Source::Proposal(proposal)),
             controls::Action::Reject { proposal, .. } => (REJECTED, Source::Proposal(proposal)),
@@ -128,6 +150,10 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
     };
     Some(Cause {
         kind,
+        origin: entry.command.origin().map(|it| Origin {
+            at: TimestampNs(it.at.0 + index as u64),
+            ..it
+        }),
         timestamp,
         source,
     })
@@ -339,6 +365,7 @@ impl Gateway {
                         .rfind(|it| it.created_at == cause.timestamp.0);
                     self.proposal_subject(request, proposal.map(|it| it.id), Some(maker))
                 }
+                Source::Gap(gap) => Some(EventSubject::Gap(gap)),
                 Source::Proposal(id) => {
                     let maker = self.node.controls().proposal(id).map(|it| it.maker);
                     self.proposal_subject(request, Some(id), maker)
@@ -353,6 +380,7 @@ impl Gateway {
             };
             events.extend(subject.map(|subject| Event {
                 kind: cause.kind,
+                origin: cause.origin,
                 timestamp: cause.timestamp,
                 cursor,
                 subject,

@@ -88,6 +88,7 @@ case-kind-restore = restore from the archive
 case-kind-emergency_settings = settings without approval
 case-kind-unapproved_data_key = data key without approval
 case-kind-audit_disabled = the audit trail was turned off
+case-kind-restriction_left_out = a restriction of lost history was left out
 case-kind-fork = a witness saw another history
 case-kind-refusal_burst = many refused requests
 case-kind-password_guessing = password guessing

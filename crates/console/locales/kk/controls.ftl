@@ -88,6 +88,7 @@ case-kind-restore = мұрағаттан қалпына келтіру
 case-kind-emergency_settings = мақұлданбаған баптаулар
 case-kind-unapproved_data_key = мақұлданбаған деректер кілті
 case-kind-audit_disabled = аудит журналы өшірілді
+case-kind-restriction_left_out = жоғалған тарихтағы шектеу көшірілмеді
 case-kind-fork = куәгер басқа тарихты көрді
 case-kind-refusal_burst = көп сұрау қабылданбады
 case-kind-password_guessing = құпиясөзді теріп табу

@@ -88,6 +88,7 @@ case-kind-restore = восстановление из архива
 case-kind-emergency_settings = настройки без одобрения
 case-kind-unapproved_data_key = ключ данных без одобрения
 case-kind-audit_disabled = журнал аудита выключен
+case-kind-restriction_left_out = ограничение из утраченной истории не перенесено
 case-kind-fork = свидетель видел другую историю
 case-kind-refusal_burst = много отклонённых запросов
 case-kind-password_guessing = подбор пароля

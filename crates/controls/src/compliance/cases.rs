@@ -56,7 +56,7 @@ pub struct Observation {
 }
 
 /// A case.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ComplianceCase {
     /// The case's number.
     pub id: u64,
@@ -81,6 +81,16 @@ pub struct ComplianceCase {
     pub events: Vec<CaseEvent>,
     frozen_accounts: BTreeSet<u128>,
     blocked_payments: BTreeSet<u128>,
+}
+
+/// A case together with what it still stops.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CarriedCase {
+    /// The case.
+    pub case: ComplianceCase,
+    frozen_accounts: Vec<u128>,
+    blocked_payments: Vec<u128>,
 }
 
 /// How far a case has come.
@@ -114,7 +124,7 @@ pub enum CaseStep {
 }
 
 /// A step that somebody took.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CaseEvent {
     /// Who and when.
     pub stamp: Stamp,
@@ -266,6 +276,73 @@ impl Compliance {
                 }
             };
             self.add_to_case(now, id, finding);
+        }
+    }
+
+    /// Every stored case with its freezes and blocks, by number.
+    #[must_use]
+    pub fn cases_to_carry(&self) -> BTreeMap<u64, CarriedCase> {
+        let bare = |case: &ComplianceCase| CarriedCase {
+            case: case.clone(),
+            frozen_accounts: Vec::new(),
+            blocked_payments: Vec::new(),
+        };
+        let mut cases: BTreeMap<_, _> = self
+            .cases
+            .by_id
+            .iter()
+            .map(|(id, case)| (*id, bare(case)))
+            .collect();
+        for (account, freeze) in &self.freezes {
+            for id in &freeze.cases {
+                cases
+                    .entry(*id)
+                    .and_modify(|it| it.frozen_accounts.push(*account));
+            }
+        }
+        for (payment, ids) in &self.blocked {
+            for id in ids {
+                cases
+                    .entry(*id)
+                    .and_modify(|it| it.blocked_payments.push(*payment));
+            }
+        }
+        cases
+    }
+
+    /// Stores a case of lost history under `free_id`, or updates it if this history has it too. A decision that was made
+    /// here stands.
+    pub(crate) fn carry_case(&mut self, now: u64, free_id: u64, carried: &CarriedCase) {
+        self.revision += 1;
+        let mut case = ComplianceCase {
+            id: free_id,
+            ..carried.case.clone()
+        };
+        let candidates = [Some(&carried.case.id), self.cases.by_key.get(&case.key)];
+        let same = candidates
+            .into_iter()
+            .filter_map(|id| self.case(*id?))
+            .find(|it| it.opened_at == case.opened_at && it.key == case.key);
+        if let Some(same) = same {
+            if same.status.is_closed() {
+                return;
+            }
+            case.id = same.id;
+            case.frozen_accounts.extend(&same.frozen_accounts);
+            case.blocked_payments.extend(&same.blocked_payments);
+        }
+        let id = case.id;
+        self.cases.last_id = self.cases.last_id.max(id);
+        self.cases.by_key.insert_mut(case.key.clone(), id);
+        if let Some(closed_at) = case.closed_at() {
+            self.cases.closed.insert_mut(closed_at, id);
+        }
+        self.cases.by_id.insert_mut(id, case);
+        for account in &carried.frozen_accounts {
+            self.edit_freeze(now, *account, |freeze| freeze.cases.extend([id]));
+        }
+        for payment in &carried.blocked_payments {
+            self.edit_block(*payment, |cases| cases.insert(id));
         }
     }
 

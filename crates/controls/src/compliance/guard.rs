@@ -17,6 +17,8 @@ pub struct Usage {
     /// The previous values of the counters that the current chain has changed.
     undo_log: Vec<(Owner, Counter)>,
     cache: AccountCache,
+    /// Set while a replayed command is applied: when it was first booked.
+    first_booked_at: Option<TimestampNs>,
 }
 
 /// What applies to each account, so that a transfer needs no search by id. It never affects a result.
@@ -88,6 +90,11 @@ impl Usage {
     /// Replaces the payments that the next guard refuses.
     pub fn set_refused(&mut self, payments: impl IntoIterator<Item = u128>) {
         self.refused = payments.into_iter().collect();
+    }
+
+    /// Until it is called with `None`, guards refuse nothing, and count transfers as of the time given.
+    pub fn set_replayed(&mut self, first_booked_at: Option<TimestampNs>) {
+        self.first_booked_at = first_booked_at;
     }
 
     /// The guard for one command of `actor`, or `None` if no control could refuse anything.
@@ -212,6 +219,34 @@ impl AccountCache {
 }
 
 impl<'a> CommandGuard<'a> {
+    /// Counts a transfer as it was counted the first time, so that a restore does not renew anybody's limit.
+    #[cold]
+    fn count_replayed(&mut self, candidate: Candidate<'_>, booked_at: TimestampNs) {
+        let Candidate { stage, transfer, .. } = candidate;
+        let ledger = transfer.ledger.0;
+        let has_limit = |subject| self.compliance.limit_for(ledger, subject).is_some();
+        let counts_for_user = self.sides.sender
+            && matches!(stage, Stage::Immediate | Stage::Scheduling)
+            && has_limit(LimitSubject::User(self.actor));
+        let counts_for_account = self.sides.debit
+            && matches!(stage, Stage::Immediate | Stage::Due)
+            && has_limit(LimitSubject::Account(transfer.debit_account_id.0));
+        let user = counts_for_user.then_some(Owner::User {
+            ledger,
+            actor: self.actor,
+        });
+        for owner in user
+            .into_iter()
+            .chain(counts_for_account.then_some(Owner::Account(candidate.debit)))
+        {
+            let counter = self.usage.counters.get_mut(owner);
+            let next = counter.plus_earlier(candidate.now, booked_at, transfer.amount.0);
+            self.usage
+                .undo_log
+                .push((owner, std::mem::replace(counter, next)));
+        }
+    }
+
     #[inline]
     fn is_hit(&self, Candidate { stage, transfer, .. }: Candidate<'_>) -> bool {
         let is_blocked = |id: u128| self.compliance.blocked.contains_key(&id);
@@ -263,6 +298,10 @@ impl Guard for CommandGuard<'_> {
         let Candidate {
             stage, transfer, now, ..
         } = candidate;
+        if let Some(booked_at) = self.usage.first_booked_at {
+            self.count_replayed(candidate, booked_at);
+            return Ok(());
+        }
         let (ledger, amount) = (transfer.ledger.0, transfer.amount.0);
         if self.sides.sender && self.is_hit(candidate) {
             return Err(Control::Compliance);

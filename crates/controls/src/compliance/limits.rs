@@ -106,6 +106,21 @@ impl Counter {
         }
     }
 
+    /// The counter with a transfer that was first booked at `booked_at`, in the windows that have not ended since.
+    pub(super) fn plus_earlier(self, now: TimestampNs, booked_at: TimestampNs, amount: u128) -> Self {
+        let hour = (booked_at.0 / HOUR_NS) as u32;
+        let before = self.at(now);
+        match self.plus(now, amount, &Caps::default()) {
+            Some(after) if hour == after.hour => after,
+            Some(after) if hour / 24 == after.hour / 24 => Self {
+                daily_count: after.daily_count,
+                daily_amount: after.daily_amount,
+                ..before
+            },
+            _ => self,
+        }
+    }
+
     /// The counter after one more transfer, or `None` if that would exceed a cap.
     #[inline]
     pub(super) fn plus(self, now: TimestampNs, amount: u128, caps: &Caps) -> Option<Self> {

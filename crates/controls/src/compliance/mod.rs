@@ -12,7 +12,7 @@ mod limits;
 mod refusal;
 mod settings;
 
-pub use cases::{CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
+pub use cases::{CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
 pub use command::{ComplianceAction, ComplianceSetting};
 pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
@@ -95,7 +95,7 @@ pub struct ListSummary {
 }
 
 /// A list in force.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredList {
     /// The list.
     pub summary: ListSummary,
@@ -266,6 +266,12 @@ impl Compliance {
                 });
             }
         }
+    }
+
+    /// Makes every request outdated that was screened, or found to need no screening, before now.
+    pub(crate) fn outdate_screening(&mut self) {
+        self.revision += 1;
+        self.screening.revision += 1;
     }
 
     /// Screens all holders again, because some of their names were withheld meanwhile.

@@ -73,6 +73,9 @@ pub enum DecodeErrorKind {
     /// A step of the cross-shard protocol is malformed.
     #[error("a step of the cross-shard protocol is malformed")]
     InvalidShardCommand,
+    /// The origin of a replayed entry is malformed, or precedes no ledger command.
+    #[error("the origin of a replayed entry is malformed")]
+    InvalidReplay,
     /// This version does not support the kind of document.
     #[error("document collection {0} is not supported by this version")]
     UnknownCollection(u8),
@@ -138,6 +141,7 @@ pub(crate) fn decode_transfer_at(
         leaves: LeafBoundaries::default(),
         event_count: 0,
     };
+    reader.read_replay_prefix()?;
     let (kind, actor, timestamp) = reader.read_entry_head(header.timestamp)?;
     if ![kind::CREATE_TRANSFERS, kind::APPLY_SCHEDULED, kind::REFUND].contains(&kind) {
         return Err(DecodeErrorKind::UnknownKind(kind));
@@ -222,8 +226,37 @@ impl Reader<'_> {
         Ok((kind, actor, timestamp))
     }
 
+    fn read_replay_prefix(&mut self) -> Result<Option<(shards::Origin, state::Verdict)>, DecodeErrorKind> {
+        if self.body_version <= super::BODY_VERSION_CONTROLS
+            || self.bytes.get(self.position) != Some(&kind::REPLAYED)
+        {
+            return Ok(None);
+        }
+        self.position += 1;
+        shards::codec::decode(self.length_prefixed()?)
+            .map(Some)
+            .or(Err(DecodeErrorKind::InvalidReplay))
+    }
+
     fn read_entry(&mut self, block_timestamp: TimestampNs) -> Result<Entry, DecodeErrorKind> {
         let start = self.position;
+        let prefix = self.read_replay_prefix()?;
+        let mut entry = self.read_unprefixed_entry(start, block_timestamp)?;
+        if let Some((origin, verdict)) = prefix {
+            entry
+                .command
+                .ledger_command()
+                .ok_or(DecodeErrorKind::InvalidReplay)?;
+            entry.command = entry.command.replayed(Some(origin), verdict);
+        }
+        Ok(entry)
+    }
+
+    fn read_unprefixed_entry(
+        &mut self,
+        start: usize,
+        block_timestamp: TimestampNs,
+    ) -> Result<Entry, DecodeErrorKind> {
         let (kind, actor, timestamp) = self.read_entry_head(block_timestamp)?;
         let (body, results) = match kind {
             kind::BEGIN_EPOCH if actor == 0 => {

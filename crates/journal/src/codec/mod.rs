@@ -19,8 +19,11 @@ pub const BODY_VERSION_ACCESS: u16 = 3;
 /// The encoding version that supports entry kinds up to `PUT_DOCUMENTS`.
 pub const BODY_VERSION_RECORDS: u16 = 4;
 
+/// The encoding version that supports entry kinds up to `SHARD`.
+pub const BODY_VERSION_CONTROLS: u16 = 5;
+
 /// The latest encoding version, which supports all entry kinds. A block's version is covered by its hash.
-pub const BODY_VERSION: u16 = 5;
+pub const BODY_VERSION: u16 = 6;
 /// The maximum size of a body. A request of 8,190 events with 4 KiB of metadata each takes about 35 MB.
 pub const BODY_BYTES_MAX: usize = 256 << 20;
 
@@ -42,6 +45,8 @@ pub(crate) mod kind {
     pub(crate) const PUT_DOCUMENTS: u8 = 10;
     pub(crate) const CONTROLS: u8 = 11;
     pub(crate) const SHARD: u8 = 12;
+    /// A prefix with the origin and the verdict of the ledger entry that follows.
+    pub(crate) const REPLAYED: u8 = 13;
     pub(crate) const HAS_ACTOR: u8 = 0x80;
 }
 

@@ -6,6 +6,7 @@ use crate::shares::Load;
 use crate::{ReleaseGate, SubmitError};
 use journal::Head;
 use ledger::Height;
+use regions::Need;
 use regions::Priority;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -22,6 +23,26 @@ impl Node {
     #[must_use]
     pub fn release_gate(&self) -> Option<&ReleaseGate> {
         self.inner.shared.release_gate.get()
+    }
+
+    /// Waits until the partner region holds everything that this writer has committed. Returns false if it does not
+    /// within a few seconds. Work that cannot be undone calls this first. Without regions, it returns true at once.
+    pub async fn is_copied_to_partner(&self) -> bool {
+        self.is_released(Need::RegionAlways).await
+    }
+
+    /// Like [`Node::is_copied_to_partner`], but also true while the home region continues alone.
+    pub async fn survives_automatic_failover(&self) -> bool {
+        self.is_released(Need::RegionIfPaired).await
+    }
+
+    async fn is_released(&self, need: Need) -> bool {
+        const TIMEOUT: Duration = Duration::from_secs(5);
+        let Some(gate) = self.release_gate() else {
+            return true;
+        };
+        let released = gate.release(need, self.written_head().height);
+        matches!(tokio::time::timeout(TIMEOUT, released).await, Ok(Some(_)))
     }
 
     /// Keeps the second half of the queue free of `bulk` writes, and its last quarter for `critical` ones.

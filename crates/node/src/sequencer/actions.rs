@@ -10,6 +10,7 @@ use state::Command;
 pub(super) enum RequestAction {
     Command(Command),
     Shards(Vec<shards::Command>),
+    Replay(Box<crate::replay::Step>),
     /// Activate a rules version, which needs a dedicated block.
     ActivateRules(u32),
     AcquireLocks(LockRequest),
@@ -32,6 +33,7 @@ pub(super) fn action_for(request: Request) -> RequestAction {
         RequestBody::PutDocuments(documents) => {
             return RequestAction::Command(Command::Documents(records::Command { actor, documents }));
         }
+        RequestBody::Replay(step) => return RequestAction::Replay(step),
         RequestBody::Shards(steps) => return RequestAction::Shards(steps),
         RequestBody::ActivateRules(version) => return RequestAction::ActivateRules(version),
         RequestBody::LockImports(request) => return RequestAction::AcquireLocks(request),

@@ -68,7 +68,7 @@ impl<A: Archive> Sequencer<A> {
         self.apply(now, command).map(|_| None)
     }
 
-    /// Stores a proposal if the maker wants one, unless the same one is pending. Returns the request's rejection.
+    /// Stores a proposal if the maker wants one, unless the same one is pending or was rejected. Returns the request's rejection.
     fn propose(
         &mut self,
         now: TimestampNs,
@@ -81,6 +81,12 @@ impl<A: Archive> Sequencer<A> {
             actor_number(maker),
             storage::hex(digest(&SHA256, &content.encode()).as_ref()),
         );
+        if let Some(rejected) = self.state.controls().rejected_proposal(maker, &hash, now) {
+            return Ok(SubmitError::ApprovalRequired {
+                reason,
+                proposal: Some(rejected.id),
+            });
+        }
         let pending_id = |sequencer: &Self| {
             let pending = sequencer.state.controls().pending_proposal(
                 maker,

@@ -9,6 +9,7 @@
 use super::job::Job;
 use super::{Batch, CommandWrite, Sequencer};
 use crate::reads::DeferredReply;
+use crate::replay::StepResult;
 use crate::reply::ReplySender;
 use crate::{NodeError, Reply, StepsApplied, SubmitError};
 use controls::compliance::{Finding, Target};
@@ -102,6 +103,7 @@ impl<A: Archive> Sequencer<A> {
         write: CommandWrite,
     ) -> Result<Option<(CommandWrite, bool)>, NodeError> {
         let refusal = match self.cross_shard.is_first_shard() || self.state.placement().is_some() {
+            true if self.is_paused() => Some(Refusal::Busy),
             true => self.state.shard_refusal(&self.history, now, &write.command)?,
             false => Some(Refusal::WrongShard),
         };
@@ -142,9 +144,12 @@ impl<A: Archive> Sequencer<A> {
         hits: Vec<Finding>,
         marker: Option<Command>,
     ) -> Result<(), NodeError> {
-        let is_refund = matches!(write.command, Command::Refund(_));
-        let (Command::Ledger(command) | Command::Refund(command)) = write.command else {
-            unreachable!("only transfers cross shards");
+        let is_refund = write.command.is_refund();
+        let origin = write.command.origin();
+        let command = match write.command {
+            Command::Ledger(command) | Command::Refund(command) => command,
+            Command::Replayed(replayed) => replayed.command,
+            _ => unreachable!("only transfers cross shards"),
         };
         let CommandBody::CreateTransfers(request) = command.body else {
             unreachable!("only transfers cross shards");
@@ -157,6 +162,8 @@ impl<A: Archive> Sequencer<A> {
         let mut job = Job {
             actor: command.actor,
             is_refund,
+            origin,
+            marker: marker.clone(),
             replies: vec![None; request.events.len()],
             chains: chains.collect(),
             request,
@@ -183,7 +190,8 @@ impl<A: Archive> Sequencer<A> {
         }
         match self.has_unportable_chain(now, &job)? {
             true => job.failure = Some(Refusal::NotAcrossShards.into()),
-            false => self.record_marker(now, marker)?,
+            // This marker skips a nanosecond, which shows that it does not belong to the previous entry.
+            false => self.record_marker(TimestampNs(self.state.next_timestamp(now).0 + 1), marker)?,
         }
         self.cross_shard.held_events += job.replies.len();
         self.cross_shard.last_job += 1;
@@ -222,7 +230,11 @@ impl<A: Archive> Sequencer<A> {
         }
         self.cross_shard.held_events -= job.replies.len();
         let has_effect = job.replies.iter().any(Option::is_some);
-        match (job.replies.into_iter().collect(), job.failure) {
+        match (job.replies.into_iter().collect::<Option<Vec<_>>>(), job.failure) {
+            (Some(replies), _) if job.origin.is_some() => {
+                let result = StepResult::from_names(replies.iter().map(|it| it.result.name()));
+                self.reply_when_durable(job.reply, Reply::Replayed(result));
+            }
             (Some(replies), _) => self.reply_when_durable(job.reply, Reply::Transfers(replies)),
             (None, failure) => {
                 let failure = failure.filter(|_| !has_effect).unwrap_or(SubmitError::Unknown);
@@ -232,7 +244,7 @@ impl<A: Archive> Sequencer<A> {
         Ok(())
     }
 
-    fn reply_when_durable(&mut self, sender: ReplySender, reply: Reply) {
+    pub(super) fn reply_when_durable(&mut self, sender: ReplySender, reply: Reply) {
         match self.open_block_has_entries() {
             true => self.open_block.replies.push((sender, reply)),
             false => self.send_when_durable(DeferredReply::Reply(sender, reply)),
@@ -279,9 +291,11 @@ impl<A: Archive> Sequencer<A> {
             if let Some(Reply::Transfers(replies)) = self.apply(now, command)? {
                 job.record(positions, replies);
             }
+            self.record_marker(now, job.marker.clone())?;
             return Ok(true);
         }
         let attempt = AttemptId(self.apply_step(now, command)?);
+        self.record_marker(now, job.marker.clone())?;
         job.open_attempts += 1;
         match self.state.take_answers().pop() {
             Some((_, answer)) => job.take_answer(positions, answer),
@@ -301,6 +315,10 @@ impl<A: Archive> Sequencer<A> {
             .state
             .approval_requirement(&self.history, now, command.guarded())?;
         Ok((self.rejection_for(command))
+            .or(self
+                .state
+                .controls_refusal(now, command)
+                .map(SubmitError::ControlsRefused))
             .or(refund_refusal.map(SubmitError::RefundRefused))
             .or(reason.map(|reason| SubmitError::ApprovalRequired {
                 reason,
@@ -346,6 +364,9 @@ impl<A: Archive> Sequencer<A> {
             }
             applied.refusal = match is_misdirected {
                 true => Some(Refusal::WrongShard),
+                false if self.is_paused() && sender.is_some_and(|it| it != ShardId::FIRST) => {
+                    Some(Refusal::Busy)
+                }
                 false => self.state.shard_refusal(&self.history, now, &step)?,
             };
             if applied.refusal.take_if(|it| *it == Refusal::Duplicate).is_some() {

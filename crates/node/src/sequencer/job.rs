@@ -12,6 +12,10 @@ use std::time::Instant;
 pub(super) struct Job {
     pub actor: ActorId,
     pub is_refund: bool,
+    /// Set if the request is one replayed chain.
+    pub origin: Option<shards::Origin>,
+    /// The record of the request's idempotency key. It follows each part, so that a replay list can tell whose it is.
+    pub marker: Option<state::Command>,
     pub request: Events<Transfer>,
     pub replies: Vec<Option<TransferReply>>,
     /// The positions of the chains that have not started, or must start again.
@@ -61,6 +65,7 @@ impl Job {
             is_refund: self.is_refund,
             events,
             conditions,
+            origin: self.origin,
         }
     }
 
@@ -79,6 +84,16 @@ impl Job {
         self.open_attempts -= 1;
         match answer {
             Answer::Decided { replies, .. } => self.record(positions, replies),
+            Answer::NotReplayed(result) => {
+                let reply = TransferReply {
+                    result,
+                    timestamp: ledger::TimestampNs(0),
+                    debit: Default::default(),
+                    credit: Default::default(),
+                    reason: None,
+                };
+                self.replies[positions].fill(Some(reply));
+            }
             Answer::Vetoed(code) => {
                 let failure = state::vetoed_refund(code).map(SubmitError::RefundRefused);
                 self.failure

@@ -4,9 +4,9 @@
 use super::Sequencer;
 use crate::{NodeError, Screened, SubmitError};
 use controls::compliance::{ComplianceAction, Finding, Target};
+use controls::contract::PersonalData;
 use controls::{Action, Content};
 use ledger::{AccountId, Archive, CommandBody, Events, TimestampNs, Transfer, TransferFlags, TransferId};
-use records::Collection;
 use state::Command;
 
 /// The hits of a request that may be applied.
@@ -71,7 +71,7 @@ impl<A: Archive> Sequencer<A> {
     }
 
     /// The transfers that the command books, directly or by approving them, and whether they are refunds.
-    fn transfers_of<'a>(&'a self, command: &'a Command) -> Option<(&'a Events<Transfer>, bool)> {
+    pub(super) fn transfers_of<'a>(&'a self, command: &'a Command) -> Option<(&'a Events<Transfer>, bool)> {
         match (command, command.ledger_body()) {
             (_, Some(CommandBody::CreateTransfers(events))) => {
                 Some((events, matches!(command, Command::Refund(_))))
@@ -114,10 +114,9 @@ impl<A: Archive> Sequencer<A> {
                     .map(|at| accounts.events[at.index as usize].id);
                 ids.any(|id| self.state.ledger().account(id).is_none())
             }
-            (Command::Documents(command), _) => command
-                .documents
-                .iter()
-                .any(|it| it.collection == Collection::AccountLabels),
+            (Command::Documents(command), _) => command.documents.iter().any(|it| {
+                state::document_kind(it.collection).contract().personal_data == PersonalData::AccountKey
+            }),
             _ => false,
         })
     }
@@ -139,6 +138,6 @@ impl<A: Archive> Sequencer<A> {
         self.state
             .ledger()
             .next_scheduled()
-            .filter(|_| !screening.is_rescreen_due())
+            .filter(|_| !screening.is_rescreen_due() && !self.is_paused())
     }
 }

@@ -167,6 +167,7 @@ fn create(args: &BackupArgs, directory: &Path, key_file: &Path, archive_url: &st
         base_backups::store_base_backup(&store, &*blocks, &NodeOptions::new(directory), &keys, |_| true)?;
     Ok(json!({
         "height": uploaded.height.0.to_string(),
+        "timeline": archiver.timeline().map(|it| it.name.clone()),
         "objects": uploaded.objects,
         "bytes": uploaded.bytes,
         "repaired_blocks": repaired_blocks,

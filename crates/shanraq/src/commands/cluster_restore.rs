@@ -43,6 +43,11 @@ pub struct ClusterRestoreArgs {
     /// The timeline to restore, if the ledger has been restored before.
     #[arg(long, alias = "line")]
     timeline: Option<String>,
+    /// Write everything booked after the restore target to this new file, for `shanraq transfer replay`.
+    #[arg(long, value_name = "FILE")]
+    discarded: Option<PathBuf>,
+    #[command(flatten)]
+    leave_out: backup::lost_history::LeaveOutArgs,
 }
 
 /// Runs the command.
@@ -84,7 +89,17 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
         ("--height", args.height.map(|height| height.to_string())),
         ("--ledger", args.ledger.clone()),
         ("--timeline", args.timeline.clone()),
+        (
+            "--discarded",
+            args.discarded.as_ref().map(|file| file.display().to_string()),
+        ),
     ];
+    restore_command.args(
+        args.leave_out
+            .leave_out
+            .iter()
+            .map(|name| format!("--leave-out={name}")),
+    );
     for (option, value) in options {
         restore_command.args(value.into_iter().flat_map(|value| [option.to_owned(), value]));
     }

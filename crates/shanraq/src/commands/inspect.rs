@@ -120,7 +120,7 @@ fn entry_json(entry: &journal::Entry) -> Value {
         None if matches!(entry.command, Command::Controls(_)) => ("controls", 0),
         None if matches!(entry.command, Command::Shard(_)) => ("shard_step", 0),
         None => ("change_access", 1),
-        Some(_) if matches!(entry.command, Command::Refund(_)) => ("refund", entry.results.event_count()),
+        Some(_) if entry.command.is_refund() => ("refund", entry.results.event_count()),
         Some(CommandBody::CreateAccounts(events)) => ("create_accounts", events.events.len()),
         Some(CommandBody::CreateTransfers(events)) => ("create_transfers", events.events.len()),
         Some(CommandBody::ExpirePending { .. }) => ("expire_pending", 0),

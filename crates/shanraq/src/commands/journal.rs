@@ -12,7 +12,7 @@ use service::tls_config::TlsArgs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Manage a journal in PostgreSQL.
+/// Manage a journal in PostgreSQL, or accept the loss of its last blocks.
 #[derive(Debug, Args)]
 pub struct JournalArgs {
     #[command(subcommand)]
@@ -23,6 +23,11 @@ pub struct JournalArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Continue on a journal that has lost its last blocks, in a data directory or in PostgreSQL.
+    ///
+    /// A node refuses to lead on such a journal. Stop all nodes first. The restrictions that the archive holds stay in force,
+    /// as after a restore. If the archive holds all lost blocks, `shanraq restore` loses nothing.
+    AcceptLoss(super::journal_loss::AcceptLossArgs),
     /// Migrate the database schema to this binary's version. Does nothing if it is up to date.
     Migrate {
         /// `postgresql://user@host:port/database` for a user who may create roles and schemas.
@@ -86,6 +91,7 @@ enum Action {
 /// Runs the command. Returns false if the transaction id age is too high.
 pub fn run(args: &JournalArgs) -> Result<bool> {
     match &args.action {
+        Action::AcceptLoss(loss) => super::journal_loss::run(loss).map(|()| true),
         Action::Migrate {
             url,
             password_file,

@@ -39,6 +39,7 @@ pub mod incident;
 pub mod inspect;
 pub mod issuer;
 pub mod journal;
+mod journal_loss;
 pub mod key;
 mod key_store;
 pub mod keys;

@@ -6,6 +6,7 @@
 use super::region_control::RegionControl;
 use super::region_salvage::Summary;
 use anyhow::{Context, Result, bail, ensure};
+use backup::lost_history::{LeaveOutArgs, salvage};
 use clap::Args;
 use member::{PatroniKeys, Site};
 use regions::{Failover, Pairing, Record, Salvage};
@@ -34,6 +35,8 @@ pub struct RejoinArgs {
     /// Continue although no server of the region can be read, as when it was rebuilt.
     #[arg(long, conflicts_with = "salvage_to")]
     without_salvage: bool,
+    #[command(flatten)]
+    leave_out: LeaveOutArgs,
     /// Copy a region that is not deposed, as when it has fallen too far behind to catch up.
     #[arg(long)]
     recopy: bool,
@@ -61,7 +64,7 @@ pub fn run(control: &RegionControl, args: &RejoinArgs, json: bool) -> Result<()>
         );
         rollout::require_reachable(&site, &*control.hosts)?;
         if let Some(failover) = unsalvaged_failover(&record, name).filter(|_| !args.without_salvage) {
-            salvaged = Some(salvage(control, &site, failover, args.salvage_to.as_deref())?);
+            salvaged = Some(salvage(control, &site, failover, args)?);
         }
         eprintln!("stopping {name} and setting its data aside");
         rollout::set_data_aside(&site, &*control.hosts)?;
@@ -117,9 +120,9 @@ fn salvage(
     control: &RegionControl,
     site: &Topology,
     failover: &Failover,
-    file: Option<&Path>,
+    args: &RejoinArgs,
 ) -> Result<(PathBuf, Salvage)> {
-    let file = file.map_or_else(
+    let file = args.salvage_to.as_deref().map_or_else(
         || format!("lost-writes-{}.jsonl", failover.generation).into(),
         Path::to_owned,
     );
@@ -127,7 +130,7 @@ fn salvage(
     let after_height = failover.gap.as_ref().map_or(0, |gap| gap.after.height);
     let (mut longest, mut errors) = (None::<(Summary, String)>, Vec::new());
     for host in site.hosts_with(Role::Postgres) {
-        match read_tail(control, host, after_height) {
+        match read_tail(control, host, after_height, &args.leave_out) {
             Ok(tail) => longest = longest.max(Some(tail)),
             Err(error) => errors.push(format!("{}: {error:#}", host.name)),
         }
@@ -139,6 +142,10 @@ fn salvage(
             errors.join("; ")
         );
     };
+    if !summary.request.is_empty() {
+        carry_over(control, &summary.request)
+            .context("the restrictions of the lost writes cannot be carried over")?;
+    }
     let directory = file
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty())
@@ -162,7 +169,53 @@ fn salvage(
     Ok((file, salvage))
 }
 
-fn read_tail(control: &RegionControl, host: &Host, after_height: u64) -> Result<(Summary, String)> {
+/// Hands the restrictions of the lost blocks to the writer, and prints its report.
+fn carry_over(control: &RegionControl, request: &str) -> Result<()> {
+    // The node's user can write to the directory, so root must not follow what it finds there.
+    const LEAVE_REQUEST: &str = r#"cd "$1" && runuser --user "$(stat -c %U .)" -- sh -c 'rm -f "$2" && cat > "$1.new" && mv "$1.new" "$1"' sh "$2" "$3""#;
+    const READ_REPORT: &str =
+        r#"cd "$1" && if [ -f "$3" ]; then runuser --user "$(stat -c %U .)" -- cat "$3"; fi"#;
+    let writer = control
+        .record()?
+        .writer
+        .context("the home region has no writer")?;
+    let host = control
+        .topology
+        .hosts
+        .iter()
+        .find(|host| host.name.to_string() == writer.name);
+    let host = host.with_context(|| format!("the topology has no host {}", writer.name))?;
+    let args = [
+        host.directories.node().display().to_string(),
+        salvage::REQUEST_FILE.to_owned(),
+        salvage::REPORT_FILE.to_owned(),
+    ];
+    control
+        .hosts
+        .run(host, LEAVE_REQUEST, &args, request.as_bytes())?;
+    let report = control.wait_for(
+        "the writer to carry over the lost restrictions",
+        Duration::from_mins(5),
+        |_, _| {
+            Ok(
+                serde_json::from_str::<salvage::Report>(&control.hosts.run(host, READ_REPORT, &args, &[])?)
+                    .ok(),
+            )
+        },
+    )?;
+    report
+        .map_err(anyhow::Error::msg)?
+        .iter()
+        .for_each(|line| eprintln!("{line}"));
+    Ok(())
+}
+
+fn read_tail(
+    control: &RegionControl,
+    host: &Host,
+    after_height: u64,
+    leave_out: &LeaveOutArgs,
+) -> Result<(Summary, String)> {
     let topology = &control.topology;
     let command = [
         topology.programs.shanraq.display().to_string(),
@@ -183,7 +236,16 @@ fn read_tail(control: &RegionControl, host: &Host, after_height: u64) -> Result<
             variable("SHANRAQ_VAULT_CA_FILE", &privacy.vault_ca_file),
         ]
     });
-    let command: Vec<String> = key_store.flatten().chain(command).collect();
+    let command: Vec<String> = key_store
+        .flatten()
+        .chain(command)
+        .chain(
+            leave_out
+                .leave_out
+                .iter()
+                .map(|name| format!("--leave-out={name}")),
+        )
+        .collect();
     let mut lines = control.hosts.run(host, AS_POSTGRES, &command, &[])?;
     let summary = lines.split_off(lines.trim_end().rfind('\n').map_or(0, |end| end + 1));
     Ok((

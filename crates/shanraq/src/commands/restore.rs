@@ -9,22 +9,22 @@ use backup::archive_store::StoreArgs;
 use backup::archive_timeline::TimelineArgs;
 use backup::archiving::TEST_RESTORE_MARKER;
 use backup::copying::{Cut, copy_blocks, required_bytes};
-use backup::discarded::DiscardedEntry;
+use backup::lost_history::{Governance, LeaveOutArgs, ListSource, ListWriter, Loss, Plan, read_timelines};
 use backup::restore_target::{
-    DurabilityArgs, JournalLocation, RestoreTarget, random_writer_id, read_keys, unfinished_journal_path,
+    DurabilityArgs, JournalLocation, RestoreTarget, read_keys, unfinished_journal_path,
 };
-use backup::restored_access;
+use controls::recovery::GapCause;
+
 use backup::timestamp::format_timestamp;
 use clap::Args;
 use journal::{BlockReader, Entry, Head};
 use ledger::Height;
-use node::{MetadataCipher, SystemClock};
+use node::SystemClock;
 use serde_json::json;
 use server::address;
 use server::config::Config;
 use service::causes::format_chain;
-use service::signals::remove_on_stop_signal;
-use std::io::{BufWriter, IntoInnerError, Write as _};
+
 use std::net::SocketAddr;
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
@@ -32,13 +32,14 @@ use std::sync::Arc;
 use std::time::Instant;
 use storage::hex;
 use storage::{FileSystem, KeyRing, Storage};
-use tempfile::NamedTempFile;
 
 /// Restore a ledger from its archive, optionally to a point in time.
 ///
 /// Every block is verified, and the command fails if anything before the target is missing. The destination
 /// must be empty; in PostgreSQL, create its schema with `shanraq journal migrate`. The restored ledger starts
-/// a new timeline in the archive, and the old one is kept. Credentials revoked after the target stay revoked.
+/// a new timeline in the archive, and the old one is kept.
+/// Later restrictions, such as revocations and freezes, stay in force, and every other change that is undone is named.
+///
 /// Run the command again to resume after an interruption. All shards of a ledger are restored to one time.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
@@ -58,7 +59,7 @@ pub struct RestoreArgs {
     key_store: super::key_store::KeyStoreArgs,
     /// The destination: a directory, or `postgresql://user@host:port/database` for a member of
     /// `shanraq_writer`.
-    #[arg(long, required_unless_present_any = ["discarded", "serve"])]
+    #[arg(long, required_unless_present_any = ["discarded", "serve", "dry_run"])]
     to: Option<String>,
     /// The destination of an added shard that runs in a process of its own. Give it once for each such shard.
     /// Default: with shard 0, as a standalone node keeps it.
@@ -73,6 +74,11 @@ pub struct RestoreArgs {
     /// replay`. Without `--to`, only this file is written.
     #[arg(long, alias = "left-out", value_name = "FILE")]
     discarded: Option<PathBuf>,
+    #[command(flatten)]
+    leave_out: LeaveOutArgs,
+    /// Only show what the restore would keep and undo.
+    #[arg(long, conflicts_with = "serve")]
+    dry_run: bool,
     /// A test restore: write nothing to the archive. A node refuses to archive a directory that was restored this way.
     #[arg(long, requires = "to")]
     test: bool,
@@ -123,7 +129,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         .to
         .as_deref()
         .map(|to| args.parse_location(to).context("--to"));
-    let destination = destination.transpose()?;
+    let destination = destination.transpose()?.filter(|_| !args.dry_run);
     let keys = read_keys(&args.key_file)?;
     let store = args.open_archive().context("--from")?;
     let timeline = args.line.find(&store)?;
@@ -151,12 +157,44 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     if let Some(file) = args.discarded.as_deref().filter(|file| file.exists()) {
         bail!("--discarded: {} already exists", file.display());
     }
-    let (restored_head, revocations) = match &locations {
-        Some(locations) => build_ledger(args, locations, &parts, &keys)?,
-        None => (Head::from_block(&parts[0].0.block(parts[0].1.height)?), 0),
+    // A mistyped name must fail before anything is written.
+    if locations.is_some() && !args.leave_out.leave_out.is_empty() {
+        plan_loss(args, &parts, &keys, None)?;
+    }
+    let copy = locations
+        .as_deref()
+        .map(|it| copy_ledger(args, it, &parts, &keys))
+        .transpose()?;
+    let (loss, plan) = plan_loss(args, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
+    let restored_head = match copy.zip(locations.as_deref()) {
+        Some((copy, locations)) => {
+            // Shard 0 is finished last, so that no node starts on an incomplete ledger.
+            for (shard, mut target) in copy.targets.into_iter().enumerate().rev() {
+                let journal = &mut *target.journal;
+                if shard == 0 {
+                    plan.append_to(journal)
+                } else {
+                    plan.pause_shard(journal)
+                }
+                .context("--to")?;
+                finish(args, target, &locations[shard], &parts[shard], &keys)?;
+            }
+            copy.head
+        }
+        None => Head::from_block(&parts[0].0.block(parts[0].1.height)?),
     };
-    let discarded_transfers = args.discarded.as_deref().map(|file| {
-        let discarded_transfers = write_discarded(&parts, &args.key_store.cipher(keys.clone())?, file);
+    if !args.is_list_only() {
+        plan.describe().iter().for_each(|line| eprintln!("{line}"));
+    }
+    let discarded_transfers = args.discarded.as_deref().filter(|_| !args.dry_run).map(|file| {
+        let sources: Vec<ListSource> = parts.iter().map(|(chain, cut)| (chain as _, *cut)).collect();
+        let list = ListWriter {
+            loss: &loss,
+            plan: &plan,
+            keys: &keys,
+            cipher: &args.key_store.cipher(keys.clone())?,
+        };
+        let discarded_transfers = list.write_file(&sources, file);
         let state = if locations.is_some() {
             "the ledger is restored, but the list was not written"
         } else {
@@ -165,19 +203,12 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         discarded_transfers.map_err(|error| anyhow!("--discarded: {state}: {}", format_chain(&error)))
     });
     let discarded_transfers = discarded_transfers.transpose()?;
-    print_report(
-        args,
-        &parts,
-        &restored_head,
-        discarded_transfers,
-        revocations,
-        started,
-    )
+    print_report(args, &parts, &restored_head, discarded_transfers, &plan, started)
 }
 
 impl RestoreArgs {
     fn is_list_only(&self) -> bool {
-        self.to.is_none() && !self.serve
+        self.to.is_none() && !self.serve && !self.dry_run
     }
 
     /// Opens the whole archive or, for a list, the folder of one added shard in it.
@@ -212,14 +243,41 @@ impl RestoreArgs {
     }
 }
 
-/// Builds the ledger. Returns the last block of shard 0 from the archive, and the number of later access changes that
-/// were carried over. Shard 0 is finished last, so that no node starts on an incomplete ledger.
-fn build_ledger(
+/// Reads what all timelines hold after the cuts. `at_cut` is the state of shard 0 there, if it is known.
+fn plan_loss(
+    args: &RestoreArgs,
+    parts: &[(Chain, Cut)],
+    keys: &KeyRing,
+    mut at_cut: Option<&Governance>,
+) -> Result<(Loss, Plan)> {
+    let mut tails = Vec::new();
+    for (chain, cut) in parts {
+        tails.extend(read_timelines(chain, cut, keys, at_cut.take()).context("--from")?);
+    }
+    let loss = Loss {
+        cause: GapCause::Restore,
+        tails,
+        leave_out: args.leave_out.leave_out.clone(),
+        has_list: args.discarded.is_some(),
+    };
+    let plan = loss.plan(loss.surviving(), keys)?;
+    Ok((loss, plan))
+}
+
+/// The unfinished journals of all shards, up to their cuts.
+struct CopiedLedger {
+    targets: Vec<RestoreTarget>,
+    /// The last block of shard 0, and the state after it.
+    head: Head,
+    governance: Governance,
+}
+
+fn copy_ledger(
     args: &RestoreArgs,
     locations: &[JournalLocation],
     parts: &[(Chain, Cut)],
     keys: &KeyRing,
-) -> Result<(Head, usize)> {
+) -> Result<CopiedLedger> {
     let open = |shard: usize| -> Result<RestoreTarget> {
         let (location, (chain, cut)) = (&locations[shard], &parts[shard]);
         let target =
@@ -228,42 +286,29 @@ fn build_ledger(
         Ok(target)
     };
     let (mut first, (chain, cut)) = (open(0)?, &parts[0]);
-    let mut access = restored_access::access_from_journal(&*first.journal).context("--to")?;
-    let restored_head = copy_blocks(chain, cut, &mut *first.journal, |entry| access.add(entry))?;
-    if access.added_shards >= parts.len() {
+    let mut governance = Governance::read(&*first.reader(), first.journal.head().height).context("--to")?;
+    let head = copy_blocks(chain, cut, &mut *first.journal, |entry| governance.add(entry))?;
+    if governance.added_shards >= parts.len() {
         bail!(
             "--from: the ledger has a shard {}, but the archive has none of its blocks",
             parts.len()
         );
     }
-    let mut added = Vec::new();
+    let mut targets = vec![first];
     for (shard, (chain, cut)) in parts.iter().enumerate().skip(1) {
         let fill =
             |mut target: RestoreTarget| copy_blocks(chain, cut, &mut *target.journal, |_| ()).map(|_| target);
-        added.push((
-            shard,
+        targets.push(
             open(shard)
                 .and_then(fill)
                 .with_context(|| format!("shard {shard}"))?,
-        ));
+        );
     }
-    let latest_access = restored_access::latest_access(&access, chain.store(), keys, chain, cut)?;
-    let writer = random_writer_id()?;
-    let begin_term = |target: &mut RestoreTarget| {
-        target
-            .journal
-            .begin_term(writer, SystemClock::wall_clock_now())
-            .context("--to")
-    };
-    for (shard, mut target) in added {
-        begin_term(&mut target)?;
-        finish(args, target, &locations[shard], &parts[shard], keys)?;
-    }
-    let term = begin_term(&mut first)?;
-    let revocations =
-        restored_access::append_revocations(&access, &latest_access, &mut *first.journal, term)?;
-    finish(args, first, &locations[0], &parts[0], keys)?;
-    Ok((restored_head, revocations))
+    Ok(CopiedLedger {
+        targets,
+        head,
+        governance,
+    })
 }
 
 /// Releases one shard's journal for its nodes, and starts its new timeline in the archive.
@@ -335,48 +380,6 @@ fn warn_of_later_writes(parts: &[(Chain, Cut)]) -> Result<()> {
     Ok(())
 }
 
-/// Atomically writes everything after the cuts to `file`, in the order of time. Returns the number of transfers in it.
-fn write_discarded(parts: &[(Chain, Cut)], cipher: &MetadataCipher, file: &Path) -> Result<u64> {
-    let name = file.display();
-    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let temp_file = NamedTempFile::new_in(parent.unwrap_or(Path::new(".")))
-        .with_context(|| format!("cannot create {name}"))?;
-    // The file holds customer data, so an interruption must not leave it behind.
-    let cleanup = remove_on_stop_signal(temp_file.path())?;
-    let (mut writer, mut transfers) = (BufWriter::new(temp_file), 0);
-    let bar = indicatif::ProgressBar::new_spinner().with_message("listing");
-    let mut sources: Vec<_> = parts
-        .iter()
-        .map(|(chain, cut)| entries_after(chain, cut).peekable())
-        .collect();
-    loop {
-        // An error sorts first.
-        let heads = sources
-            .iter_mut()
-            .filter_map(|it| Some((it.peek()?.as_ref().ok().map(|it| it.timestamp), it)));
-        let Some(entry) = heads
-            .min_by_key(|(time, _)| *time)
-            .and_then(|(_, source)| source.next())
-        else {
-            break;
-        };
-        if let Some(discarded) = DiscardedEntry::from_entry(&entry.context("--from")?, cipher)? {
-            transfers += (discarded.transfers.len() + discarded.refunds.len()) as u64;
-            serde_json::to_writer(&mut writer, &discarded)?;
-            writer.write_all(b"\n")?;
-        }
-        bar.inc(1);
-    }
-    bar.finish_and_clear();
-    let temp_file = writer.into_inner().map_err(IntoInnerError::into_error)?;
-    temp_file.as_file().sync_all()?;
-    temp_file
-        .persist(file)
-        .with_context(|| format!("cannot create {name}"))?;
-    cleanup.shutdown_background();
-    Ok(transfers)
-}
-
 /// Checks free disk space for a full restore. A resumed restore is exempt, because it already occupies part
 /// of that space.
 fn require_disk_space(directory: &Path, chain: &Chain, cut: &Cut) -> Result<()> {
@@ -422,7 +425,7 @@ fn print_report(
     parts: &[(Chain, Cut)],
     restored_head: &Head,
     discarded_transfers: Option<u64>,
-    revocations: usize,
+    plan: &Plan,
     started: Instant,
 ) -> Result<()> {
     let mut report = json!({
@@ -436,7 +439,13 @@ fn print_report(
         report["left_out_transfers"] = json!(transfers);
     }
     if args.to.is_some() {
-        report["access_changes_kept"] = json!(revocations);
+        report["access_changes_kept"] = json!(plan.access_changes);
+    }
+    if args.json && !args.is_list_only() {
+        report["restrictions_kept"] = json!(plan.kept);
+        report["restrictions_left_out"] = json!(plan.left_out);
+        report["undone"] = json!(plan.undone);
+        report["waiting"] = json!(plan.waiting);
     }
     if parts.len() > 1 {
         report["shards"] = json!(parts.len());

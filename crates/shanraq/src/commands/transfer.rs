@@ -17,6 +17,7 @@ use remote::grpc::{GrpcClient, RemoteArgs};
 use remote::id;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+
 use wire::convert;
 use wire::v1 as proto;
 
@@ -100,12 +101,10 @@ enum Action {
     /// Replay what a restore discarded, from the file written by `shanraq restore --discarded`. Exits with 2
     /// if anything is rejected.
     ///
-    /// Ids are preserved, so running it again never books anything twice.
+    /// Transfers keep their makers and are not judged again. While approval is on, the list is approved once. Ids are
+    /// preserved, so running it again never books anything twice.
     #[command(alias = "repeat")]
-    Replay {
-        /// The file written by `shanraq restore --discarded`.
-        file: PathBuf,
-    },
+    Replay(transfer_replay::ReplayArgs),
 }
 
 #[derive(Debug, Args)]
@@ -185,7 +184,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             print_scheduled(&mut args.remote.connect()?, *account, *limit, json)
         }
         Action::Cancel { ids } => cancel(&mut args.remote.connect()?, ids, json),
-        Action::Replay { file } => transfer_replay::run(&args.remote, file),
+        Action::Replay(replay) => transfer_replay::run(&args.remote, replay),
         Action::Get { ids } => {
             let mut remote = args.remote.connect()?;
             // Read the schedule first, so that a transfer applied in between is not missed. The key may lack

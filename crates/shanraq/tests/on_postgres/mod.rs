@@ -14,4 +14,5 @@ mod projection;
 mod readers;
 mod released;
 mod rewind;
+mod shortened_journal;
 pub mod support;

@@ -2,6 +2,7 @@
 //! of each kind is killed in turn. Afterwards every acknowledged transfer must exist exactly once, and no
 //! process may be left running.
 
+mod forced_failover;
 mod incidents;
 mod supervision;
 mod unattended;

@@ -135,6 +135,7 @@ pub fn chain(transfers: &[Transfer]) -> Chain {
         transfer.flags |= TransferFlags::LINKED;
     }
     Chain {
+        origin: None,
         actor: ActorId(0),
         is_refund: false,
         events: events(transfers),

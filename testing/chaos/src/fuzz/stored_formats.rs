@@ -5,6 +5,7 @@ use super::Target;
 use super::seeds::{NOW, sanctions_lists, transfer};
 use controls::compliance::Counters;
 use ledger::{ActorId, Events};
+use node::replay::{Effect, Origin, Proof, Step};
 use serde_json::json;
 use shards::{Chain, Conditions, Placement, Prefix, ShardId, Shards};
 
@@ -13,7 +14,7 @@ type Seeds = fn() -> Vec<Vec<u8>>;
 type Parser = fn(&[u8]) -> bool;
 
 /// The first byte of an input chooses the row.
-const FORMATS: [(Seeds, Parser); 13] = [
+const FORMATS: [(Seeds, Parser); 14] = [
     (records_snapshots, |bytes| records::Records::decode(bytes).is_ok()),
     (controls_commands, |bytes| {
         controls::Command::decode(bytes, &[]).is_some()
@@ -42,6 +43,9 @@ const FORMATS: [(Seeds, Parser); 13] = [
     }),
     (region_records, read_region_record),
     (incident_events, read_incident_events),
+    (replay_proofs, |bytes| {
+        shards::codec::decode::<Proof>(bytes).is_ok()
+    }),
 ];
 
 pub(super) const TARGET: Target = Target {
@@ -101,6 +105,7 @@ fn placement() -> Placement {
 
 fn shard_commands() -> Vec<Vec<u8>> {
     let chain = Chain {
+        origin: None,
         actor: ActorId(7),
         is_refund: false,
         events: Events {
@@ -114,6 +119,34 @@ fn shard_commands() -> Vec<Vec<u8>> {
         shards::Command::SetWeights(vec![1, 2]),
     ];
     commands.iter().map(shards::Command::encode).collect()
+}
+
+fn replay_proofs() -> Vec<Vec<u8>> {
+    let chain = Events {
+        events: (1..=3).map(transfer).collect(),
+        metadata: Vec::new(),
+    };
+    let step = Step {
+        origin: Origin {
+            shard: ShardId::FIRST,
+            at: NOW,
+        },
+        maker: 7,
+        markers: None,
+        effect: Effect::Transfers {
+            chain,
+            is_refund: false,
+        },
+    };
+    let proof = Proof {
+        timeline: "a/b".to_owned(),
+        shown_sha256: vec![1; 32],
+        maker: Some("till".to_owned()),
+        stopped_by: Some(step.clone()),
+        step,
+        decided_later: vec![2],
+    };
+    vec![shards::codec::encode(&proof)]
 }
 
 fn shard_snapshots() -> Vec<Vec<u8>> {

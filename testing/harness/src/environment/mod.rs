@@ -5,6 +5,7 @@ mod controls;
 
 pub use controls::{AMOUNT_LIMIT, APPROVAL_THRESHOLD, Control, LISTED_NAME, TELLER_AMOUNT_MAX};
 
+use crate::binary::CommandOutput;
 use crate::binary::{run_checked, shanraq};
 use crate::client::Client;
 use crate::cluster::loopback::LoopbackTopology;
@@ -124,6 +125,46 @@ impl Environment {
             }
             Servers::Cluster(cluster) => cluster.kill_on_role("writer", "node"),
         }
+    }
+
+    /// Kills a standalone node, and restores its archive in its place with these further options. Returns the output of the
+    /// restore, which must succeed.
+    #[track_caller]
+    pub fn restore(&mut self, options: &str) -> CommandOutput {
+        let url = format!("file://{}", self.path("archive").display());
+        self.while_stopped(|environment| {
+        let run = |line: &str| {
+            let output = environment.run_offline(line);
+            assert_eq!(output.code, 0, "{line}: {output:#?}");
+            output
+        };
+        let timeline = run(&format!("backup create --json --dir data --to {url}")).json()[0]["timeline"].clone();
+        let timeline = timeline.as_str().expect("the backup names its timeline");
+        let output = run(&format!("restore --from {url} --timeline {timeline} --key-file data/keys --key-store key-store --to restored {options}"));
+        fs::remove_dir_all(environment.path("data")).expect("the lost ledger is removed");
+        fs::rename(environment.path("restored"), environment.path("data")).expect("the restored ledger is moved");
+        output
+    })
+    }
+
+    /// Kills a standalone node, and starts it again after `work`.
+    pub fn while_stopped<T>(&mut self, work: impl FnOnce(&Self) -> T) -> T {
+        let Servers::Standalone(node) = &mut self.servers else {
+            panic!("a cluster cannot be stopped")
+        };
+        node.kill();
+        let result = work(self);
+        self.servers = Servers::Standalone(start_node(self.directory.path(), &self.admin.address));
+        result
+    }
+
+    /// Runs a command in the environment's directory, where a standalone node has `node.toml` and `data`.
+    pub fn run_offline(&self, line: &str) -> CommandOutput {
+        CommandOutput::capture(
+            shanraq()
+                .args(line.split_whitespace())
+                .current_dir(self.directory.path()),
+        )
     }
 
     /// Adds a service account, and returns a client with its key.

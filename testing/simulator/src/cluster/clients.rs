@@ -493,6 +493,7 @@ impl World {
                 | Reply::DocumentsWritten
                 | Reply::Controls(_)
                 | Reply::Shards(_)
+                | Reply::Replayed(_)
                 | Reply::ImportLocksHeld(_)),
             ) => {
                 return Err(Violation(format!(

@@ -1,6 +1,7 @@
 //! Events as the API and webhooks show them.
 
 use crate::error::ApiError;
+use crate::rest::recovery::HistoryGap;
 use crate::rest::views::{self, Decimal};
 use auth::{EventSubject, PaymentOutcome, UploadStatus};
 use ledger::TimestampNs;
@@ -64,6 +65,9 @@ struct EventData {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<BTreeMap<String, u32>>")]
     counts: Option<BTreeMap<PaymentOutcome, u32>>,
+    /// The period whose history is lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gap: Option<HistoryGap>,
 }
 
 /// A rendered transfer, whose schema is written by hand.
@@ -99,14 +103,19 @@ impl Event {
             EventSubject::FailedTransfer(id, result) => {
                 (data.transfer_id, data.result) = (Some(Decimal(id.0)), Some(result.name()));
             }
+            EventSubject::Gap(gap) => data.gap = Some(HistoryGap::new(event.timestamp.0, &gap)),
             EventSubject::Proposal(id) => data.proposal_id = id.map(views::decimal64),
             EventSubject::Import(id, receipt) => {
                 data.import_id = Some(Decimal(id));
                 (data.status, data.counts) = (Some(receipt.status), Some(receipt.counts));
             }
         }
+        let origin = event.origin.unwrap_or(node::replay::Origin {
+            shard,
+            at: event.timestamp,
+        });
         Ok(Self {
-            id: format!("evt_{}_{}", shard.0, event.timestamp.0),
+            id: format!("evt_{}_{}", origin.shard.0, origin.at.0),
             kind: event.kind.to_owned(),
             timestamp: rfc_3339(event.timestamp),
             cursor: event.cursor.to_string(),

@@ -6,6 +6,7 @@ use crate::rest::access::{self, requests as access_requests};
 use crate::rest::compliance::{self, freezes, limits, periods, reconciliation, screening};
 use crate::rest::login::{self, issuers, passkeys, requests as login_requests};
 use crate::rest::privacy::{self, persons};
+use crate::rest::recovery;
 use crate::rest::values::{
     self, AccountName, Id, Metadata, MinorUnits, RawObject, ShortText, Timestamp, Uint64,
 };
@@ -45,6 +46,7 @@ pub(super) fn all() -> Map<String, Value> {
         approvals::SetApprovalRules, approvals::ProposeChange, approvals::ApproveProposal, approvals::RejectProposal,
         cases::CloseCase, regions::SetDurability, audit::SetAudit,
         screening::SetScreening, screening::ScreenName, limits::SetLimit, freezes::ChangeFreeze,
+        recovery::BeginReplay, recovery::ReplayBatch, recovery::EndReplay,
         compliance::monitoring::SetMonitoring, compliance::monitoring::RunBacktest, compliance::cases::TakeCaseStep,
         reconciliation::ResolveBreak, periods::ClosePeriod,
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
@@ -66,6 +68,7 @@ pub(super) fn all() -> Map<String, Value> {
         audit::AuditPage, audit::log::LogProof, statements::IssuedStatement, access::review::AccessReview,
         access::review::DataKeys, region_map::RegionMap, regions::DurabilityList, controls_report::Report,
         screening::ScreeningStatus, screening::ScreenedName, limits::LimitList, freezes::FreezeList,
+        recovery::RecoveryStatus, recovery::ReplayResults,
         compliance::monitoring::MonitoringStatus, compliance::cases::ComplianceCaseList, compliance::cases::CaseDetails,
         reconciliation::ReconciliationList, reconciliation::Reconciliation, ::reconciliation::Report,
         periods::PeriodList, periods::ClosedPeriod,

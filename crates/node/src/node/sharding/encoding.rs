@@ -176,9 +176,10 @@ pub(super) enum Body {
     Cancellations(Vec<TransferId>),
     Controls(ControlsCommand),
     Description(ledger::LedgerDescription),
+    Replay(ReplayStep),
 }
 enum_codec! {
-    Body { 1 => Accounts(it), 2 => Transfers(it), 3 => Refunds(it), 4 => Cancellations(it), 5 => Controls(it), 6 => Description(it) }
+    Body { 1 => Accounts(it), 2 => Transfers(it), 3 => Refunds(it), 4 => Cancellations(it), 5 => Controls(it), 6 => Description(it), 7 => Replay(it) }
 }
 
 #[derive(Clone)]
@@ -189,6 +190,10 @@ codec_via! {
     |it| (it.0.encode().into(), it.0.attachment.clone()),
     |(json, attachment)| controls::Command::decode(&json, &attachment).map(|it| Self(it.into()))
 }
+
+#[derive(Clone)]
+pub(super) struct ReplayStep(pub Box<crate::replay::Step>);
+codec_via! { ReplayStep, crate::replay::Step, |it| (*it.0).clone(), |step| Some(Self(Box::new(step))) }
 
 /// A request for one shard.
 pub(super) struct RemoteWrite {
@@ -208,6 +213,7 @@ impl RemoteWrite {
             Body::Refunds(events) => RequestBody::Refund(events),
             Body::Cancellations(ids) => RequestBody::CancelScheduled(ids),
             Body::Description(description) => RequestBody::DescribeLedger(description),
+            Body::Replay(step) => RequestBody::Replay(step.0),
             Body::Controls(command) => RequestBody::Controls(command.0),
         };
         let request = Request {
@@ -231,6 +237,7 @@ impl Codec for Reply {
             Self::Cancelled(results) => tagged(3, &|out| results.write(out)),
             Self::Controls(height) => tagged(4, &|out| height.write(out)),
             Self::LedgerDescribed(result) => tagged(5, &|out| result.write(out)),
+            Self::Replayed(result) => tagged(6, &|out| result.write(out)),
             other => unreachable!("no call has the reply {other:?}"),
         }
     }
@@ -242,6 +249,7 @@ impl Codec for Reply {
             3 => Codec::read(input).map(Self::Cancelled),
             4 => Codec::read(input).map(Self::Controls),
             5 => Codec::read(input).map(Self::LedgerDescribed),
+            6 => Codec::read(input).map(Self::Replayed),
             _ => Err(DecodeError::Invalid("Reply")),
         }
     }
@@ -266,6 +274,7 @@ const SUBMIT_ERRORS: &[SubmitError] = &[
     SubmitError::ControlsRefused(Refusal::TooLarge),
     SubmitError::ControlsRefused(Refusal::TooMany),
     SubmitError::ControlsRefused(Refusal::NotAllowed),
+    SubmitError::AwaitsReplay,
 ];
 const REASONS: [Reason; 3] = [Reason::Amount, Reason::DailyTotal, Reason::ProtectedChange];
 

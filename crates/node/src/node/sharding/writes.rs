@@ -4,7 +4,7 @@
 //! A request is split into chains, and each home shard gets its chains as one part. If a part fails after another
 //! has succeeded, the outcome is unknown, and the caller retries with the same ids.
 
-use super::encoding::{Body, ControlsCommand, RemoteWrite};
+use super::encoding::{Body, ControlsCommand, RemoteWrite, ReplayStep};
 use super::reads::in_order;
 use super::{AllShards, Node};
 use crate::reply::{PendingReply, ReplySender};
@@ -68,6 +68,9 @@ fn follow_up_of(body: &RequestBody) -> Option<FollowUp> {
         RequestBody::ChangeAccess(changes) if only_grants_credentials(changes) => None,
         RequestBody::ChangeAccess(_) => Some(FollowUp::Delivery),
         RequestBody::DescribeLedger(_) | RequestBody::PutDocuments(_) => Some(FollowUp::DeliveryIfQuick),
+        RequestBody::Controls(command) if matches!(command.action, Action::Recovery(_)) => {
+            Some(FollowUp::Delivery)
+        }
         RequestBody::Controls(command) if command.is_from_system() || !command.is_replicated() => None,
         RequestBody::Controls(command) => Some(match command.action {
             Action::Compliance(ComplianceAction::Freeze { account, .. }) => {
@@ -186,6 +189,9 @@ impl AllShards {
                 })
             }
             RequestBody::CancelScheduled(ids) => group(ids.chunks(1), |id| Ok(placement.owner(id[0].0))),
+            RequestBody::Replay(step) => {
+                whole(step.home_id().map_or(ShardId::FIRST, |id| placement.owner(id)))
+            }
             RequestBody::ActivateRules(_) | RequestBody::Shards(_) => whole(self.node.shard()),
             RequestBody::Controls(it) if matches!(it.action, Action::StartLog(_)) => whole(self.node.shard()),
             _ => whole(ShardId::FIRST),
@@ -289,6 +295,7 @@ impl AllShards {
                 Body::Cancellations(positions.iter().map(|at| ids[*at]).collect())
             }
             RequestBody::Controls(command) => Body::Controls(ControlsCommand(command.clone())),
+            RequestBody::Replay(step) => Body::Replay(ReplayStep(step.clone())),
             RequestBody::DescribeLedger(description) => Body::Description(description.clone()),
             // The API forwards these requests to shard 0 before they get here.
             _ => return Err(SubmitError::SHARD_UNAVAILABLE),

@@ -32,6 +32,14 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             "audit",
         ),
         alert(
+            "TransfersAwaitReplay",
+            Page,
+            "0s",
+            "max(shanraq_transfers_awaiting_replay) > 0",
+            "Holds and scheduled transfers wait until lost history is replayed, or the replay is waived.",
+            "audit",
+        ),
+        alert(
             "WitnessFails",
             Ticket,
             "10m",

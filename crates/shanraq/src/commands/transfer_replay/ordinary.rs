@@ -1,23 +1,22 @@
-//! `shanraq transfer replay`: replays what a restore discarded, and reports every outcome that differs from
-//! the original.
+//! Replays the items that have no valid proof, as ordinary requests of the operator.
 //!
 //! The replay runs later than the original, so it cannot rely on the clock. It sends a scheduled transfer at
 //! the position in the list where it was executed, and voids a hold at the position where it expired.
 
-use super::transfer::result_name;
-use crate::output;
+use super::Replay;
+use crate::commands::transfer::result_name;
 use anyhow::{Context, Result};
-use backup::replay_list::{ReplayList, ReplayRequest, transfer_id};
+use backup::replay_list::{ReplayRequest, Survey, transfer_id};
 use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
 use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
-use remote::grpc::{GrpcClient, RemoteArgs};
-use serde_json::json;
-use std::collections::{HashMap, HashSet};
-use std::path::Path;
+use remote::grpc::GrpcClient;
+
+use std::collections::HashSet;
+
 use std::time::{Duration, Instant};
 use wire::convert;
 use wire::v1 as proto;
@@ -29,58 +28,13 @@ const EXECUTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// cancellation.
 const FAR_FUTURE_NS: u64 = 7_258_118_400_000_000_000;
 
-/// The state of a replay.
-#[derive(Debug, Default)]
-struct Replay {
-    applied: u64,
-    already_present: u64,
-    refused: u64,
-    differences: u64,
-    /// Scheduled transfers held back until the list reaches their execution.
-    deferred: HashMap<u128, proto::Transfer>,
-}
-
 impl Replay {
-    /// Counts one result. Refusals are printed at once, because there may be too many to hold in memory.
-    fn count_result(&mut self, kind: &str, id: &str, result: &str) {
-        match result {
-            "created" | "described" | "cancelled" => self.applied += 1,
-            "exists" | "unchanged" | "already_cancelled" => self.already_present += 1,
-            _ => {
-                self.refused += 1;
-                eprintln!("shanraq: {kind} {id}: {result}");
-            }
-        }
-    }
-}
-
-/// Checks the whole list and then sends it. Returns whether every outcome equals the original one.
-pub fn run(args: &RemoteArgs, path: &Path) -> Result<bool> {
-    let (remote, books, json) = (&mut args.connect()?, BooksClient::new(args)?, args.json);
-    let list = ReplayList::read(path)?;
-    let mut replay = Replay::default();
-    list.for_each(|request| {
-        replay.refund(&books, &request.refunds)?;
-        replay.send(remote, request, &list)
-    })?;
-    for id in &list.uncertain_balancing_ids {
-        replay.differences += 1;
-        eprintln!(
-            "shanraq: transfer {id}: its balancing amount may differ, because a hold or scheduled transfer ended before it this time"
-        );
-    }
-    let report = json!({
-        "done": replay.applied,
-        "there_before": replay.already_present,
-        "refused": replay.refused,
-        "differences": replay.differences,
-    });
-    output::print(&[report], json)?;
-    Ok(replay.refused == 0 && replay.differences == 0)
-}
-
-impl Replay {
-    fn send(&mut self, remote: &mut GrpcClient, request: ReplayRequest, list: &ReplayList) -> Result<()> {
+    pub(super) fn send(
+        &mut self,
+        remote: &mut GrpcClient,
+        request: ReplayRequest,
+        list: &Survey,
+    ) -> Result<()> {
         for ledger in request.ledgers {
             self.describe_ledger(remote, ledger)?;
         }
@@ -98,7 +52,7 @@ impl Replay {
     }
 
     /// Sends refunds one by one, so that they count against the refund cap again.
-    fn refund(&mut self, books: &BooksClient, refunds: &[proto::Transfer]) -> Result<()> {
+    pub(super) fn refund(&mut self, books: &BooksClient, refunds: &[proto::Transfer]) -> Result<()> {
         for wire in refunds {
             let refund = convert::event_from_wire(wire)?;
             // The reversal of a transaction has an empty transfer for each one that was already refunded.
@@ -120,11 +74,7 @@ impl Replay {
 
     /// Holds back the scheduled transfers that the list later executes, and returns the transfers to send
     /// now.
-    fn defer_scheduled(
-        &mut self,
-        transfers: Vec<proto::Transfer>,
-        list: &ReplayList,
-    ) -> Vec<proto::Transfer> {
+    fn defer_scheduled(&mut self, transfers: Vec<proto::Transfer>, list: &Survey) -> Vec<proto::Transfer> {
         let (mut send_now, mut previous_is_linked) = (Vec::new(), false);
         for mut transfer in transfers {
             let id = transfer_id(&transfer);
@@ -183,6 +133,11 @@ impl Replay {
         if executed.is_empty() {
             return Ok(());
         }
+        let refused = executed
+            .iter()
+            .filter(|(id, result)| result != CREATED && self.deferred.remove(id).is_some());
+        let refused: Vec<u128> = refused.map(|(id, _)| *id).collect();
+        self.mark_ids_failed(remote, &refused)?;
         let ids: Vec<u128> = executed.iter().map(|(id, _)| *id).collect();
         let deferred: Vec<_> = ids.iter().filter_map(|id| self.deferred.remove(id)).collect();
         let initial_states = remote.transfer_states(&ids)?;

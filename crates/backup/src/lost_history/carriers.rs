@@ -1,0 +1,526 @@
+//! Decides, for each part of the state, what of a lost change restricts and what is undone. This module does no I/O.
+//!
+//! It compares three states: `before` and `after` the lost entries, and the `current` one. Only what became stricter from
+//! `before` to `after` is carried, and it never relaxes `current`.
+
+use super::{Governance, Tail};
+use anyhow::{Context, Result};
+use auth::{LedgerDurability, Webhook};
+use controls::compliance::{Caps, CaseStatus, ComplianceSetting, LimitSubject};
+use controls::contract::{Carrier, ChangeKind, Restore};
+use controls::recovery::{RecoveryAction, Restriction};
+use controls::{Action, AmountRule, CaseKind, Controls, ProposalStatus, Setting};
+use journal::Command;
+use ledger::{ActorId, TimestampNs};
+use node::MetadataCipher;
+use records::{Collection, PutDocument};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
+
+/// A command that keeps a restriction in force.
+pub(super) struct Carried {
+    /// The name by which an operator can leave it out.
+    pub name: String,
+    pub command: Command,
+}
+
+/// The result of a comparison.
+#[derive(Default)]
+pub(super) struct Outcome {
+    pub carried: Vec<Carried>,
+    pub undone: Vec<String>,
+}
+
+pub(super) fn recovery_command(action: RecoveryAction) -> controls::Command {
+    controls::Command::new(0, Action::Recovery(action))
+}
+
+impl Outcome {
+    fn carry(&mut self, name: impl Into<String>, restriction: Restriction) {
+        let command = Command::Controls(recovery_command(RecoveryAction::Carry(Box::new(restriction))));
+        self.carried.push(Carried {
+            name: name.into(),
+            command,
+        });
+    }
+
+    fn undo_if(&mut self, condition: bool, change: impl Into<String>) {
+        self.undone.extend(condition.then(|| change.into()));
+    }
+}
+
+/// The cap that is in force afterwards. `None` is unlimited.
+fn stricter<T: Ord + Copy>(current: Option<T>, before: Option<T>, after: Option<T>) -> Option<T> {
+    let lowered = after.filter(|after| before.is_none_or(|before| *after < before));
+    current.into_iter().chain(lowered).min()
+}
+
+pub(super) struct Comparison<'a> {
+    pub current: &'a Governance,
+    pub tail: &'a Tail,
+    /// The end of the tail, or an earlier state of it.
+    pub after: &'a Governance,
+    pub cipher: &'a MetadataCipher,
+    /// Whether the ledger has served since the loss, so that its own changes are newer than the lost ones.
+    pub has_continued: bool,
+}
+
+impl<'a> Comparison<'a> {
+    /// Runs every carrier that a contract names.
+    pub(super) fn run(&self) -> Result<Outcome> {
+        let carriers = ChangeKind::ALL
+            .iter()
+            .filter_map(|kind| match kind.contract().restore {
+                Restore::Carried(carrier) => Some(carrier),
+                Restore::Replayed | Restore::Undone | Restore::Internal => None,
+            });
+        let mut outcome = Outcome::default();
+        let out = &mut outcome;
+        for carrier in carriers.collect::<BTreeSet<_>>() {
+            match carrier {
+                Carrier::Policies => self.policies(out),
+                Carrier::ApprovalRules => self.approval_rules(out),
+                Carrier::Rejections => self.rejections(out),
+                Carrier::ControlCases => self.control_cases(out),
+                Carrier::Audit => self.audit(out),
+                Carrier::Lists => self.lists(out)?,
+                Carrier::Screening => self.screening(out),
+                Carrier::ComplianceCases => self.compliance_cases(out),
+                Carrier::Freezes => self.freezes(out),
+                Carrier::Limits => self.limits(out),
+                Carrier::Monitoring => self.monitoring(out),
+                Carrier::Webhooks => self.webhooks(out)?,
+                Carrier::Durability => self.durability(out)?,
+                // The plan merges these across all tails.
+                Carrier::Schedule | Carrier::Access | Carrier::Privacy => {}
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// The current state, and those before and after the lost entries.
+    fn states(&self) -> [&'a Governance; 3] {
+        [self.current, &self.tail.before, self.after]
+    }
+
+    fn controls(&self) -> [&'a Controls; 3] {
+        self.states().map(|it| &it.controls)
+    }
+
+    /// The journal has no system actor for documents and access changes, so they carry an administrator's name.
+    fn author(&self) -> u64 {
+        let mut users = self.current.access.actors();
+        users
+            .find(|it| it.is_administrator() && !it.is_disabled)
+            .map_or(0, |it| it.number)
+    }
+
+    fn carry_setting(&self, out: &mut Outcome, name: impl Into<String>, setting: Setting) {
+        match setting
+            .conflict_with_shards()
+            .filter(|_| self.current.controls.is_sharded())
+        {
+            Some(conflict) => out
+                .undone
+                .push(format!("changing the {}, because {conflict}", setting.item())),
+            None => out.carry(name, Restriction::Setting(setting)),
+        }
+    }
+
+    fn policies(&self, out: &mut Outcome) {
+        let [current, before, after] = self.states().map(|it| &**it.access.policies());
+        let text = policy::with_restrictions(current, before, after);
+        out.undo_if(
+            before != after && !policy::have_same_effect(&text, after),
+            "adding or editing a `permit`, or removing a `forbid`, in the policies",
+        );
+        if text != current {
+            let changes = vec![access::Change::SetPolicies {
+                instead_of: Some(current.to_owned()),
+                text,
+            }];
+            out.carried.push(Carried {
+                name: "policies".to_owned(),
+                command: Command::Access(access::Command {
+                    actor: self.author(),
+                    changes,
+                }),
+            });
+        }
+    }
+
+    fn approval_rules(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::approval);
+        let after = match after {
+            _ if before == after => return,
+            None => return out.undo_if(current.is_some(), "turning approval off"),
+            Some(_) if !self.current.access.requires_authentication() => {
+                return out.undo_if(true, "turning approval on, which needs authentication");
+            }
+            Some(after) => after,
+        };
+        let mut rules = current.cloned().unwrap_or_default();
+        for (ledger, later) in &after.amounts {
+            let earlier = before.and_then(|it| it.amounts.get(ledger));
+            if earlier != Some(later) {
+                let rule = rules.amounts.entry(*ledger).or_insert_with(|| later.clone());
+                *rule = AmountRule {
+                    amount_max: stricter(
+                        rule.amount_max,
+                        earlier.and_then(|it| it.amount_max),
+                        later.amount_max,
+                    ),
+                    daily_total_max: stricter(
+                        rule.daily_total_max,
+                        earlier.and_then(|it| it.daily_total_max),
+                        later.daily_total_max,
+                    ),
+                    exempt: &rule.exempt & &later.exempt,
+                };
+            }
+        }
+        out.undo_if(rules != *after, "relaxing the approval rules");
+        if current != Some(&rules) {
+            self.carry_setting(out, "approval", Setting::Approval(Some(rules)));
+        }
+    }
+
+    fn rejections(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls();
+        for proposal in after.proposals() {
+            let is_known_in = |controls: &Controls| {
+                controls
+                    .proposals()
+                    .any(|it| it.created_at == proposal.created_at && it.rejection().is_some())
+            };
+            if proposal.rejection().is_some() && !is_known_in(before) && !is_known_in(current) {
+                out.carry(
+                    format!("rejection:{}", proposal.id),
+                    Restriction::Rejection(Box::new((**proposal).clone())),
+                );
+            }
+            let is_open = proposal.status(self.after.time) == ProposalStatus::Pending
+                || proposal.is_payable(self.after.time);
+            let survives = self.has_continued && before.proposal(proposal.id).is_some();
+            out.undo_if(
+                is_open && !survives,
+                format!(
+                    "the open proposal {}; its maker must propose it again",
+                    proposal.id
+                ),
+            );
+        }
+    }
+
+    fn control_cases(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls();
+        for case in after.cases().filter(|it| before.case(it.id) != Some(it)) {
+            let same = current
+                .cases()
+                .find(|it| (it.opened_at, &it.subject) == (case.opened_at, &case.subject));
+            match (same, &case.closure) {
+                (None, None) if case.kind != CaseKind::Restore => out.carry(
+                    format!("case:{}", case.id),
+                    Restriction::ControlCase((**case).clone()),
+                ),
+                (_, None) => {}
+                (same, Some(_)) => out.undo_if(
+                    same.is_some_and(|it| it.closure.is_none()),
+                    format!("closing case {}", case.id),
+                ),
+            }
+        }
+    }
+
+    fn audit(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::audit_settings);
+        let mut settings = current.clone();
+        settings.enabled |= after.enabled && !before.enabled;
+        let is_new = |witness: &&controls::Witness| {
+            !before
+                .witnesses
+                .iter()
+                .chain(&current.witnesses)
+                .any(|it| it.key == witness.key)
+        };
+        settings
+            .witnesses
+            .extend(after.witnesses.iter().filter(is_new).cloned());
+        out.undo_if(
+            before != after && settings != *after,
+            "turning the audit trail off, or removing a witness",
+        );
+        if settings != *current {
+            self.carry_setting(
+                out,
+                "audit",
+                Setting::Audit {
+                    settings,
+                    restarts_log: false,
+                },
+            );
+        }
+    }
+
+    fn lists(&self, out: &mut Outcome) -> Result<()> {
+        let [current, before, after] = self.controls().map(|it| it.compliance().screening());
+        for source in before.lists.keys().filter(|it| !after.lists.contains_key(*it)) {
+            out.undo_if(
+                current.lists.contains_key(source),
+                format!("removing the sanctions list {source}"),
+            );
+        }
+        for (source, list) in &after.lists {
+            let [in_force, earlier] = [current, before].map(|it| it.lists.get(source).map(|it| &it.summary));
+            let Some(encoded) = self
+                .tail
+                .lists
+                .get(source)
+                .filter(|_| ![in_force, earlier].contains(&Some(&list.summary)))
+            else {
+                continue;
+            };
+            if self.has_continued
+                && in_force != earlier
+                && in_force.is_some_and(|it| !self.tail.list_hashes.contains(&it.sha256))
+            {
+                out.undone.push(format!(
+                    "importing the sanctions list {source}, which was imported again since"
+                ));
+                continue;
+            }
+            let restriction = Restriction::List {
+                list: list.clone(),
+                salt: after.salt.clone(),
+            };
+            let command = controls::Command {
+                attachment: data_encoding::BASE64.decode(encoded.as_bytes())?.into(),
+                ..recovery_command(RecoveryAction::Carry(Box::new(restriction)))
+            };
+            out.carried.push(Carried {
+                name: format!("list:{source}"),
+                command: Command::Controls(command),
+            });
+        }
+        Ok(())
+    }
+
+    fn screening(&self, out: &mut Outcome) {
+        let all @ [current, before, after] = self.controls().map(|it| &it.compliance().screening().settings);
+        let default = (screening::DEFAULT_THRESHOLD * 100.0).round() as u8;
+        let [in_force, earlier, later] = all.map(|it| it.threshold_percent.unwrap_or(default));
+        let mut settings = current.clone();
+        if later < earlier.min(in_force) {
+            settings.threshold_percent = after.threshold_percent;
+        }
+        settings.fields.extend(&after.fields - &before.fields);
+        out.undo_if(
+            before != after && settings != *after,
+            "relaxing the screening settings",
+        );
+        if settings != *current {
+            self.carry_setting(
+                out,
+                "screening",
+                Setting::Compliance(ComplianceSetting::Screening(settings)),
+            );
+        }
+    }
+
+    fn compliance_cases(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::compliance);
+        for (id, carried) in after.cases_to_carry() {
+            match carried.case.status {
+                _ if [before, current]
+                    .iter()
+                    .any(|it| it.case(id) == Some(&carried.case)) => {}
+                CaseStatus::Cleared => out.undone.push(format!("clearing case {id}")),
+                CaseStatus::Open | CaseStatus::Escalated | CaseStatus::Confirmed => {
+                    out.carry(format!("case:{id}"), Restriction::ComplianceCase(carried))
+                }
+            }
+        }
+    }
+
+    fn freezes(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::compliance);
+        for (&account, freeze) in after.freezes() {
+            let is_known = [before, current]
+                .iter()
+                .any(|it| it.freeze(account).is_some_and(|it| it.order == freeze.order));
+            if let Some((ordered, reason)) = freeze.order.clone().filter(|_| !is_known) {
+                out.carry(
+                    format!("freeze:{account}"),
+                    Restriction::Freeze {
+                        account,
+                        ordered,
+                        reason,
+                    },
+                );
+            }
+        }
+        for (account, _) in before.freezes().filter(|(id, _)| after.freeze(**id).is_none()) {
+            out.undo_if(
+                current.freeze(*account).is_some(),
+                format!("unfreezing account {account}"),
+            );
+        }
+    }
+
+    fn limits(&self, out: &mut Outcome) {
+        let states @ [_, earlier, later] = self.controls().map(Controls::compliance);
+        let [earlier, later]: [BTreeSet<_>; 2] = [earlier, later].map(|it| it.limits().collect());
+        let changed: BTreeSet<_> = earlier
+            .symmetric_difference(&later)
+            .map(|(key, _)| **key)
+            .collect();
+        for &(ledger, subject) in &changed {
+            let [current, before, after] = states.map(|it| {
+                it.limit_for(ledger, subject)
+                    .map_or_else(Caps::default, |(_, caps)| *caps)
+            });
+            let caps = Caps {
+                hourly_count: stricter(current.hourly_count, before.hourly_count, after.hourly_count),
+                hourly_amount: stricter(current.hourly_amount, before.hourly_amount, after.hourly_amount),
+                daily_count: stricter(current.daily_count, before.daily_count, after.daily_count),
+                daily_amount: stricter(current.daily_amount, before.daily_amount, after.daily_amount),
+            };
+            out.undo_if(
+                caps != after,
+                format!("relaxing the limit of {subject} in ledger {ledger}"),
+            );
+            let (name, default) = match subject {
+                LimitSubject::EveryAccount => ("every-account".to_owned(), None),
+                LimitSubject::EveryUser => ("every-user".to_owned(), None),
+                LimitSubject::Account(id) => (format!("account-{id}"), Some(LimitSubject::EveryAccount)),
+                LimitSubject::User(number) => (format!("user-{number}"), Some(LimitSubject::EveryUser)),
+            };
+            // A new limit for everybody must not catch a subject that has its own.
+            if caps != current || default.is_some_and(|it| changed.contains(&(ledger, it))) {
+                let limit = ComplianceSetting::Limit {
+                    ledger,
+                    subject,
+                    caps: Some(caps),
+                };
+                self.carry_setting(out, format!("limit:{ledger}:{name}"), Setting::Compliance(limit));
+            }
+        }
+    }
+
+    fn monitoring(&self, out: &mut Outcome) {
+        match self.controls().map(|it| it.compliance().monitoring()) {
+            [None, None, Some(rules)] => self.carry_setting(
+                out,
+                "monitoring",
+                Setting::Compliance(ComplianceSetting::Monitoring(Some(rules.to_owned()))),
+            ),
+            [current, before, after] => out.undo_if(
+                after != before && after != current,
+                "changing the monitoring rules",
+            ),
+        }
+    }
+
+    fn webhooks(&self, out: &mut Outcome) -> Result<()> {
+        for id in self.changed_documents(Collection::Webhooks) {
+            let kept = match self.documents::<Webhook>(Collection::Webhooks, id)? {
+                [Some(current), Some(before), after] if current.created_at == before.created_at => {
+                    match after {
+                        None => None,
+                        Some(after) => {
+                            // The cursor of a later start may name a lost block.
+                            out.undo_if(
+                                after.start != before.start,
+                                format!("replaying the events of webhook {id}"),
+                            );
+                            let is_superseded = self.has_continued
+                                && current.secret != before.secret
+                                && after.previous_secrets.iter().all(|(it, _)| *it != current.secret);
+                            if after.secret == before.secret || after.secret == current.secret {
+                                continue;
+                            }
+                            out.undo_if(
+                                is_superseded,
+                                format!("rotating the secret of webhook {id}; rotate it again"),
+                            );
+                            if is_superseded {
+                                continue;
+                            }
+                            Some(Webhook {
+                                start: current.start,
+                                ..after
+                            })
+                        }
+                    }
+                }
+                [_, before, after] => {
+                    out.undo_if(
+                        before.is_none() && after.is_some(),
+                        format!("adding webhook {id}"),
+                    );
+                    continue;
+                }
+            };
+            out.carried.push(Carried {
+                name: format!("webhook:{id}"),
+                command: self.put(Collection::Webhooks, id, &kept)?,
+            });
+        }
+        Ok(())
+    }
+
+    fn durability(&self, out: &mut Outcome) -> Result<()> {
+        for ledger in self.changed_documents(Collection::LedgerDurability) {
+            let [current, before, after] =
+                self.documents::<LedgerDurability>(Collection::LedgerDurability, ledger)?;
+            out.undo_if(
+                current.is_some_and(|it| it.is_stronger_than(after)),
+                format!("lowering the durability of ledger {ledger}"),
+            );
+            if after.is_some_and(|it| it.is_stronger_than(before) && it.is_stronger_than(current)) {
+                out.carried.push(Carried {
+                    name: format!("durability:{ledger}"),
+                    command: self.put(Collection::LedgerDurability, ledger, &after)?,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn changed_documents(&self, collection: Collection) -> impl Iterator<Item = u128> {
+        let documents = self.after.records.documents_after(collection, TimestampNs(0));
+        documents
+            .filter(move |(key, it)| self.tail.before.records.document(collection, *key) != Some(it))
+            .map(|(key, _)| key)
+    }
+
+    /// A document in each of [`Self::states`].
+    fn documents<T: DeserializeOwned>(&self, collection: Collection, key: u128) -> Result<[Option<T>; 3]> {
+        let [current, before, after] = self.states().map(|state| -> Result<Option<T>> {
+            let Some(document) = state.records.document(collection, key) else {
+                return Ok(None);
+            };
+            let json = self
+                .cipher
+                .decrypt(&document.value)?
+                .ok()
+                .context("a document is unreadable")?;
+            Ok(serde_json::from_slice(&json)?)
+        });
+        Ok([current?, before?, after?])
+    }
+
+    fn put(&self, collection: Collection, key: u128, value: &impl Serialize) -> Result<Command> {
+        let document = PutDocument {
+            collection,
+            key,
+            value: self.cipher.encrypt(&serde_json::to_vec(value)?),
+            attachment: Default::default(),
+        };
+        Ok(Command::Documents(records::Command {
+            actor: ActorId(self.author().into()),
+            documents: vec![document],
+        }))
+    }
+}

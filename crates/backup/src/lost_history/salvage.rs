@@ -1,0 +1,112 @@
+//! Carries the restrictions of a deposed region's last blocks into the running ledger.
+//!
+//! `region rejoin` has no API key, but it can write files on the hosts. It leaves the loss in the writer's data
+//! directory, encrypted with a data key, and the writer answers with a report in the same place.
+
+use super::{Governance, Loss};
+use anyhow::{Context, Result, ensure};
+use data_encoding::BASE64;
+use journal::Command;
+use node::{MetadataCipher, Node, Preconditions, Reply, Request, RequestBody, Share};
+use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use std::time::Duration;
+use storage::{FileSystem, KeyRing, Storage as _};
+
+/// The file with the encrypted loss.
+pub const REQUEST_FILE: &str = "salvage.request";
+/// The file with a JSON [`Report`].
+pub const REPORT_FILE: &str = "salvage.report";
+/// No other text that is encrypted in this way starts with these bytes, because all of it is JSON or Base64.
+const HEADER: &[u8] = b"\0salvage 1\0";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The description of what was carried over, or the error.
+pub type Report = Result<Vec<String>, String>;
+
+/// The content of [`REQUEST_FILE`].
+pub fn seal(loss: &Loss, keys: &KeyRing) -> Result<String> {
+    let plaintext = [HEADER, &serde_json::to_vec(loss)?].concat();
+    Ok(BASE64.encode(&MetadataCipher::new(keys.clone(), None).encrypt(&plaintext)))
+}
+
+/// Watches for a request on a node of a cluster with regions.
+pub struct SalvageTask(pub Node);
+
+impl SalvageTask {
+    fn carry_over(&self, request: &[u8]) -> Result<Vec<String>> {
+        let node = &self.0;
+        let plaintext = node
+            .decrypt_metadata(Some(BASE64.decode(request.trim_ascii())?.into()))?
+            .unwrap_or_default();
+        let loss: Loss = serde_json::from_slice(
+            plaintext
+                .strip_prefix(HEADER)
+                .context("the request has another format")?,
+        )?;
+        if loss
+            .tails
+            .iter()
+            .all(|tail| node.controls().recovery().has_lost(&tail.timeline))
+        {
+            return Ok(vec!["note: the restrictions were carried over before".to_owned()]);
+        }
+        ensure!(
+            node.rules_version() >= ledger::RECOVERY_SINCE,
+            "the rules version is too old; run `shanraq cluster activate`"
+        );
+        let plan = loss.plan(Governance::of_node(node), node.keys())?;
+        plan.commands
+            .iter()
+            .try_for_each(|command| self.submit(command.clone()))?;
+        Ok(plan.describe())
+    }
+
+    fn submit(&self, command: Command) -> Result<()> {
+        let actor = command.actor();
+        let body = match command {
+            Command::Controls(command) => RequestBody::Controls(Box::new(command)),
+            Command::Documents(command) => RequestBody::PutDocuments(command.documents),
+            Command::Access(command) => RequestBody::ChangeAccess(command.changes),
+            _ => unreachable!("a plan moves no money"),
+        };
+        let preconditions = Preconditions {
+            exception: Some(controls::Exception::LostHistory),
+            ..Preconditions::default()
+        };
+        let reply = self.0.submit_for(
+            Share::default(),
+            Request {
+                actor,
+                body,
+                deadline: None,
+            },
+            Some(preconditions),
+        )?;
+        if let Reply::Access(result) = reply.blocking_recv()?? {
+            ensure!(
+                result == access::ChangeResult::Done,
+                "a revocation failed: {result}"
+            );
+        }
+        Ok(())
+    }
+}
+
+impl BackgroundTask for SalvageTask {
+    const NAME: &'static str = "salvage";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        let [request_file, report_file] =
+            [REQUEST_FILE, REPORT_FILE].map(|name| self.0.directory().join(name));
+        if let Ok(request) = std::fs::read(&request_file) {
+            let report: Report = self.carry_over(&request).map_err(|error| format!("{error:#}"));
+            let json = serde_json::to_vec(&report).expect("strings serialize to JSON");
+            if let Err(error) =
+                std::fs::remove_file(request_file).and_then(|()| FileSystem.replace(&report_file, &json))
+            {
+                tracing::warn!(%error, "cannot write the report of a salvage");
+            }
+        }
+        NextRun::After(POLL_INTERVAL)
+    }
+}

@@ -1,0 +1,96 @@
+//! Gives each command of the controls and each access change its kind.
+
+use super::ChangeKind as Kind;
+use crate::compliance::{ComplianceAction, ComplianceSetting};
+use crate::privacy::{PrivacyAction, PrivacySetting};
+use crate::recovery::RecoveryAction;
+use crate::{Action, Setting};
+use access::Change;
+
+impl From<&Change> for Kind {
+    fn from(change: &Change) -> Self {
+        match change {
+            Change::AddActor { .. } => Self::AddUser,
+            Change::ChangeActor { .. } => Self::ChangeUser,
+            Change::SetCredential { .. } => Self::SetCredential,
+            Change::ResetCredentials { .. } => Self::ResetCredentials,
+            Change::AddKey { .. } => Self::AddKey,
+            Change::EndKey { .. } => Self::RevokeKey,
+            Change::SetPolicies { .. } => Self::SetPolicies,
+            Change::Set { .. } => Self::AccessSetting,
+        }
+    }
+}
+
+impl Action {
+    /// The kind of change.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        match self {
+            Self::Set(setting) => setting.kind(),
+            Self::Propose(_) => Kind::Propose,
+            Self::Approve { .. } | Self::Executed { .. } | Self::UseApproval { .. } => Kind::Approve,
+            Self::Reject { .. } => Kind::Reject,
+            Self::Exempt { .. } | Self::Observe { .. } | Self::OpenCase { .. } => Kind::Exception,
+            Self::CloseCase { .. } => Kind::CloseControlCase,
+            Self::StartLog(_) => Kind::StartLog,
+            Self::Audit(_) => Kind::AuditRecords,
+            Self::Notarize { .. } => Kind::Notarize,
+            Self::Compliance(action) => match action {
+                ComplianceAction::ImportList { .. } => Kind::ImportList,
+                ComplianceAction::FinishRescreen { .. } => Kind::Rescreen,
+                ComplianceAction::Record(_) => Kind::Finding,
+                ComplianceAction::UpdateCase { .. } => Kind::UpdateCase,
+                ComplianceAction::Freeze { .. } => Kind::Freeze,
+                ComplianceAction::RecordTrialBalance { .. } => Kind::TrialBalance,
+                ComplianceAction::Reconcile { .. } => Kind::Reconcile,
+            },
+            Self::Privacy(action) => match action {
+                PrivacyAction::PlaceHold { .. } => Kind::PlaceLegalHold,
+                PrivacyAction::CancelErasure(_) => Kind::CancelErasure,
+                PrivacyAction::Expire { .. }
+                | PrivacyAction::FinishExpiry(_)
+                | PrivacyAction::BeginDestruction { .. }
+                | PrivacyAction::FinishDestruction(_) => Kind::Destruction,
+                PrivacyAction::CarryOver(_) => Kind::CarryOver,
+            },
+            Self::Recovery(action) => match action {
+                RecoveryAction::AwaitGap(_) => Kind::PauseShard,
+                RecoveryAction::Carry(_) | RecoveryAction::Suspend { .. } | RecoveryAction::RecordGap(_) => {
+                    Kind::CarryOver
+                }
+                RecoveryAction::Release(_) | RecoveryAction::EndReplay => Kind::EndReplay,
+            },
+        }
+    }
+}
+
+impl Setting {
+    /// The kind of change.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        match self {
+            Self::Approval(_) => Kind::ApprovalRules,
+            Self::Audit { .. } => Kind::AuditSettings,
+            Self::Compliance(setting) => match setting {
+                ComplianceSetting::Screening(_) => Kind::ScreeningSettings,
+                ComplianceSetting::RemoveList(_) => Kind::RemoveList,
+                ComplianceSetting::Limit { .. } => Kind::Limit,
+                ComplianceSetting::Unfreeze { .. } => Kind::Unfreeze,
+                ComplianceSetting::Monitoring(_) => Kind::MonitoringRules,
+                ComplianceSetting::ClosePeriod { .. } => Kind::ClosePeriod,
+                ComplianceSetting::ResetReconciliation(_) => Kind::ResetReconciliation,
+            },
+            Self::Privacy(setting) => match setting {
+                PrivacySetting::Enable { .. }
+                | PrivacySetting::Adopt
+                | PrivacySetting::Retention(_)
+                | PrivacySetting::RefuseCardNumbers(_) => Kind::PrivacySettings,
+                PrivacySetting::Erase { .. } => Kind::Erase,
+                PrivacySetting::ReleaseHold(_) => Kind::ReleaseLegalHold,
+            },
+            Self::Allow(_) => Kind::AllowOperation,
+            Self::BeginReplay(_) | Self::WaiveReplay => Kind::BeginReplay,
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The contract of every kind of state change.
+
+use super::{Approval, AuditSubject, Carrier, Contract, PersonalData, Restore, Shards};
+
+const RESTRICTS: &str = "only restricts";
+const RECORDS: &str = "only records";
+const APPROVAL_STEP: &str = "it is a step of approval";
+
+/// Declares the kinds together with their contracts, so that neither can exist without the other.
+macro_rules! contracts {
+    ($($kind:ident $title:literal:
+        $restore:ident $(($carrier:ident))?, $shards:ident, $approval:ident $(($why:expr))?, $data:ident, $subject:ident;
+    )+) => {
+        /// A kind of state change. The names are stored in proposals.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum ChangeKind {
+            $(#[doc = $title] $kind,)+
+        }
+
+        impl ChangeKind {
+            /// Every kind.
+            pub const ALL: &[Self] = &[$(Self::$kind),+];
+
+            /// How the other features treat this kind.
+            #[must_use]
+            pub const fn contract(self) -> Contract {
+                match self {
+                    $(Self::$kind => Contract {
+                        title: $title,
+                        restore: Restore::$restore$((Carrier::$carrier))?,
+                        shards: Shards::$shards,
+                        approval: Approval::$approval$(($why))?,
+                        personal_data: PersonalData::$data,
+                        audit_subject: AuditSubject::$subject,
+                    },)+
+                }
+            }
+        }
+    };
+}
+
+// Each row gives the restore, shards, approval, personal data and audit subject.
+contracts! {
+    Epoch "A writer's term, or a new rules version":
+        Internal, Local, System, None, None;
+    CreateAccounts "Create accounts":
+        Replayed, Local, Never("moves no money"), AccountKey, Account;
+    CreateTransfers "Transfers, holds, captures and refunds":
+        Replayed, Local, If("an amount rule applies"), AccountKey, Transfer;
+    DescribeLedger "Describe a ledger":
+        Replayed, Replicated, Never("moves no money"), None, Ledger;
+    CancelScheduled "Cancel a scheduled transfer":
+        Carried(Schedule), Local, Never(RESTRICTS), None, Transfer;
+    ApplyScheduled "Run the schedule":
+        Carried(Schedule), Local, System, AccountKey, None;
+    ExpireHolds "Expire holds":
+        Replayed, Local, System, None, None;
+    AccountLabel "Name an account":
+        Replayed, Replicated, Never("routes no payment"), AccountKey, Account;
+    PaymentMapping "Set the payment mapping":
+        Undone, FirstOnly, Never("the amount rules judge each file"), None, None;
+    ImportReceipt "Store the receipt of a payment file":
+        Undone, FirstOnly, Never(RECORDS), None, None;
+    Durability "Set a ledger's durability":
+        Carried(Durability), FirstOnly, Beforehand("it is lowered"), None, Ledger;
+    Webhook "Add, change or remove a webhook":
+        Carried(Webhooks), FirstOnly, Beforehand("it is added"), None, None;
+    WebhookProgress "Store a webhook's position":
+        Internal, FirstOnly, System, None, None;
+    AddUser "Add a user":
+        Carried(Access), Replicated, Always, Staff, User;
+    ChangeUser "Change or disable a user":
+        Carried(Access), Replicated, If("it does more than disable"), Staff, User;
+    SetCredential "Set a password, a second factor or a link":
+        Carried(Access), Replicated, If("it is another user's, or links an approver"), Staff, User;
+    ResetCredentials "Remove all credentials of a user":
+        Carried(Access), Replicated, Always, None, User;
+    AddKey "Add a key or a session":
+        Carried(Access), Replicated, If("it is another user's, or could reset an approver's login"), Staff, User;
+    RevokeKey "Revoke a key or a session":
+        Carried(Access), Replicated, Never(RESTRICTS), None, User;
+    SetPolicies "Set the policies":
+        Carried(Policies), Replicated, Always, None, None;
+    AccessSetting "Set an issuer, or a fact about a user":
+        Carried(Access), Replicated, If("it concerns an issuer"), Staff, None;
+    ApprovalRules "Set the approval rules":
+        Carried(ApprovalRules), Replicated, Always, None, None;
+    Propose "Propose a request":
+        Undone, Replicated, Never(APPROVAL_STEP), AccountKey, None;
+    Approve "Approve a proposal, or use the approval":
+        Internal, Replicated, Never(APPROVAL_STEP), None, Proposal;
+    Reject "Reject or withdraw a proposal":
+        Carried(Rejections), Replicated, Never(RESTRICTS), StaffText, Proposal;
+    AllowOperation "Allow an operation beforehand":
+        Internal, Replicated, Always, None, None;
+    Exception "Record an exception or a suspected intrusion":
+        Carried(ControlCases), Replicated, System, Staff, None;
+    CloseControlCase "Close such a case":
+        Carried(ControlCases), Replicated, Never("its subject cannot close it"), StaffText, Case;
+    AuditSettings "Set the audit trail and its witnesses":
+        Carried(Audit), Replicated, Always, None, None;
+    StartLog "Start a transparency log":
+        Internal, Local, System, None, None;
+    AuditRecords "Store audit records":
+        Undone, FirstOnly, System, Staff, None;
+    Notarize "Notarize a statement":
+        Undone, FirstOnly, Never(RECORDS), None, None;
+    ImportList "Import a sanctions list":
+        Carried(Lists), Replicated, Beforehand("it removes names from the bank's own list"), None, None;
+    RemoveList "Remove a sanctions list":
+        Carried(Lists), Replicated, Always, None, None;
+    ScreeningSettings "Set the threshold and fields of screening":
+        Carried(Screening), Replicated, Always, None, None;
+    Rescreen "Finish a rescreen":
+        Internal, Replicated, System, None, None;
+    Finding "Record a sanctions hit or a monitoring alert":
+        Carried(ComplianceCases), Replicated, System, AccountKey, None;
+    UpdateCase "Work on a compliance case":
+        Carried(ComplianceCases), Replicated, Never("it is the officer's decision"), AccountKey, Case;
+    Freeze "Freeze an account":
+        Carried(Freezes), Replicated, Never(RESTRICTS), StaffText, Account;
+    Unfreeze "Unfreeze an account":
+        Carried(Freezes), Replicated, Always, StaffText, Account;
+    Limit "Set or remove a limit":
+        Carried(Limits), Replicated, Always, None, Ledger;
+    MonitoringRules "Set the monitoring rules":
+        Carried(Monitoring), Replicated, Always, None, None;
+    ClosePeriod "Close a period":
+        Undone, Replicated, Always, StaffText, None;
+    TrialBalance "Store a period's trial balance":
+        Internal, Replicated, System, None, None;
+    Reconcile "Reconcile a statement":
+        Undone, Replicated, Never(RECORDS), DataKey, Account;
+    ResetReconciliation "Reset a reconciliation":
+        Undone, Replicated, Always, None, Account;
+    PrivacySettings "Set account keys, retention or the card number rule":
+        Carried(Privacy), Replicated, Always, None, None;
+    PlaceLegalHold "Place a legal hold":
+        Carried(Privacy), Replicated, Never(RESTRICTS), StaffText, Account;
+    ReleaseLegalHold "Release a legal hold":
+        Carried(Privacy), Replicated, Always, None, Account;
+    Erase "Order an erasure":
+        Carried(Privacy), Replicated, Always, StaffText, Account;
+    CancelErasure "Cancel an erasure":
+        Carried(Privacy), Replicated, Never("destroys nothing"), None, Account;
+    Destruction "Expire text, or destroy keys":
+        Carried(Privacy), Replicated, System, None, None;
+    AddShard "Add a shard":
+        Undone, FirstOnly, Beforehand("it is new"), None, None;
+    ShardWeights "Set the weights of shards":
+        Undone, FirstOnly, Never("affects only new ids"), None, None;
+    ShardStep "A step of the cross-shard protocol":
+        Internal, Local, System, AccountKey, None;
+    PauseShard "Pause a restored shard":
+        Internal, Local, System, None, None;
+    CarryOver "Record lost history and its restrictions":
+        Internal, Replicated, System, StaffText, None;
+    BeginReplay "Begin or waive a replay":
+        Internal, Replicated, Always, None, None;
+    EndReplay "End a replay":
+        Internal, Replicated, Never("the replay was approved"), None, None;
+}

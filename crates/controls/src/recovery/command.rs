@@ -1,0 +1,135 @@
+//! The commands about lost history. The journal stores them as JSON, so field names and order are part of the disk
+//! format.
+
+use crate::compliance::{CarriedCase, Stamp, StoredList};
+use crate::privacy::{PrivacyAction, PrivacySetting};
+use crate::{Case, Proposal, Setting};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A step of recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum RecoveryAction {
+    /// Pauses an added shard until the gap with this id, and so every restriction, has arrived from shard 0.
+    AwaitGap(u128),
+    /// Puts a restriction of the lost history into force.
+    Carry(Box<Restriction>),
+    /// Takes holds and scheduled transfers off the clock. They need not exist yet.
+    Suspend {
+        /// The ids of those that a replay will decide.
+        waiting: Vec<u128>,
+        /// The scheduled transfers that must never run.
+        stopped: Vec<Stop>,
+    },
+    /// Records the loss, after all of its restrictions.
+    RecordGap(Box<Gap>),
+    /// Ends the wait of these transfers, because the list decides them with ordinary requests.
+    Release(Vec<u128>),
+    /// Ends the sender's replay, and the wait of all transfers.
+    EndReplay,
+}
+
+/// Something that stays in force although the change that caused it is lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[allow(missing_docs, reason = "the fields are those of the original change")]
+pub enum Restriction {
+    Freeze {
+        account: u128,
+        ordered: Stamp,
+        reason: String,
+    },
+    /// The list itself is the command's attachment.
+    List {
+        list: StoredList,
+        salt: String,
+    },
+    ComplianceCase(CarriedCase),
+    ControlCase(Case),
+    Rejection(Box<Proposal>),
+    Setting(Setting),
+    Privacy(PrivacyChange),
+}
+
+/// A change to data protection, with its original author and time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[allow(missing_docs, reason = "the types describe the variants")]
+pub enum PrivacyChange {
+    Action(Stamp, PrivacyAction),
+    Setting(Stamp, PrivacySetting),
+}
+
+/// A scheduled transfer that was cancelled or refused in lost history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Stop {
+    /// The transfer's id.
+    pub id: u128,
+    /// The code of its result.
+    pub result: u16,
+    /// The shard on which it ended.
+    pub shard: u32,
+    /// Who ended it, and when.
+    pub ended: Stamp,
+}
+
+/// A period whose history is lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gap {
+    /// A random number.
+    pub id: u128,
+    /// How the history was lost.
+    pub cause: GapCause,
+    /// The time of the last entry that survived, in nanoseconds since the epoch.
+    pub after: u64,
+    /// The time of the last lost entry that any copy held, or `after`.
+    pub known_until: u64,
+    /// The timelines whose replay lists this ledger accepts.
+    pub timelines: BTreeSet<String>,
+    /// The names of the restrictions that the operator left out.
+    pub left_out: BTreeSet<String>,
+    /// The last proposal number that the lost history used.
+    pub last_proposal: u64,
+    /// The last case number that it used.
+    pub last_case: u64,
+}
+
+/// How history was lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GapCause {
+    /// The ledger was restored from its archive.
+    Restore,
+    /// A region took over although it was not paired.
+    ForcedFailover,
+    /// An operator accepted that the journal had lost its end.
+    ShortenedJournal,
+    /// The last blocks of a deposed region were read, some time after its failover.
+    Salvage,
+}
+
+impl GapCause {
+    /// The name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Restore => "restore",
+            Self::ForcedFailover => "forced_failover",
+            Self::ShortenedJournal => "shortened_journal",
+            Self::Salvage => "salvage",
+        }
+    }
+}
+
+/// The authenticated content of a replay list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReplayList {
+    /// SHA-256 over `batches`, in hexadecimal.
+    pub sha256: String,
+    /// SHA-256 of each batch of proofs, in hexadecimal.
+    pub batches: Vec<String>,
+}

@@ -1,0 +1,215 @@
+//! The steps in which lost history is replayed, and the proofs that authenticate them.
+//!
+//! A proof is `version (1) · data key id (4) · MAC (32) · content`, in Base64. It holds the whole step with its original
+//! ciphertext, so text keeps its owners and an erasure still reaches it. Replay lists store proofs, so their encoding is
+//! a stored format.
+
+use crate::IdempotencyMarkers;
+use aws_lc_rs::{constant_time, digest};
+use controls::compliance::Stamp;
+use controls::recovery::Stop;
+use data_encoding::BASE64;
+use ledger::{
+    Account, AccountId, Amount, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, Transfer,
+    TransferId,
+};
+pub use shards::Origin;
+use shards::codec::{self, enum_codec, struct_codec};
+use storage::{KeyId, KeyRing};
+
+const PROOF_VERSION: u8 = 1;
+const MAC_CONTEXT: &[u8] = b"replay proof";
+const MAC_BYTES: usize = 32;
+
+/// The most proofs in one batch.
+pub const BATCH_PROOFS_MAX: usize = 1_000;
+
+/// One chain, or one other effect, of lost history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    pub origin: Origin,
+    /// The actor number of the original maker, or 0 for the system.
+    pub maker: u64,
+    /// The idempotency key of the original request.
+    pub markers: Option<IdempotencyMarkers>,
+    pub effect: Effect,
+}
+struct_codec! { Step { origin, maker, markers, effect } }
+
+/// What a step did.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Described(LedgerDescription),
+    Accounts(Events<Account>),
+    /// A balancing transfer has the amount that it moved.
+    Transfers {
+        chain: Events<Transfer>,
+        is_refund: bool,
+    },
+    /// A transfer was refused, which used up its id.
+    Failed(Transfer, CreateTransferResult),
+    /// A scheduled transfer was cancelled or refused.
+    Stopped(TransferId, CreateTransferResult),
+    /// A scheduled transfer moved this amount.
+    Executed(TransferId, Amount),
+    Expired(TransferId),
+    Labeled(AccountId, EncryptedMetadata),
+}
+enum_codec! {
+    Effect {
+        1 => Described(ledger),
+        2 => Accounts(chain),
+        3 => Transfers { chain, is_refund },
+        4 => Failed(transfer, result),
+        5 => Stopped(id, result),
+        6 => Executed(id, amount),
+        7 => Expired(id),
+        8 => Labeled(account, label),
+    }
+}
+
+/// What became of a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StepResult {
+    Done,
+    /// The ledger has this effect already.
+    Exists,
+    /// The step ends a transfer that was not replayed.
+    Skipped,
+    /// The step does not fit, for the reason with this name. It used no id.
+    Refused(String),
+    /// Something else has happened since, as described.
+    Differs(String),
+}
+enum_codec! { StepResult { 1 => Done, 2 => Exists, 3 => Skipped, 4 => Refused(reason), 5 => Differs(what) } }
+
+impl StepResult {
+    /// The result of a chain whose events have the results with these names.
+    pub(crate) fn from_names(names: impl IntoIterator<Item = &'static str>) -> Self {
+        match names
+            .into_iter()
+            .find(|name| *name != CreateTransferResult::LinkedEventFailed.name())
+        {
+            Some("created" | "described") => Self::Done,
+            Some("exists" | "unchanged") => Self::Exists,
+            other => Self::Refused(other.unwrap_or_default().to_owned()),
+        }
+    }
+}
+
+impl Step {
+    /// The id whose shard applies the step, or `None` for shard 0.
+    pub(crate) fn home_id(&self) -> Option<u128> {
+        match &self.effect {
+            Effect::Described(_) | Effect::Labeled(..) => None,
+            Effect::Accounts(chain) => chain.events.first().map(|it| it.id.0),
+            Effect::Transfers { chain, .. } => chain.events.first().map(|it| it.id.0),
+            Effect::Failed(Transfer { id, .. }, _)
+            | Effect::Stopped(id, _)
+            | Effect::Executed(id, _)
+            | Effect::Expired(id) => Some(id.0),
+        }
+    }
+
+    /// The restriction that the step amounts to, if it stops a scheduled transfer.
+    #[must_use]
+    pub fn to_stop(&self) -> Option<Stop> {
+        let Effect::Stopped(id, result) = self.effect else {
+            return None;
+        };
+        Some(Stop {
+            id: id.0,
+            result: result.code(),
+            shard: self.origin.shard.0,
+            ended: Stamp {
+                by: self.maker,
+                at: self.origin.at.0,
+            },
+        })
+    }
+}
+
+/// A step with its place in a replay list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Proof {
+    /// The ledger and the timeline on which the step happened.
+    pub timeline: String,
+    /// SHA-256 of what the list shows for the step.
+    pub shown_sha256: Vec<u8>,
+    /// The maker's name, if there is one.
+    pub maker: Option<String>,
+    pub step: Step,
+    /// The holds and scheduled transfers of this step that a later one decides.
+    pub decided_later: Vec<u128>,
+    /// The later step that cancels or refuses the transfer which this one schedules.
+    pub stopped_by: Option<Step>,
+}
+struct_codec! { Proof { timeline, shown_sha256, maker, step, decided_later, stopped_by } }
+
+/// The parts of a proof's text.
+struct SealedProof {
+    key: KeyId,
+    mac: [u8; MAC_BYTES],
+    content: Vec<u8>,
+}
+
+impl SealedProof {
+    fn parse(text: &str) -> Option<Self> {
+        let bytes = BASE64.decode(text.as_bytes()).ok()?;
+        let (key, rest) = bytes.strip_prefix(&[PROOF_VERSION])?.split_first_chunk()?;
+        let (mac, content) = rest.split_first_chunk()?;
+        Some(Self {
+            key: KeyId(u32::from_le_bytes(*key)),
+            mac: *mac,
+            content: content.to_vec(),
+        })
+    }
+}
+
+impl Proof {
+    /// Encodes the proof with a MAC under the current data key.
+    #[must_use]
+    pub fn seal(&self, keys: &KeyRing) -> String {
+        let key = keys.current().derive(MAC_CONTEXT);
+        let content = codec::encode(self);
+        BASE64.encode(
+            &[
+                &[PROOF_VERSION][..],
+                &key.id().0.to_le_bytes(),
+                &key.mac(&content),
+                &content,
+            ]
+            .concat(),
+        )
+    }
+
+    /// Decodes a proof whose MAC is valid.
+    #[must_use]
+    pub fn open(text: &str, keys: &KeyRing) -> Option<Self> {
+        let sealed = SealedProof::parse(text)?;
+        let mac = keys
+            .get(sealed.key)
+            .ok()?
+            .derive(MAC_CONTEXT)
+            .mac(&sealed.content);
+        constant_time::verify_slices_are_equal(&mac, &sealed.mac).ok()?;
+        codec::decode(&sealed.content).ok()
+    }
+
+    /// Decodes a proof without checking its MAC, for a client that has no data key.
+    #[must_use]
+    pub fn peek(text: &str) -> Option<Self> {
+        codec::decode(&SealedProof::parse(text)?.content).ok()
+    }
+}
+
+/// SHA-256 of texts, in hexadecimal. It identifies a batch by its proofs, and a list by its batches.
+#[must_use]
+pub fn hash_all(texts: &[String]) -> String {
+    let mut hash = digest::Context::new(&digest::SHA256);
+    for text in texts {
+        hash.update(&(text.len() as u64).to_le_bytes());
+        hash.update(text.as_bytes());
+    }
+    storage::hex(hash.finish().as_ref())
+}

@@ -1,0 +1,95 @@
+//! Carries over the restrictions that the archive holds, before the first writer after a forced region failover serves.
+
+use super::has_gap_after;
+use anyhow::{Context, Result, ensure};
+use backup::lost_history::{
+    Governance, Loss, Tail, VisibleBlocks, archived_continuation, last_block_where, read_timelines,
+};
+use backup::settings::BackupSettings;
+use controls::recovery::GapCause;
+use journal::BlockReader;
+use journal_postgres::PostgresJournal;
+use ledger::Height;
+use node::Node;
+use regions::Failover;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An archive that does not answer within this time does not block leading.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) fn carry_over(
+    node: &Node,
+    journal: &mut PostgresJournal,
+    failover: &Failover,
+    backup: Option<&BackupSettings>,
+) -> Result<()> {
+    let blocks = Arc::new(VisibleBlocks::new(journal.postgres_reader())?);
+    let surviving = last_block_where(&*blocks, |block| block.epoch <= failover.previous_epoch)?;
+    if surviving == Height(0) || has_gap_after(&*blocks, surviving)? {
+        return Ok(());
+    }
+    let current = state_at(node, &*blocks, surviving)?;
+    let tails = backup
+        .context("the cluster has no archive")
+        .and_then(|backup| read_archive(node, backup, blocks, surviving, &current));
+    let tails = tails.unwrap_or_else(|error| {
+        tracing::warn!(code = "NOD-0029", %error, "restrictions in the lost blocks are not in force until `shanraq region rejoin`");
+        Vec::new()
+    });
+    let loss = Loss {
+        cause: GapCause::ForcedFailover,
+        tails,
+        leave_out: Vec::new(),
+        has_list: false,
+    };
+    let plan = loss.plan(current, node.keys())?;
+    plan.append_to(journal)?;
+    // The report names accounts and users, so it does not belong in the log.
+    let report = node
+        .directory()
+        .join(format!("lost-history-{}.txt", failover.generation));
+    let is_written = storage::Storage::replace(
+        &storage::FileSystem,
+        &report,
+        plan.describe().join("\n").as_bytes(),
+    )
+    .is_ok();
+    tracing::warn!(code = "NOD-0030", kept = plan.kept.len(), undone = plan.undone.len(), report = %report.display(), is_written, "a forced failover has lost history");
+    Ok(())
+}
+
+/// The node's state, with the last blocks that it has not applied because nothing proves them final.
+fn state_at(node: &Node, blocks: &dyn BlockReader, height: Height) -> Result<Governance> {
+    let applied = node.status().height;
+    let mut state = Governance::of_node(node);
+    ensure!(
+        node.last_received_height() == applied,
+        "the node is still applying blocks"
+    );
+    for block in blocks.scan(Height(applied.0 + 1)) {
+        block?.entries.iter().for_each(|entry| state.add(entry));
+    }
+    state.time = blocks.read(height)?.last_event_timestamp();
+    Ok(state)
+}
+
+fn read_archive(
+    node: &Node,
+    backup: &BackupSettings,
+    blocks: Arc<VisibleBlocks>,
+    surviving: Height,
+    current: &Governance,
+) -> Result<Vec<Tail>> {
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let (backup, keys) = (backup.clone(), node.keys().clone());
+    let find = move || archived_continuation(Arc::new(backup.open_store()?), &keys, &*blocks, surviving);
+    std::thread::spawn(move || drop(sender.send(find())));
+    match receiver
+        .recv_timeout(ARCHIVE_TIMEOUT)
+        .context("the archive does not answer")??
+    {
+        Some((chain, cut)) => read_timelines(&chain, &cut, node.keys(), Some(current)),
+        None => Ok(Vec::new()),
+    }
+}

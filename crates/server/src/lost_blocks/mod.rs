@@ -1,0 +1,128 @@
+//! Keeps a node from leading on a journal that has lost its last blocks, until the loss has taken the
+//! [path for lost history](backup::lost_history).
+//!
+//! The node's disk, etcd and the archive each know a recent head. A journal that lacks the newest of them must have
+//! recorded a gap since.
+
+mod accept;
+mod forced_failover;
+mod known_heads;
+
+pub use accept::ShortenedJournal;
+pub(crate) use known_heads::{HeadFileTask, KnownHeads};
+
+use anyhow::{Result, bail};
+use backup::lost_history::{VisibleBlocks, last_block_where};
+use backup::settings::BackupSettings;
+use controls::recovery::RecoveryAction;
+use journal::{BlockReader, Command};
+use journal_postgres::PostgresJournal;
+use known_heads::KnownHead;
+use ledger::Height;
+use node::Node;
+use regions::{FailoverKind, Record};
+
+/// Whether the journal records lost history after a block.
+fn has_gap_after(journal: &dyn BlockReader, height: Height) -> Result<bool> {
+    for block in journal.scan(Height(height.0 + 1)) {
+        let is_gap = |entry: &journal::Entry| {
+            matches!(
+                entry.command.recovery_action(),
+                Some(RecoveryAction::RecordGap(_) | RecoveryAction::AwaitGap(_))
+            )
+        };
+        if block?.entries.iter().any(is_gap) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The last block that does more than begin a term. An interrupted carry-over leaves only such blocks.
+fn last_block_with_content(journal: &dyn BlockReader) -> Result<Height> {
+    let mut height = journal.head();
+    while height > Height(1)
+        && journal
+            .read(height)?
+            .entries
+            .iter()
+            .all(|it| it.command == Command::BeginEpoch)
+    {
+        height.0 -= 1;
+    }
+    Ok(height)
+}
+
+/// Whether the journal has lost this head, and nobody has accepted that.
+fn has_lost(journal: &dyn BlockReader, known: &KnownHead) -> Result<bool> {
+    if journal.head() == Height(0) {
+        return Ok(true);
+    }
+    if journal.contains_final_block(known.height(), known.hash())?
+        || archive::ledger_name(journal)? != known.ledger
+    {
+        return Ok(false);
+    }
+    Ok(!has_gap_after(
+        journal,
+        last_block_where(journal, |block| block.timestamp.0 <= known.time)?,
+    )?)
+}
+
+/// Fails if the journal has lost the head.
+pub(crate) fn require_complete(journal: &dyn BlockReader, known: Option<KnownHead>) -> Result<()> {
+    match known {
+        Some(known) if has_lost(journal, &known)? => bail!(
+            "NOD-0028: the journal has lost acknowledged blocks: it ends at block {}, but {} knows block {}. Put the complete \
+             journal back, restore the ledger, or run `shanraq journal accept-loss`",
+            journal.head(),
+            known.source,
+            known.height()
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// The checks of a cluster member before each term.
+pub(crate) struct Guard {
+    pub heads: KnownHeads,
+    pub backup: Option<BackupSettings>,
+}
+
+impl Guard {
+    fn check(&self, node: &Node, journal: &mut PostgresJournal, record: Option<&Record>) -> Result<()> {
+        let failover = record.and_then(|it| it.failovers.last());
+        self.heads.observe(node);
+        // A region failover accounts for its own loss. The old home may have committed blocks even after the decision.
+        let known = self
+            .heads
+            .newest()
+            .filter(|head| failover.is_none_or(|it| head.epoch > it.previous_epoch));
+        let reader = journal.postgres_reader();
+        if let Some(known) = known
+            && !(known.height() <= reader.visible_height()?
+                && reader.contains_final_block(known.height(), known.hash())?)
+        {
+            require_complete(&VisibleBlocks::new(reader)?, Some(known))?;
+        }
+        match record
+            .and_then(Record::unvalidated_failover)
+            .filter(|it| it.kind == FailoverKind::Forced)
+        {
+            Some(failover) => forced_failover::carry_over(node, journal, failover, self.backup.as_ref()),
+            None => Ok(()),
+        }
+    }
+}
+
+impl member::TermGuard for Guard {
+    fn prepare(
+        &self,
+        node: &Node,
+        journal: &mut PostgresJournal,
+        record: Option<&Record>,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        self.check(node, journal, record)
+            .map_err(|error| format!("{error:#}").into())
+    }
+}

@@ -1,0 +1,302 @@
+//! `shanraq transfer replay`: replays lost history, and reports every outcome that differs from the original.
+//!
+//! The node reproduces the items that have a valid proof. The others are sent as ordinary requests, in their place.
+
+mod ordinary;
+
+use crate::output;
+use anyhow::{Context, Result, ensure};
+use backup::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
+use remote::admin_client::AdminClient;
+use remote::books::BooksClient;
+use remote::grpc::{GrpcClient, RemoteArgs};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::HashMap;
+use std::path::PathBuf;
+use wire::v1 as proto;
+
+const PATH: &str = "/v1/recovery";
+
+#[derive(Debug, clap::Args)]
+pub struct ReplayArgs {
+    /// The file written by `shanraq restore --discarded`.
+    #[arg(required_unless_present = "waive")]
+    file: Option<PathBuf>,
+    /// Only check the file, and show its makers and the hash that an approver compares.
+    #[arg(long)]
+    dry_run: bool,
+    /// Give up the replay. The holds and scheduled transfers that wait for it then expire or run when they are due.
+    #[arg(long, conflicts_with_all = ["file", "dry_run"])]
+    waive: bool,
+    /// Ignore the proofs, and send everything as your own requests, which all controls judge.
+    #[arg(long, conflicts_with = "waive")]
+    as_requests: bool,
+}
+
+#[derive(Deserialize)]
+struct RecoveryStatus {
+    gaps: Vec<Gap>,
+    waiting: String,
+}
+
+#[derive(Deserialize)]
+struct Gap {
+    timelines: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct StepResults {
+    results: Vec<StepResult>,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "result", content = "detail", rename_all = "snake_case")]
+enum StepResult {
+    Done,
+    Exists,
+    Skipped,
+    Refused(String),
+    Differs(String),
+    NotAuthentic,
+}
+
+/// The state of a replay.
+#[derive(Debug, Default)]
+struct Replay {
+    applied: u64,
+    already_present: u64,
+    refused: u64,
+    differences: u64,
+    /// Scheduled transfers held back until the list reaches their execution.
+    deferred: HashMap<u128, proto::Transfer>,
+}
+
+impl Replay {
+    /// Counts one result. Refusals are printed at once, because there may be too many to hold in memory.
+    fn count_result(&mut self, kind: &str, id: &str, result: &str) {
+        match result {
+            "created" | "described" | "cancelled" => self.applied += 1,
+            "exists" | "unchanged" | "already_cancelled" => self.already_present += 1,
+            _ => {
+                self.refused += 1;
+                eprintln!("shanraq: {kind} {id}: {result}");
+            }
+        }
+    }
+}
+
+/// Checks the whole list and then sends it. Returns whether every outcome equals the original one.
+pub fn run(remote: &RemoteArgs, args: &ReplayArgs) -> Result<bool> {
+    let Some(path) = &args.file else {
+        let status = AdminClient::new(remote)?.post(&format!("{PATH}/waiver"), &json!({}))?;
+        return output::print(&[json!({ "waiting": status["waiting"] })], remote.json).map(|()| true);
+    };
+    let list = ReplayList::read(path)?;
+    let survey = &list.survey;
+    if args.dry_run {
+        let report = json!({ "list": node::replay::hash_all(&survey.batches), "proven": survey.proven, "without_proof": survey.ordinary });
+        return output::print(&[report], remote.json).map(|()| true);
+    }
+    let mut sender = Sender {
+        grpc: remote.connect()?,
+        books: BooksClient::new(remote)?,
+        rest: AdminClient::new(remote)?,
+        survey,
+        has_begun: false,
+        replay: Replay::default(),
+    };
+    sender.begin(!args.as_requests)?;
+    list.for_each(|part| match part {
+        Part::Proven(batch) if sender.has_begun && !args.as_requests => sender.send_batch(batch),
+        Part::Proven(batch) => batch
+            .items
+            .into_iter()
+            .try_for_each(|item| sender.send_ordinary(item)),
+        Part::Ordinary(request) => sender.send_ordinary(*request),
+    })?;
+    let replay = sender.end()?;
+    let report = json!({ "done": replay.applied, "there_before": replay.already_present, "refused": replay.refused, "differences": replay.differences });
+    output::print(&[report], remote.json)?;
+    Ok(replay.refused == 0 && replay.differences == 0)
+}
+
+struct Sender<'a> {
+    grpc: GrpcClient,
+    books: BooksClient,
+    rest: AdminClient,
+    survey: &'a Survey,
+    /// Whether the node has a replay in progress for this list.
+    has_begun: bool,
+    replay: Replay,
+}
+
+impl Sender<'_> {
+    /// Begins a replay on the node, if it accepts any proof of the list or has transfers that wait.
+    fn begin(&mut self, uses_proofs: bool) -> Result<()> {
+        let has_proofs = uses_proofs && !self.survey.batches.is_empty();
+        let status: RecoveryStatus = match self.rest.get(PATH) {
+            Ok(status) => serde_json::from_value(status)?,
+            Err(error) => {
+                return match AdminClient::problem(&error).and_then(|it| it["status"].as_u64()) {
+                    Some(403 | 404) if !has_proofs => Ok(()),
+                    Some(403 | 404) => Err(error)
+                        .context("replaying proofs needs the permission replay; see also --as-requests"),
+                    _ => Err(error),
+                };
+            }
+        };
+        let is_accepted = status
+            .gaps
+            .iter()
+            .flat_map(|it| &it.timelines)
+            .any(|it| self.survey.timelines.contains(it));
+        if has_proofs && !is_accepted {
+            eprintln!(
+                "warning: this ledger has not lost the list's timeline, so everything is sent as your own requests"
+            );
+        } else if has_proofs && self.survey.ordinary > 0 {
+            eprintln!(
+                "warning: {} items were edited or have no proof, and are sent as your own requests",
+                self.survey.ordinary
+            );
+        }
+        self.has_begun = if has_proofs {
+            is_accepted
+        } else {
+            status.waiting != "0"
+        };
+        if self.has_begun {
+            self.rest.post(
+                &format!("{PATH}/replay"),
+                &json!({ "batches": self.survey.batches }),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn send_batch(&mut self, batch: Batch) -> Result<()> {
+        let mut items = batch.items.into_iter();
+        while items.len() > 0 {
+            let body = json!({ "proofs": batch.proofs, "first": batch.proofs.len() - items.len() });
+            let response = self
+                .rest
+                .post(&format!("{PATH}/replay/batch"), &body)
+                .context("the replay is incomplete; run it again")?;
+            let StepResults { results } = serde_json::from_value(response)?;
+            ensure!(!results.is_empty(), "the node made no progress");
+            for (result, item) in results.into_iter().zip(items.by_ref()) {
+                self.count_step(result, item)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn count_step(&mut self, result: StepResult, item: ReplayRequest) -> Result<()> {
+        let subjects = subjects_of(&item);
+        let replay = &mut self.replay;
+        let (counter, detail) = match result {
+            StepResult::NotAuthentic => return self.send_ordinary(item),
+            // The transfer was edited, so it was held back until now.
+            _ if item
+                .executed
+                .iter()
+                .any(|(id, _)| replay.deferred.contains_key(id)) =>
+            {
+                return self.send_ordinary(item);
+            }
+            StepResult::Skipped => return Ok(()),
+            StepResult::Done => (&mut replay.applied, None),
+            StepResult::Exists => (&mut replay.already_present, None),
+            StepResult::Refused(reason) => (&mut replay.refused, Some(reason)),
+            StepResult::Differs(what) => (&mut replay.differences, Some(what)),
+        };
+        *counter += subjects.len() as u64;
+        if let Some(detail) = detail {
+            subjects
+                .iter()
+                .for_each(|subject| eprintln!("shanraq: {subject}: {detail}"));
+        }
+        Ok(())
+    }
+
+    fn send_ordinary(&mut self, request: ReplayRequest) -> Result<()> {
+        let holds = request
+            .transfers
+            .iter()
+            .filter_map(|it| wire::convert::event_from_wire(it).ok())
+            .map(|it| it.pending_id.0);
+        let ended = request
+            .executed
+            .iter()
+            .map(|(id, _)| id)
+            .chain(&request.expired_ids)
+            .chain(&request.cancelled_ids);
+        let ids: Vec<String> = holds
+            .chain(ended.copied())
+            .filter(|id| *id != 0)
+            .map(|id| id.to_string())
+            .collect();
+        if self.has_begun && !ids.is_empty() {
+            self.rest
+                .post(&format!("{PATH}/replay/end"), &json!({ "ids": ids }))?;
+        }
+        for (account, label) in &request.labels {
+            self.rest.put(&format!("/v1/accounts/{account}/label"), label)?;
+            self.replay.applied += 1;
+        }
+        self.replay.refund(&self.books, &request.refunds)?;
+        self.replay.send(&mut self.grpc, request, self.survey)
+    }
+
+    fn end(mut self) -> Result<Replay> {
+        for id in &self.survey.uncertain_balancing_ids {
+            self.replay.differences += 1;
+            eprintln!(
+                "shanraq: transfer {id}: its balancing amount may differ, because a hold or scheduled transfer ended before it this time"
+            );
+        }
+        match (self.has_begun, self.replay.refused) {
+            (false, _) => {}
+            (true, 0) => drop(self.rest.post(&format!("{PATH}/replay/end"), &json!({}))?),
+            (true, _) => eprintln!(
+                "note: the replay stays open. Remove the cause and run it again, or end it with --waive"
+            ),
+        }
+        Ok(self.replay)
+    }
+}
+
+/// Names each event of an item.
+fn subjects_of(item: &ReplayRequest) -> Vec<String> {
+    let mut names = Vec::new();
+    names.extend(item.ledgers.iter().map(|it| format!("ledger {}", it.ledger)));
+    names.extend(
+        item.accounts
+            .iter()
+            .flat_map(wire::convert::account_from_wire)
+            .map(|it| format!("account {}", it.id)),
+    );
+    names.extend(
+        item.transfers
+            .iter()
+            .map(transfer_id)
+            .chain(item.failed_ids.iter().copied())
+            .map(|id| format!("transfer {id}")),
+    );
+    names.extend(
+        item.refunds
+            .iter()
+            .map(|it| format!("refund {}", transfer_id(it))),
+    );
+    names.extend(
+        item.executed
+            .iter()
+            .map(|(id, _)| id)
+            .chain(&item.cancelled_ids)
+            .map(|id| format!("scheduled transfer {id}")),
+    );
+    names.extend(item.expired_ids.iter().map(|id| format!("hold {id}")));
+    names.extend(item.labels.iter().map(|(id, _)| format!("label of account {id}")));
+    names
+}

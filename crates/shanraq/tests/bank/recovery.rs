@@ -1,0 +1,236 @@
+//! Situations of recovery that need an operator's choice, or another request between the restore and the replay.
+
+use super::model::{Bank, Payment, items, send, text};
+use super::money::in_milliseconds;
+use harness::binary::run_checked;
+use harness::wait::eventually;
+use serde_json::{Value, json};
+use std::process::Command;
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_transfer_that_no_longer_fits_keeps_its_id_and_a_used_key_pays_once() {
+    for shards in [1, 2] {
+        let mut bank = Bank::start(shards);
+        let customer = bank.id_beside(bank.own_accounts()[2]);
+        bank.create_account(customer, &["debits_must_not_exceed_credits"]);
+        let deposit = Payment {
+            credit: customer,
+            ..bank.own_payment(50)
+        };
+        let withdrawal = Payment {
+            id: bank.id_beside(1),
+            debit: customer,
+            credit: 2,
+            amount: 50,
+        };
+        bank.book(deposit);
+        bank.book(withdrawal);
+        let [original, retry] = [(); 2].map(|()| Payment {
+            id: bank.id_beside(1),
+            ..bank.own_payment(7)
+        });
+        bank.send_with_key(original, "order");
+        bank.restore(0, "");
+        bank.send_with_key(retry, "order");
+        bank.model.posted.insert(retry.id, retry);
+        bank.drop_from_list(deposit.id);
+        bank.replay()
+            .assert_fails(2, &["exceeds_credits", "idempotency key"]);
+        assert_eq!(
+            bank.state_of(withdrawal.id),
+            bank.state_of(99),
+            "the id is unused"
+        );
+        bank.book(deposit);
+        assert!(
+            bank.admin
+                .run(&bank.replay_command())
+                .stdout
+                .contains(r#""refused": 0"#)
+        );
+        bank.check_payments();
+    }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn only_an_approved_and_authentic_chain_bypasses_the_controls() {
+    let mut bank = Bank::start(1);
+    let customer = bank.model.customers[0];
+    let [intact, edited, forged] = [1, 2, 3].map(|amount| bank.local_payment(customer, amount));
+    for payment in [intact, edited, forged] {
+        bank.book(payment);
+    }
+    bank.list_name();
+    bank.freeze_account(customer);
+    bank.restore(0, "");
+    bank.get_approval_for(&bank.replay_command());
+    let other_batch = json!({ "proofs": ["AA=="], "first": 0 });
+    assert_eq!(
+        bank.admin
+            .request("", "POST", "/v1/recovery/replay/batch", &other_batch)
+            .0,
+        422
+    );
+    bank.teller
+        .client
+        .run(&bank.replay_command())
+        .assert_fails(1, &["permission replay"]);
+    bank.edit_list(|line| match line["transfers"][0]["amount"].as_str() {
+        Some("2") => line["transfers"][0]["amount"] = json!("20"),
+        Some("3") => {
+            let mut proof = text(&line["proofs"][0]).to_owned();
+            proof.replace_range(12..24, "AAAAAAAAAAAA");
+            line["proofs"][0] = json!(proof);
+        }
+        _ => {}
+    });
+    assert_eq!(bank.replay().code, 2);
+    assert_eq!(
+        [intact, edited, forged].map(|it| bank.state_of(it.id)),
+        ["applied", "failed", "failed"]
+    );
+    assert_eq!(
+        items(&bank.get("/v1/compliance/cases")["cases"]).len(),
+        1,
+        "the replay pays a party that was listed later"
+    );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn what_the_list_decides_waits_until_the_replay_is_waived() {
+    let mut bank = Bank::start(2);
+    let hold = Payment {
+        id: bank.id_beside(bank.own_accounts()[2]),
+        ..bank.own_payment(5)
+    };
+    send(&bank.admin, &hold.with("flags", json!(["pending"])));
+    let scheduled = bank.local_payment(1, 6).with("not_before", in_milliseconds(0));
+    bank.mark();
+    let [capture, other] = [(); 2].map(|()| json!({ "id": bank.id_beside(hold.id).to_string(), "pending_id": hold.id.to_string(), "amount": 5, "flags": ["post_pending_transfer"] }));
+    send(&bank.admin, &capture);
+    send(&bank.admin, &scheduled);
+    let id = super::model::number(&scheduled["id"]);
+    eventually(|| bank.state_of(id) == "applied");
+    bank.restore(1, "");
+    send(&bank.admin, &scheduled);
+    bank.environment.kill_and_restart();
+    bank.pay();
+    let (_, refusal) = bank
+        .admin
+        .request("", "POST", "/v1/transfers", &json!({ "transfers": [other] }));
+    assert_eq!(
+        (&refusal["code"], &refusal["outcome"]),
+        (&json!("API-0075"), &json!("nothing_done"))
+    );
+    assert_eq!(bank.state_of(id), "scheduled");
+    assert!(
+        bank.admin
+            .get_text("/metrics")
+            .contains("shanraq_transfers_awaiting_replay 2")
+    );
+    bank.get_approval_for("transfer replay --waive");
+    eventually(|| bank.state_of(id) == "applied");
+    assert_eq!(send(&bank.admin, &other)["result"], "created");
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
+    let mut bank = Bank::start(1);
+    bank.freeze();
+    bank.mark();
+    bank.unfreeze();
+    bank.keep_the_books();
+    bank.hold_customer();
+    bank.environment.add_person("successor", "approver");
+    bank.admin
+        .call("PUT", "/v1/access/actors/approver2", &json!({ "disabled": true }));
+    bank.get_approval_for("shard add 1");
+    bank.hire_teller();
+    let user = format!("/v1/access/actors/{}", bank.teller.name);
+    let number = bank.get(&user)["number"].clone();
+    let report = bank.restore(1, "--leave-out legal-hold:hold0").stderr;
+    for part in [
+        "undone: unfreezing account",
+        "undone: close a period",
+        "undone: adding the user till",
+        "kept: user:approver2",
+        "latest approvers",
+    ] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+    assert_eq!(
+        bank.get("/v1/access/actors/successor")["roles"],
+        json!(["approver"])
+    );
+    bank.environment.add_service_account("newcomer", "teller");
+    bank.environment.add_service_account(&bank.teller.name, "teller");
+    assert!(!number.is_null() && bank.get(&user)["number"] == number);
+
+    bank.erase_customer();
+    let person = format!("/v1/persons?accounts={}", bank.model.erased[0].account);
+    let is_destroyed = |bank: &Bank| bank.get(&person).to_string().contains(r#":"destroyed""#);
+    bank.environment.kill_and_restart();
+    assert!(!is_destroyed(&bank));
+    let cases = bank.get("/v1/cases?open=true");
+    let case = items(&cases["cases"])
+        .iter()
+        .find(|it| it["kind"] == "restriction_left_out")
+        .unwrap();
+    let (closure, note) = (
+        format!("/v1/cases/{}/closure", text(&case["id"])),
+        json!({ "note": "agreed" }),
+    );
+    assert_eq!(bank.admin.request("", "POST", &closure, &note).0, 422);
+    bank.environment.approvers[0].call("POST", &closure, &note);
+    eventually(|| is_destroyed(&bank));
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_node_refuses_a_shortened_journal_until_the_loss_is_accepted() {
+    let mut bank = Bank::start(1);
+    let [data, journal, older] = ["data", "data/journal", "older"].map(|name| bank.environment.path(name));
+    bank.environment
+        .while_stopped(|_| run_checked(Command::new("cp").arg("-a").args([&journal, &older])));
+    for step in [Bank::pay, Bank::hold, Bank::freeze, Bank::replace_teller] {
+        step(&mut bank);
+    }
+    let height = super::model::number(&bank.get("/status")["height"]) as u64;
+    let head_file = data.join("journal-head");
+    eventually(|| {
+        serde_json::from_slice::<Value>(&std::fs::read(&head_file).unwrap())
+            .is_ok_and(|it| it["height"].as_u64() >= Some(height))
+    });
+    bank.model.restores = 1;
+    let accept = format!(
+        "journal accept-loss --config node.toml --dir data --yes --discarded {}",
+        bank.list_path().display()
+    );
+    bank.environment.while_stopped(|environment| {
+        let run = |line: &str| environment.run_offline(line);
+        assert_eq!(
+            run(&format!(
+                "backup create --dir data --to file://{}",
+                environment.path("archive").display()
+            ))
+            .code,
+            0
+        );
+        run(&accept).assert_fails(1, &["no loss to accept"]);
+        std::fs::remove_dir_all(&journal).unwrap();
+        std::fs::rename(&older, &journal).unwrap();
+        run("serve --dir data --listen 127.0.0.1:0").assert_fails(1, &["NOD-0028", "journal-head"]);
+        std::fs::rename(&head_file, &older).unwrap();
+        run("serve --config node.toml --dir data --listen 127.0.0.1:0")
+            .assert_fails(1, &["NOD-0028", "the archive"]);
+        std::fs::rename(&older, &head_file).unwrap();
+        assert_eq!(run(&accept).code, 0);
+    });
+    assert_eq!(bank.replay().code, 0);
+    bank.check_everything();
+    bank.restore_and_replay();
+}

@@ -14,6 +14,7 @@ use ledger::{AccountId, ActorId, EncryptedMetadata, TransferFlags};
 use node::replay::{Effect, Proof, Step, StepResult, hash_all};
 use node::{Preconditions, Reply, RequestBody, SubmitError, TransferRecord};
 use records::{Collection, PutDocument};
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 /// The most steps that are queued at once. Shards cannot keep them in order, so they get one at a time.
@@ -26,16 +27,36 @@ fn is_label(proof: &Proof) -> bool {
     matches!(proof.step.effect, Effect::Labeled(..))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Id {
+    Account(AccountId),
+    Transfer(ledger::TransferId),
+}
+
+fn created_ids(proof: &Proof) -> Vec<Id> {
+    match &proof.step.effect {
+        Effect::Accounts(chain) => chain.events.iter().map(|it| Id::Account(it.id)).collect(),
+        Effect::Transfers { chain, .. } => chain.events.iter().map(|it| Id::Transfer(it.id)).collect(),
+        _ => Vec::new(),
+    }
+}
+
 fn caller_number(request: Request<'_>) -> u64 {
     request.caller.actor().map_or(0, |user| user.number)
 }
 
 impl Gateway {
     /// Lets the caller replay the list with these batches. While approval is on, the first call makes a proposal.
-    pub async fn begin_replay(&self, request: Request<'_>, batches: Vec<String>) -> Result<(), AuthError> {
+    pub async fn begin_replay(
+        &self,
+        request: Request<'_>,
+        batches: Vec<String>,
+        timelines: Vec<String>,
+    ) -> Result<(), AuthError> {
         let list = ReplayList {
             sha256: hash_all(&batches),
             batches,
+            timelines: timelines.into_iter().collect(),
         };
         match self
             .controls(request)?
@@ -54,22 +75,26 @@ impl Gateway {
         self.act(request, Action::Recovery(action)).await.map(drop)
     }
 
-    /// Replays a batch from position `first`, and returns the results of one or more steps. The result is `None` for a
-    /// proof that is not authentic; no later step is applied then, so that the caller can keep the order.
+    /// Replays the proofs at these positions of a batch, and returns the results of one or more of them. The result is `None`
+    /// for a proof that is not authentic. No step is applied after such a proof or after a conflict, so that the caller can react.
     pub async fn replay(
         &self,
         request: Request<'_>,
         batch: &[String],
-        first: usize,
+        positions: std::ops::Range<usize>,
     ) -> Result<Vec<Option<StepResult>>, AuthError> {
         let controls = self.controls(request)?;
         let list = controls.recovery().replay_of(caller_number(request));
         if !list.is_some_and(|list| list.batches.contains(&hash_all(batch))) {
             return Err(SubmitError::ControlsRefused(Refusal::NoReplay).into());
         }
-        let opened = batch.iter().skip(first).map(|text| {
-            Proof::open(text, self.node.keys()).filter(|it| controls.recovery().has_lost(&it.timeline))
-        });
+        let opened = batch
+            .iter()
+            .take(positions.end)
+            .skip(positions.start)
+            .map(|text| {
+                Proof::open(text, self.node.keys()).filter(|it| controls.recovery().has_lost(&it.timeline))
+            });
         let proofs: Vec<Proof> = opened.clone().map_while(|proof| proof).collect();
         let Some(any) = proofs.first() else {
             return Ok(opened.take_while(Option::is_none).map(|_| None).collect());
@@ -85,12 +110,18 @@ impl Gateway {
         } else {
             STEPS_IN_FLIGHT_MAX
         };
-        let runs = proofs.chunk_by(|one, next| !is_label(one) && !is_label(next));
+        let used = self.used_ids(&proofs).await?;
+        let may_conflict = |proof: &Proof| created_ids(proof).iter().any(|id| used.contains(id));
+        let runs = proofs.chunk_by(|one, next| !is_label(one) && !is_label(next) && !may_conflict(one));
         let started = Instant::now();
         let mut results = Vec::new();
         for proofs in runs.flat_map(|run| run.chunks(window)) {
+            // What exists already was screened when it was created.
+            self.open_cases_for_hits(request, proofs.iter().filter(|it| !may_conflict(it)).collect())
+                .await?;
             results.extend(self.replay_steps(request, proofs).await?.into_iter().map(Some));
-            if started.elapsed() > WORK_TIME_MAX {
+            let has_conflict = matches!(results.last(), Some(Some(StepResult::Refused(reason))) if StepResult::is_conflict(reason));
+            if has_conflict || started.elapsed() > WORK_TIME_MAX {
                 break;
             }
         }
@@ -98,6 +129,35 @@ impl Gateway {
             self.release_write(release, None, request.deadline).await?;
         }
         Ok(results)
+    }
+
+    /// The ids that the steps would create, and that are in use.
+    async fn used_ids(&self, proofs: &[Proof]) -> Result<HashSet<Id>, AuthError> {
+        let (mut accounts, mut transfers, mut used) = (Vec::new(), Vec::new(), HashSet::new());
+        for id in proofs.iter().flat_map(created_ids) {
+            match id {
+                Id::Account(id) => accounts.push(id),
+                Id::Transfer(id) => transfers.push(id),
+            }
+        }
+        for ids in accounts.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
+            used.extend(
+                self.node
+                    .accounts(ids.to_vec())
+                    .await?
+                    .iter()
+                    .map(|it| Id::Account(it.account.id)),
+            );
+        }
+        for ids in transfers.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
+            let records = ids.iter().zip(self.node.transfer_records(ids.to_vec()).await?);
+            used.extend(
+                records
+                    .filter(|(_, it)| *it != TransferRecord::Unused)
+                    .map(|(id, _)| Id::Transfer(*id)),
+            );
+        }
+        Ok(used)
     }
 
     async fn act_as_system(&self, request: Request<'_>, action: Action) -> Result<(), AuthError> {
@@ -122,7 +182,11 @@ impl Gateway {
             false => {
                 self.act_as_system(
                     request,
-                    Action::Recovery(RecoveryAction::Suspend { waiting, stopped }),
+                    Action::Recovery(RecoveryAction::Suspend {
+                        timeline: proofs[0].timeline.clone(),
+                        waiting,
+                        stopped,
+                    }),
                 )
                 .await
             }
@@ -140,7 +204,7 @@ impl Gateway {
                     .await?,
             ]);
         }
-        self.open_cases_for_hits(request, proofs).await?;
+
         let mut results = Vec::new();
         while results.len() < proofs.len() {
             let mut queued = Vec::new();
@@ -201,7 +265,7 @@ impl Gateway {
 
     /// Screens what the steps are about to create. A hit opens a case. It also freezes a holder, and blocks a payment that
     /// is still waiting at the end of the list.
-    async fn open_cases_for_hits(&self, request: Request<'_>, proofs: &[Proof]) -> Result<(), AuthError> {
+    async fn open_cases_for_hits(&self, request: Request<'_>, proofs: Vec<&Proof>) -> Result<(), AuthError> {
         let mut subjects = Vec::new();
         for proof in proofs
             .iter()
@@ -217,9 +281,8 @@ impl Gateway {
                 Effect::Transfers { chain, .. } => {
                     subjects.extend(payment_subjects(chain).into_iter().map(|mut subject| {
                         let waiting = subject.transfer.filter(|it| {
-                            let waits = it.flags & (TransferFlags::PENDING | TransferFlags::SCHEDULED);
-                            // A scheduled hold waits twice, and the list may decide only its first wait.
-                            waits.iter().count() > usize::from(proof.decided_later.contains(&it.id.0))
+                            it.flags
+                                .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
                         });
                         subject.target =
                             waiting.map_or(Target::Pattern, |it| Target::WaitingPayment(it.id.0));
@@ -236,31 +299,14 @@ impl Gateway {
             .screen(request, subjects)
             .await?
             .ok_or(SubmitError::ScreeningUnavailable)?;
-        let mut findings = Vec::new();
-        for finding in screened.findings {
-            // What exists already was screened when it was created.
-            let is_new = match finding.target {
-                Target::Holder(id) => self.node.accounts(vec![AccountId(id)]).await?.is_empty(),
-                _ => {
-                    self.node
-                        .transfer_records(vec![ledger::TransferId(finding.observation.transfers[0])])
-                        .await?
-                        == [TransferRecord::Unused]
-                }
-            };
-            findings.extend(is_new.then_some(finding));
-        }
+        let findings = screened.findings;
         if !findings.is_empty() {
             self.act_as_system(request, Action::Compliance(ComplianceAction::Record(findings)))
                 .await?;
-            // This waits until every shard has the findings.
-            self.act_as_system(
-                request,
-                Action::Recovery(RecoveryAction::Suspend {
-                    waiting: Vec::new(),
-                    stopped: Vec::new(),
-                }),
-            )
+            self.await_read(request.deadline, async {
+                self.node.wait_for_other_shards().await;
+                Ok::<_, AuthError>(())
+            })
             .await?;
         }
         Ok(())

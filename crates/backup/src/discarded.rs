@@ -212,7 +212,7 @@ impl DiscardedEntry {
                 id: id.0.to_string(),
                 result: result.name().to_owned(),
             }),
-            Effect::Executed(id, _) => shown.executed.push(ScheduledExecution {
+            Effect::Executed(Transfer { id, .. }) => shown.executed.push(ScheduledExecution {
                 id: id.0.to_string(),
                 result: CreateTransferResult::Created.name().to_owned(),
             }),

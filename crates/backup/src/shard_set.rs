@@ -75,7 +75,11 @@ impl ShardHistory {
 
     /// Opens the chain of an added shard. `first` is the store of shard 0.
     pub fn open(&self, first: &Store, keys: &KeyRing, shard: u32) -> Result<Chain> {
-        let (store, (added_at, prefix)) = (Arc::new(first.for_shard(shard)?), self.added[shard as usize - 1]);
+        let store = Arc::new(first.for_shard(shard)?);
+        let &(added_at, prefix) = self
+            .added
+            .get(shard as usize - 1)
+            .context("the archive has no added shard")?;
         let mut candidates = Vec::new();
         for ledger in store.ledgers()? {
             for (timeline, _) in non_empty_timelines(&store, &ledger)? {

@@ -111,7 +111,7 @@ impl Controls {
             Action::Audit(batch) => self.audit.record_batch(now, batch),
             Action::Notarize { .. } => {}
             Action::UseApproval { proposal } => self.use_approval(*proposal, now),
-            Action::Recovery(action) => self.apply_recovery(access, now, action),
+            Action::Recovery(action) => self.apply_recovery(access, now, actor, action),
             Action::Compliance(action) => {
                 if let ComplianceAction::Freeze { account, .. } = action {
                     self.outdate_proposals(now, &freeze_item(*account));

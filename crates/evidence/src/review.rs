@@ -151,6 +151,9 @@ impl<'a> Review<'a> {
                     self.controls.record_access(&before, now, command, result);
                 }
             }
+            step if step.kinds() == [controls::contract::ChangeKind::AddShard] => {
+                self.controls.enable_shards()
+            }
             // The chain that a step begins is checked in the entry that holds its results.
             Command::Shard(_) => {}
             _ => self

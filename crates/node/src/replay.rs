@@ -10,7 +10,7 @@ use controls::compliance::Stamp;
 use controls::recovery::Stop;
 use data_encoding::BASE64;
 use ledger::{
-    Account, AccountId, Amount, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, Transfer,
+    Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, Transfer,
     TransferId,
 };
 pub use shards::Origin;
@@ -50,8 +50,8 @@ pub enum Effect {
     Failed(Transfer, CreateTransferResult),
     /// A scheduled transfer was cancelled or refused.
     Stopped(TransferId, CreateTransferResult),
-    /// A scheduled transfer moved this amount.
-    Executed(TransferId, Amount),
+    /// A scheduled transfer ran. It has the amount that it moved.
+    Executed(Transfer),
     Expired(TransferId),
     Labeled(AccountId, EncryptedMetadata),
 }
@@ -62,7 +62,7 @@ enum_codec! {
         3 => Transfers { chain, is_refund },
         4 => Failed(transfer, result),
         5 => Stopped(id, result),
-        6 => Executed(id, amount),
+        6 => Executed(transfer),
         7 => Expired(id),
         8 => Labeled(account, label),
     }
@@ -84,6 +84,13 @@ pub enum StepResult {
 enum_codec! { StepResult { 1 => Done, 2 => Exists, 3 => Skipped, 4 => Refused(reason), 5 => Differs(what) } }
 
 impl StepResult {
+    /// Whether a refusal with this reason means that something else has got the step's id. What builds on the step must then
+    /// not be replayed.
+    #[must_use]
+    pub fn is_conflict(reason: &str) -> bool {
+        reason.starts_with("exists_with_different")
+    }
+
     /// The result of a chain whose events have the results with these names.
     pub(crate) fn from_names(names: impl IntoIterator<Item = &'static str>) -> Self {
         match names
@@ -106,7 +113,7 @@ impl Step {
             Effect::Transfers { chain, .. } => chain.events.first().map(|it| it.id.0),
             Effect::Failed(Transfer { id, .. }, _)
             | Effect::Stopped(id, _)
-            | Effect::Executed(id, _)
+            | Effect::Executed(Transfer { id, .. })
             | Effect::Expired(id) => Some(id.0),
         }
     }

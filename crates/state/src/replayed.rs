@@ -202,11 +202,11 @@ impl State {
     /// Updates the timers after a command of the controls. `before` is the state to which it was applied.
     pub(crate) fn follow_recovery(&mut self, before: &Recovery, action: &Action) {
         match action {
-            Action::Recovery(RecoveryAction::Suspend { waiting, stopped }) => {
+            Action::Recovery(RecoveryAction::Suspend { waiting, stopped, .. }) => {
                 self.update_timers(waiting.iter().copied().chain(stopped.iter().map(|it| it.id)))
             }
             Action::Recovery(RecoveryAction::Release(ids)) => self.update_timers(ids.iter().copied()),
-            _ if self.controls.recovery().waiting().len() == 0 => {
+            _ if self.controls.recovery().waiting().len() < before.waiting().len() => {
                 self.update_timers(before.waiting().copied())
             }
             _ => {}

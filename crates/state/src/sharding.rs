@@ -24,7 +24,7 @@ struct ShardControls<'a> {
     compliance: &'a Compliance,
     usage: &'a mut Usage,
     records: &'a mut Records,
-    is_paused: bool,
+    recovery: &'a controls::recovery::Recovery,
 }
 
 impl shards::Controls for ShardControls<'_> {
@@ -74,7 +74,8 @@ impl shards::Controls for ShardControls<'_> {
     ) -> Result<Option<u16>, ArchiveFault> {
         let conditions = &chain.conditions;
         self.usage.set_refused(conditions.refused.iter().map(|id| id.0));
-        if self.is_paused
+        if self.recovery.is_paused()
+            || chain.origin.is_some() && !self.recovery.is_replaying()
             || conditions.screening_revision != self.compliance.screening().revision
             || conditions
                 .missing_accounts
@@ -196,7 +197,7 @@ impl State {
                 compliance: self.controls.compliance(),
                 usage: &mut self.usage,
                 records: &mut self.records,
-                is_paused: self.controls.recovery().is_paused(),
+                recovery: self.controls.recovery(),
             },
         };
         let effects = shards.apply(host, now, step).map_err(|fault| match fault {

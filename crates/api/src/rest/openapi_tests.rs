@@ -153,6 +153,7 @@ const OPERATION_IDS: &[&str] = &[
     "beginOwnFactor",
     "beginOwnPasskey",
     "beginPasskeyLogin",
+    "beginReplay",
     "beginSignOn",
     "cancelErasure",
     "cancelTransfers",
@@ -175,6 +176,7 @@ const OPERATION_IDS: &[&str] = &[
     "endKey",
     "endOwnKey",
     "endOwnPasskey",
+    "endReplay",
     "erasePerson",
     "explainPolicy",
     "exportBlocks",
@@ -212,6 +214,7 @@ const OPERATION_IDS: &[&str] = &[
     "getPrivacy",
     "getProposal",
     "getReconciliation",
+    "getRecovery",
     "getRegionMap",
     "getScreening",
     "getSettingsHistory",
@@ -280,6 +283,7 @@ const OPERATION_IDS: &[&str] = &[
     "removeLimit",
     "removeSanctionsList",
     "removeWebhook",
+    "replayBatch",
     "replayWebhook",
     "reports",
     "resetReconciliation",
@@ -315,6 +319,7 @@ const OPERATION_IDS: &[&str] = &[
     "unfreezeAccount",
     "updateComplianceCase",
     "uploadPaymentFile",
+    "waiveReplay",
 ];
 
 fn operations(document: &Value) -> impl Iterator<Item = &Value> {

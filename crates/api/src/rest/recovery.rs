@@ -58,6 +58,8 @@ impl HistoryGap {
 pub(super) struct BeginReplay {
     /// For each batch, SHA-256 in hexadecimal over its proofs, each preceded by its length in 8 little-endian bytes.
     batches: Vec<String>,
+    /// The timelines that the proofs name. Ending the replay ends the wait for them.
+    timelines: Vec<String>,
 }
 
 /// A batch of the list.
@@ -68,6 +70,8 @@ pub(super) struct ReplayBatch {
     proofs: Vec<String>,
     /// The number of them that have a result already.
     first: u32,
+    /// The position before which to stop. Default: the end.
+    end: Option<u32>,
 }
 
 /// The results of the next proofs of a batch. Send the batch again for the rest.
@@ -114,19 +118,23 @@ pub(super) async fn get(State(state): State<ApiState>, RawQuery(query): RawQuery
 }
 
 pub(super) async fn begin(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
-    let BeginReplay { batches } = from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
+    let BeginReplay { batches, timelines } =
+        from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
     let is_hash = |text: &String| text.len() == 64 && text.bytes().all(|it| it.is_ascii_hexdigit());
     if !batches.iter().all(is_hash) {
         return Err(ApiError::NothingToPropose(
             "batches: each must be a SHA-256 hash in hexadecimal",
         ));
     }
-    state.gateway.begin_replay(call.auth_request(), batches).await?;
+    state
+        .gateway
+        .begin_replay(call.auth_request(), batches, timelines)
+        .await?;
     status(&state, &call)
 }
 
 pub(super) async fn replay(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
-    let ReplayBatch { proofs, first } =
+    let ReplayBatch { proofs, first, end } =
         from_body(&BufferedRequest::read(&state, &call, request).await?.body)?;
     if proofs.len() > BATCH_PROOFS_MAX {
         return Err(ApiError::invalid_parameter(
@@ -136,7 +144,11 @@ pub(super) async fn replay(State(state): State<ApiState>, call: Call, request: R
     }
     let results = state
         .gateway
-        .replay(call.auth_request(), &proofs, first as usize)
+        .replay(
+            call.auth_request(),
+            &proofs,
+            first as usize..end.unwrap_or(u32::MAX) as usize,
+        )
         .await?;
     let results = results.into_iter().map(|result| {
         let (result, detail) = match result {

@@ -25,6 +25,18 @@ pub(super) struct Carried {
     pub command: Command,
 }
 
+impl Carried {
+    /// Identifies a restriction of the controls.
+    pub(super) fn fingerprint(&self) -> Option<String> {
+        let Command::Controls(command) = &self.command else {
+            return None;
+        };
+        Some(storage::hex(
+            &aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &command.encode()).as_ref()[..16],
+        ))
+    }
+}
+
 /// The result of a comparison.
 #[derive(Default)]
 pub(super) struct Outcome {

@@ -134,6 +134,12 @@ impl ListWriter<'_> {
             {
                 continue;
             }
+            if step
+                .to_stop()
+                .is_some_and(|it| !self.plan.stops.contains_key(&it.id))
+            {
+                continue;
+            }
             let shown = DiscardedEntry::from_effect(&step.effect, &text)?;
             line.proofs.push(
                 self.proof(shard, Step { markers, ..step }, &shown)
@@ -147,7 +153,9 @@ impl ListWriter<'_> {
     fn proof(&self, shard: &ShardState<'_>, mut step: Step, shown: &DiscardedEntry) -> Proof {
         let (mut decided_later, mut stopped_by) = (Vec::new(), None);
         match &mut step.effect {
-            Effect::Executed(id, amount) => *amount = *shard.amounts.get(id).unwrap_or(amount),
+            Effect::Executed(transfer) => {
+                transfer.amount = *shard.amounts.get(&transfer.id).unwrap_or(&transfer.amount)
+            }
             Effect::Transfers { chain, .. } => {
                 for transfer in &mut chain.events {
                     if !transfer.flags.contains(TransferFlags::SCHEDULED) {

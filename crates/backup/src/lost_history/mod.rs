@@ -8,6 +8,7 @@ mod carriers;
 mod copies;
 mod governance;
 mod list;
+mod outdated;
 mod plan;
 pub mod salvage;
 mod steps;

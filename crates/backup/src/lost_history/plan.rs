@@ -2,7 +2,7 @@
 
 use super::carriers::{Comparison, recovery_command};
 use super::governance::apply_what_is_valid;
-use super::{Governance, Tail};
+use super::{Governance, Tail, outdated};
 use crate::restore_target::random_writer_id;
 use access::ChangeResult;
 use anyhow::{Result, anyhow, bail};
@@ -52,6 +52,8 @@ pub struct Plan {
     pub(super) commands: Vec<Command>,
     pub(super) stops: BTreeMap<u128, Stop>,
     leave_out: BTreeSet<String>,
+    /// See [`Gap::fingerprints`].
+    fingerprints: BTreeSet<String>,
     pub left_out: BTreeSet<String>,
     /// The names of the restrictions that stay in force.
     pub kept: BTreeSet<String>,
@@ -79,7 +81,9 @@ impl Loss {
             .recovery()
             .gaps()
             .filter(|(at, gap)| **at > after && gap.after <= after);
-        let covered_until = earlier.map(|(_, gap)| gap.known_until).fold(after, u64::max);
+        let earlier: Vec<&Gap> = earlier.map(|(_, gap)| gap).collect();
+        let fingerprints = earlier.iter().flat_map(|gap| gap.fingerprints.clone()).collect();
+        let covered_until = earlier.iter().map(|gap| gap.known_until).fold(after, u64::max);
         let time = SystemClock::wall_clock_now()
             .max(current.time)
             .max(TimestampNs(known_until + 1));
@@ -88,6 +92,7 @@ impl Loss {
             state: Governance { time, ..current },
             commands: Vec::new(),
             stops: BTreeMap::new(),
+            fingerprints,
             leave_out: self.leave_out.iter().cloned().collect(),
             left_out: BTreeSet::new(),
             kept: BTreeSet::new(),
@@ -120,8 +125,18 @@ impl Loss {
             cause: self.cause,
             after,
             known_until,
-            timelines: self.tails.iter().map(|it| it.timeline.clone()).collect(),
+            timelines: self
+                .tails
+                .iter()
+                .flat_map(Tail::lost_timelines)
+                .cloned()
+                .collect(),
             left_out: plan.left_out.clone(),
+            fingerprints: if self.cause == GapCause::ForcedFailover {
+                plan.fingerprints.clone()
+            } else {
+                BTreeSet::new()
+            },
             last_proposal: last(controls::Controls::last_proposal_id),
             last_case: last(controls::Controls::last_case_id),
         })));
@@ -208,21 +223,42 @@ impl Plan {
         }
         for stopped in Vec::from_iter(self.stops.values().copied()).chunks(IDS_PER_COMMAND) {
             self.push_action(RecoveryAction::Suspend {
+                timeline: loss.tails[0].timeline.clone(),
                 waiting: Vec::new(),
                 stopped: stopped.to_vec(),
             });
         }
-        let waiting: Vec<u128> = decided
+        // This list takes over from an earlier one whose replay ended in the lost history.
+        let inherited = loss.tails.iter().take(1).flat_map(|it| {
+            it.before
+                .controls
+                .recovery()
+                .waiting()
+                .filter(|id| !it.after.controls.recovery().is_waiting(**id))
+        });
+        let waiting: Vec<u128> = (&decided | &inherited.copied().collect())
             .into_iter()
             .filter(|id| loss.has_list && !self.stops.contains_key(id))
             .collect();
-        self.waiting = waiting.len();
-        for waiting in waiting.chunks(IDS_PER_COMMAND) {
-            self.push_action(RecoveryAction::Suspend {
-                waiting: waiting.to_vec(),
-                stopped: Vec::new(),
-            });
+        if let Some(own) = loss.tails.first() {
+            // An earlier list may still be outstanding.
+            let outstanding = own
+                .after
+                .controls
+                .recovery()
+                .waiting_by_timeline()
+                .filter(|_| loss.cause != GapCause::Salvage);
+            for (timeline, ids) in outstanding.chain([(&own.timeline, waiting)]) {
+                for waiting in ids.chunks(IDS_PER_COMMAND) {
+                    self.push_action(RecoveryAction::Suspend {
+                        timeline: timeline.clone(),
+                        waiting: waiting.to_vec(),
+                        stopped: Vec::new(),
+                    });
+                }
+            }
         }
+        self.waiting = self.state.controls.recovery().waiting().len();
     }
 
     fn carry_controls(&mut self, loss: &Loss, cipher: &MetadataCipher) -> Result<()> {
@@ -244,7 +280,11 @@ impl Plan {
                 .into_iter()
                 .filter(|it| !superseded.contains(&it.name))
             {
-                if self.keeps(carried.name) {
+                let is_repeat = carried
+                    .fingerprint()
+                    .is_some_and(|it| !self.fingerprints.insert(it))
+                    && has_continued;
+                if !is_repeat && self.keeps(carried.name) {
                     self.push(carried.command);
                 }
             }
@@ -261,7 +301,10 @@ impl Plan {
     fn carry_privacy(&mut self, loss: &Loss, after: u64) {
         let before = self.state.controls.privacy().clone();
         for change in loss.merged(after, |tail| &tail.privacy_changes).into_values() {
-            self.push_privacy_change(|_| change.clone());
+            match outdated::privacy_change(loss, self.state.controls.privacy(), change) {
+                None => self.push_privacy_change(|_| change.clone()),
+                Some(what) => self.undone.extend([what]),
+            }
         }
         let latest = self.state.controls.privacy().clone();
         for (name, _) in before
@@ -333,7 +376,13 @@ impl Plan {
         let current = &self.state.access;
         let mut latest = current.clone();
         for (at, command) in loss.merged(after, |tail| &tail.access_changes) {
-            apply_what_is_valid(&mut latest, TimestampNs(*at), command);
+            let mut command = command.clone();
+            command.changes.retain(|change| {
+                let outdated = outdated::access_change(loss, current, change);
+                self.undone.extend(outdated.clone());
+                outdated.is_none()
+            });
+            apply_what_is_valid(&mut latest, TimestampNs(*at), &command);
         }
         let lost_users = loss.tails.iter().map(|it| &it.after.access).flat_map(|it| {
             it.actors()

@@ -79,7 +79,7 @@ fn effects_of(entry: &Entry) -> Vec<(usize, Effect)> {
                 .iter()
                 .zip(results)
                 .map(|(transfer, result)| match result {
-                    CreateTransferResult::Created => Effect::Executed(transfer.id, transfer.amount),
+                    CreateTransferResult::Created => Effect::Executed(*transfer),
                     _ => Effect::Stopped(transfer.id, *result),
                 });
             effects.extend(ended.enumerate());

@@ -62,6 +62,19 @@ impl Tail {
         }
     }
 
+    /// The numbers of the shards that were added in the lost entries.
+    pub fn added_shards(&self) -> std::ops::RangeInclusive<u32> {
+        self.before.added_shards as u32 + 1..=self.after.added_shards as u32
+    }
+
+    /// This timeline, and those that it had lost itself.
+    pub(super) fn lost_timelines(&self) -> impl Iterator<Item = &String> {
+        self.gaps
+            .iter()
+            .flat_map(|(gap, _)| &gap.timelines)
+            .chain([&self.timeline])
+    }
+
     /// Takes the next lost entry into account.
     pub fn add(&mut self, entry: &Entry) {
         self.add_steps(entry);
@@ -89,9 +102,9 @@ impl Tail {
         for step in steps_of(entry, ShardId(self.shard)) {
             self.stops.extend(step.to_stop().map(|stop| (stop.id, stop)));
             match step.effect {
-                Effect::Stopped(id, _) | Effect::Executed(id, _) | Effect::Expired(id) => {
-                    self.decided.extend([id.0])
-                }
+                Effect::Stopped(id, _)
+                | Effect::Executed(ledger::Transfer { id, .. })
+                | Effect::Expired(id) => self.decided.extend([id.0]),
                 Effect::Transfers { chain, .. } => self.decided.extend(
                     chain
                         .events

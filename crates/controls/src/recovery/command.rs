@@ -17,6 +17,8 @@ pub enum RecoveryAction {
     Carry(Box<Restriction>),
     /// Takes holds and scheduled transfers off the clock. They need not exist yet.
     Suspend {
+        /// The timeline whose list decides them.
+        timeline: String,
         /// The ids of those that a replay will decide.
         waiting: Vec<u128>,
         /// The scheduled transfers that must never run.
@@ -26,7 +28,7 @@ pub enum RecoveryAction {
     RecordGap(Box<Gap>),
     /// Ends the wait of these transfers, because the list decides them with ordinary requests.
     Release(Vec<u128>),
-    /// Ends the sender's replay, and the wait of all transfers.
+    /// Ends the sender's replay, and the wait for the timelines of its list.
     EndReplay,
 }
 
@@ -91,6 +93,8 @@ pub struct Gap {
     pub timelines: BTreeSet<String>,
     /// The names of the restrictions that the operator left out.
     pub left_out: BTreeSet<String>,
+    /// After a forced failover, a hash of each carried restriction, so that salvage does not repeat one that was lifted.
+    pub fingerprints: BTreeSet<String>,
     /// The last proposal number that the lost history used.
     pub last_proposal: u64,
     /// The last case number that it used.
@@ -132,4 +136,6 @@ pub struct ReplayList {
     pub sha256: String,
     /// SHA-256 of each batch of proofs, in hexadecimal.
     pub batches: Vec<String>,
+    /// The timelines that the list is from.
+    pub timelines: BTreeSet<String>,
 }

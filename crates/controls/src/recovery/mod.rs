@@ -23,8 +23,10 @@ pub struct Recovery {
     #[serde(with = "pairs")]
     gaps: Map<u64, Gap>,
     awaited_gap: Option<u128>,
+    /// For each id, the index in `awaited_timelines` of the list that decides it.
     #[serde(with = "pairs")]
-    waiting: Map<u128, ()>,
+    waiting: Map<u128, usize>,
+    awaited_timelines: Vec<String>,
     #[serde(with = "pairs")]
     stopped: Map<u128, Stop>,
     /// The lists that may be replayed, by the number of the user who replays them.
@@ -65,6 +67,21 @@ impl Recovery {
         self.waiting.keys()
     }
 
+    /// [`Self::waiting`], by the timeline whose list decides them.
+    pub fn waiting_by_timeline(&self) -> impl Iterator<Item = (&String, Vec<u128>)> {
+        let ids = |list: usize| {
+            self.waiting
+                .iter()
+                .filter(|(_, index)| **index == list)
+                .map(|(id, _)| *id)
+                .collect()
+        };
+        self.awaited_timelines
+            .iter()
+            .enumerate()
+            .map(move |(list, timeline)| (timeline, ids(list)))
+    }
+
     /// Whether an id is one of [`Self::waiting`].
     #[must_use]
     pub fn is_waiting(&self, id: u128) -> bool {
@@ -101,6 +118,33 @@ impl Recovery {
     pub(crate) fn end_replays(&mut self) {
         self.replays = Map::default();
         self.waiting = Map::default();
+        self.awaited_timelines.clear();
+    }
+
+    fn end_replay_of(&mut self, user: u64) {
+        let Some(ReplayList { timelines, .. }) = self.replay_of(user) else {
+            return;
+        };
+        let awaits_other_list = |index: usize| !timelines.contains(&self.awaited_timelines[index]);
+        self.waiting = self
+            .waiting
+            .iter()
+            .map(|(id, index)| (*id, *index))
+            .filter(|(_, index)| awaits_other_list(*index))
+            .collect();
+        self.replays.remove_mut(&user);
+    }
+
+    fn await_list(&mut self, timeline: &str, ids: &[u128]) {
+        let index = self
+            .awaited_timelines
+            .iter()
+            .position(|it| it == timeline)
+            .unwrap_or_else(|| {
+                self.awaited_timelines.push(timeline.to_owned());
+                self.awaited_timelines.len() - 1
+            });
+        ids.iter().for_each(|id| self.waiting.insert_mut(*id, index));
     }
 
     pub(crate) fn check(&self, actor: u64, action: &RecoveryAction) -> Result<(), Refusal> {
@@ -149,13 +193,26 @@ impl Controls {
             .map(|it| it.id)
     }
 
-    pub(crate) fn apply_recovery(&mut self, access: &Access, now: TimestampNs, action: &RecoveryAction) {
+    pub(crate) fn apply_recovery(
+        &mut self,
+        access: &Access,
+        now: TimestampNs,
+        actor: u64,
+        action: &RecoveryAction,
+    ) {
         let recovery = &mut self.recovery;
         match action {
-            RecoveryAction::AwaitGap(id) => recovery.awaited_gap = Some(*id),
+            RecoveryAction::AwaitGap(id) => {
+                recovery.awaited_gap = Some(*id);
+                self.audit.end_log();
+            }
             RecoveryAction::Carry(restriction) => self.carry(access, now, restriction),
-            RecoveryAction::Suspend { waiting, stopped } => {
-                waiting.iter().for_each(|id| recovery.waiting.insert_mut(*id, ()));
+            RecoveryAction::Suspend {
+                timeline,
+                waiting,
+                stopped,
+            } => {
+                recovery.await_list(timeline, waiting);
                 stopped
                     .iter()
                     .for_each(|stop| recovery.stopped.insert_mut(stop.id, *stop));
@@ -166,7 +223,7 @@ impl Controls {
                     recovery.waiting.remove_mut(id);
                 }
             }
-            RecoveryAction::EndReplay => recovery.end_replays(),
+            RecoveryAction::EndReplay => recovery.end_replay_of(actor),
         }
     }
 

@@ -9,8 +9,8 @@ use crate::replay::{Effect, Step, StepResult};
 use crate::reply::ReplySender;
 use crate::{NodeError, Reply, SubmitError};
 use ledger::{
-    ActorId, Amount, Archive, CommandBody, CreateTransferResult, Events, TimestampNs, Transfer,
-    TransferFlags, TransferId, Used,
+    ActorId, Archive, CommandBody, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags,
+    TransferId, Used,
 };
 use shards::Refusal;
 use state::{Command, Verdict};
@@ -126,7 +126,7 @@ impl<A: Archive> Sequencer<A> {
                     differs(format!("the result was {}, and is now created", result.name()))
                 }
             },
-            Effect::Executed(id, amount) => self.plan_execution(now, step, *id, *amount)?,
+            Effect::Executed(original) => self.plan_execution(now, step, original)?,
             Effect::Expired(id) if ledger.open_pending(*id).is_some() => {
                 apply(CommandBody::ExpirePending { limit: 1 }, Verdict::Expired(*id))
             }
@@ -139,9 +139,9 @@ impl<A: Archive> Sequencer<A> {
         &mut self,
         now: TimestampNs,
         step: &Step,
-        id: TransferId,
-        amount: Amount,
+        original: &Transfer,
     ) -> Result<Plan, NodeError> {
+        let Transfer { id, amount, .. } = *original;
         let Some(mut events) = self.state.scheduled_events(id) else {
             return Ok(match self.state.ledger().find_id_usage(&self.history, id)? {
                 None => Plan::Answer(StepResult::Skipped),
@@ -153,11 +153,16 @@ impl<A: Archive> Sequencer<A> {
             });
         };
         let due = &mut events.events[0];
-        // A client may have scheduled a transfer with this id that the controls have not judged as due.
-        if due.timestamp > step.origin.at || due.amount < amount {
+        let is_balancing = due
+            .flags
+            .intersects(TransferFlags::BALANCING_DEBIT | TransferFlags::BALANCING_CREDIT);
+        if is_balancing {
+            due.amount = due.amount.min(amount);
+        }
+        if due != original {
             return Ok(differs("another transfer is scheduled under its id"));
         }
-        due.amount = amount;
+
         let immediate = Transfer {
             flags: due.flags - TransferFlags::SCHEDULED,
             timestamp: TimestampNs(0),

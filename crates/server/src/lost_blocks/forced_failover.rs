@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// An archive that does not answer within this time does not block leading.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// One that has answered gets this long to deliver the lost blocks.
+const READ_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(super) fn carry_over(
     node: &Node,
@@ -33,17 +35,19 @@ pub(super) fn carry_over(
     let tails = backup
         .context("the cluster has no archive")
         .and_then(|backup| read_archive(node, backup, blocks, surviving, &current));
-    let tails = tails.unwrap_or_else(|error| {
-        tracing::warn!(code = "NOD-0029", %error, "restrictions in the lost blocks are not in force until `shanraq region rejoin`");
-        Vec::new()
-    });
-    let loss = Loss {
-        cause: GapCause::ForcedFailover,
-        tails,
-        leave_out: Vec::new(),
-        has_list: false,
+    let plan_for = |tails| {
+        let loss = Loss {
+            cause: GapCause::ForcedFailover,
+            tails,
+            leave_out: Vec::new(),
+            has_list: false,
+        };
+        loss.plan(current.clone(), node.keys())
     };
-    let plan = loss.plan(current, node.keys())?;
+    let plan = tails.and_then(plan_for).or_else(|error| {
+        tracing::warn!(code = "NOD-0029", %error, "restrictions in the lost blocks are not in force until `shanraq region rejoin`");
+plan_for(Vec::new())
+})?;
     plan.append_to(journal)?;
     // The report names accounts and users, so it does not belong in the log.
     let report = node
@@ -81,15 +85,24 @@ fn read_archive(
     surviving: Height,
     current: &Governance,
 ) -> Result<Vec<Tail>> {
-    let (sender, receiver) = std::sync::mpsc::channel();
     let (backup, keys) = (backup.clone(), node.keys().clone());
     let find = move || archived_continuation(Arc::new(backup.open_store()?), &keys, &*blocks, surviving);
-    std::thread::spawn(move || drop(sender.send(find())));
-    match receiver
-        .recv_timeout(ARCHIVE_TIMEOUT)
-        .context("the archive does not answer")??
-    {
-        Some((chain, cut)) => read_timelines(&chain, &cut, node.keys(), Some(current)),
-        None => Ok(Vec::new()),
-    }
+    let Some((chain, cut)) = within(ARCHIVE_TIMEOUT, find)? else {
+        return Ok(Vec::new());
+    };
+    let (keys, current) = (node.keys().clone(), current.clone());
+    within(READ_TIMEOUT, move || {
+        read_timelines(&chain, &cut, &keys, Some(&current))
+    })
+}
+
+fn within<T: Send + 'static>(
+    timeout: Duration,
+    read: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (sender, receiver) = std::sync::mpsc::channel();
+    std::thread::spawn(move || drop(sender.send(read())));
+    receiver
+        .recv_timeout(timeout)
+        .context("the archive does not answer in time")?
 }

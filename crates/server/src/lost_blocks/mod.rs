@@ -74,7 +74,7 @@ pub(crate) fn require_complete(journal: &dyn BlockReader, known: Option<KnownHea
     match known {
         Some(known) if has_lost(journal, &known)? => bail!(
             "NOD-0028: the journal has lost acknowledged blocks: it ends at block {}, but {} knows block {}. Put the complete \
-             journal back, restore the ledger, or run `shanraq journal accept-loss`",
+             journal back, restore the ledger, or, without shards, run `shanraq journal accept-loss`",
             journal.head(),
             known.source,
             known.height()

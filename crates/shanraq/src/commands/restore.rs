@@ -13,6 +13,7 @@ use backup::lost_history::{Governance, LeaveOutArgs, ListSource, ListWriter, Los
 use backup::restore_target::{
     DurabilityArgs, JournalLocation, RestoreTarget, read_keys, unfinished_journal_path,
 };
+use backup::shard_set::ShardHistory;
 use controls::recovery::GapCause;
 
 use backup::timestamp::format_timestamp;
@@ -165,7 +166,11 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         .as_deref()
         .map(|it| copy_ledger(args, it, &parts, &keys))
         .transpose()?;
-    let (loss, plan) = plan_loss(args, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
+    let PlannedLoss {
+        loss,
+        plan,
+        later_shards,
+    } = plan_loss(args, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let restored_head = match copy.zip(locations.as_deref()) {
         Some((copy, locations)) => {
             // Shard 0 is finished last, so that no node starts on an incomplete ledger.
@@ -187,7 +192,11 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         plan.describe().iter().for_each(|line| eprintln!("{line}"));
     }
     let discarded_transfers = args.discarded.as_deref().filter(|_| !args.dry_run).map(|file| {
-        let sources: Vec<ListSource> = parts.iter().map(|(chain, cut)| (chain as _, *cut)).collect();
+        let sources: Vec<ListSource> = parts
+            .iter()
+            .chain(&later_shards)
+            .map(|(chain, cut)| (chain as _, *cut))
+            .collect();
         let list = ListWriter {
             loss: &loss,
             plan: &plan,
@@ -243,16 +252,40 @@ impl RestoreArgs {
     }
 }
 
+struct PlannedLoss {
+    loss: Loss,
+    plan: Plan,
+    /// The shards that were added after the target. All of their entries are lost.
+    later_shards: Vec<(Chain, Cut)>,
+}
+
 /// Reads what all timelines hold after the cuts. `at_cut` is the state of shard 0 there, if it is known.
 fn plan_loss(
     args: &RestoreArgs,
     parts: &[(Chain, Cut)],
     keys: &KeyRing,
     mut at_cut: Option<&Governance>,
-) -> Result<(Loss, Plan)> {
+) -> Result<PlannedLoss> {
     let mut tails = Vec::new();
     for (chain, cut) in parts {
         tails.extend(read_timelines(chain, cut, keys, at_cut.take()).context("--from")?);
+    }
+    let mut later_shards = Vec::new();
+    if !tails[0].added_shards().is_empty() {
+        let first = &parts[0].0;
+        let history = ShardHistory::read(first)?;
+        for shard in tails[0].added_shards() {
+            let chain = match history.open(first.store(), keys, shard) {
+                Ok(chain) => chain,
+                Err(error) => {
+                    eprintln!("warning: no list holds the bookings of shard {shard}: {error:#}");
+                    continue;
+                }
+            };
+            let cut = Cut::after_block(&chain.block(Height(1))?);
+            tails.extend(read_timelines(&chain, &cut, keys, None)?);
+            later_shards.push((chain, cut));
+        }
     }
     let loss = Loss {
         cause: GapCause::Restore,
@@ -261,7 +294,11 @@ fn plan_loss(
         has_list: args.discarded.is_some(),
     };
     let plan = loss.plan(loss.surviving(), keys)?;
-    Ok((loss, plan))
+    Ok(PlannedLoss {
+        loss,
+        plan,
+        later_shards,
+    })
 }
 
 /// The unfinished journals of all shards, up to their cuts.

@@ -93,6 +93,7 @@ impl Bank {
             self.environment.kill_and_restart();
         }
         self.admin.run_ok(&self.replay_command());
+        assert_eq!(self.get("/v1/recovery")["waiting"], "0");
         // A teller who was added after the mark is gone.
         if self
             .teller

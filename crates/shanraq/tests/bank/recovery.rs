@@ -150,8 +150,14 @@ fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
         .call("PUT", "/v1/access/actors/approver2", &json!({ "disabled": true }));
     bank.get_approval_for("shard add 1");
     bank.hire_teller();
-    let user = format!("/v1/access/actors/{}", bank.teller.name);
-    let number = bank.get(&user)["number"].clone();
+    let user = |bank: &Bank, name: &str| {
+        items(&bank.get("/v1/access/actors")["actors"])
+            .iter()
+            .find(|it| it["name"] == name)
+            .unwrap()
+            .clone()
+    };
+    let number = user(&bank, &bank.teller.name)["number"].clone();
     let report = bank.restore(1, "--leave-out legal-hold:hold0").stderr;
     for part in [
         "undone: unfreezing account",
@@ -162,13 +168,10 @@ fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
     ] {
         assert!(report.contains(part), "{part}: {report}");
     }
-    assert_eq!(
-        bank.get("/v1/access/actors/successor")["roles"],
-        json!(["approver"])
-    );
+    assert_eq!(user(&bank, "successor")["roles"], json!(["approver"]));
     bank.environment.add_service_account("newcomer", "teller");
     bank.environment.add_service_account(&bank.teller.name, "teller");
-    assert!(!number.is_null() && bank.get(&user)["number"] == number);
+    assert!(!number.is_null() && user(&bank, &bank.teller.name)["number"] == number);
 
     bank.erase_customer();
     let person = format!("/v1/persons?accounts={}", bank.model.erased[0].account);
@@ -233,4 +236,92 @@ fn a_node_refuses_a_shortened_journal_until_the_loss_is_accepted() {
     assert_eq!(bank.replay().code, 0);
     bank.check_everything();
     bank.restore_and_replay();
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_replay_neither_runs_another_transfer_under_a_lost_id_nor_repeats_a_stop_that_was_left_out() {
+    let mut bank = Bank::start(1);
+    let [executed, cancelled] = [(); 2].map(|()| bank.local_payment(1, 6));
+    let due = in_milliseconds(0);
+    send(&bank.admin, &executed.with("not_before", due.clone()));
+    send(
+        &bank.admin,
+        &cancelled.with("not_before", in_milliseconds(86_400_000)),
+    );
+    bank.admin.run_ok(&format!("transfer cancel {}", cancelled.id));
+    eventually(|| bank.state_of(executed.id) == "applied");
+    bank.restore(0, &format!("--leave-out scheduled:{}", cancelled.id));
+    send(
+        &bank.admin,
+        &Payment {
+            credit: 3,
+            ..executed
+        }
+        .with("not_before", due),
+    );
+    bank.replay().assert_fails(2, &["another transfer is scheduled"]);
+    assert_eq!(
+        [executed, cancelled].map(|it| bank.state_of(it.id)),
+        ["scheduled"; 2]
+    );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn nothing_is_replayed_onto_an_id_that_now_means_something_else() {
+    let mut bank = Bank::start(1);
+    bank.create_account(50, &[]);
+    let deposit = Payment {
+        credit: 50,
+        ..bank.own_payment(700)
+    };
+    bank.book(deposit);
+    let hold = bank.own_payment(100);
+    send(&bank.admin, &hold.with("flags", json!(["pending"])));
+    send(
+        &bank.admin,
+        &json!({ "id": 60, "pending_id": hold.id.to_string(), "amount": 100, "flags": ["post_pending_transfer"] }),
+    );
+    bank.restore(0, "");
+    bank.create_account(50, &["debits_must_not_exceed_credits"]);
+    send(
+        &bank.admin,
+        &Payment {
+            amount: 4_000,
+            ..hold
+        }
+        .with("flags", json!(["pending"])),
+    );
+    bank.replay().assert_fails(
+        2,
+        &["account 50 is now another account", "is now another transfer"],
+    );
+    assert_eq!(
+        [deposit.id, 60].map(|id| bank.state_of(id)),
+        [99; 2].map(|id| bank.state_of(id))
+    );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_list_holds_a_later_shard_and_is_awaited_across_another_restore() {
+    let mut bank = Bank::start(1);
+    bank.get_approval_for("shard add 1");
+    let account = harness::environment::add_shards(&bank.admin, 2)[1] + 7;
+    bank.create_account(account, &[]);
+    bank.book(Payment {
+        id: account,
+        debit: account,
+        credit: 2,
+        amount: 30,
+    });
+    bank.let_hold_expire();
+    bank.restore(0, "");
+    bank.restore(0, "");
+    assert_eq!(bank.replay().code, 0);
+    assert_eq!(bank.get("/v1/recovery")["waiting"], "1");
+    bank.model.restores = 1;
+    assert_eq!(bank.replay().code, 0);
+    bank.check_everything();
 }

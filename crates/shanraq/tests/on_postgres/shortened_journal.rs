@@ -2,6 +2,7 @@
 
 use crate::on_postgres::members::{status, wait_for_writer};
 use crate::on_postgres::support::{Fixture, Payments as _};
+use data_encoding::BASE64;
 use harness::binary::{CommandOutput, run};
 use harness::etcd::Servers;
 use harness::node::Node;
@@ -24,20 +25,22 @@ fn no_node_leads_until_the_loss_is_accepted() {
         serde_json::from_slice::<serde_json::Value>(json)
             .is_ok_and(|it| it["height"].as_u64() > Some(surviving))
     };
-    let mut get = std::process::Command::new("etcdctl");
-    get.args([
-        "--endpoints",
-        &etcd.endpoints()[0],
-        "get",
-        "--print-value-only",
-        "/shanraq/main/journal-head",
-    ]);
+    let gateway = harness::client::Client::new(etcd.endpoints()[0].trim_start_matches("http://"));
+    let stored_head = || {
+        let range = gateway.call(
+            "POST",
+            "/v3/kv/range",
+            &serde_json::json!({ "key": BASE64.encode(b"/shanraq/main/journal-head") }),
+        );
+        BASE64
+            .decode(range["kvs"][0]["value"].as_str().unwrap_or_default().as_bytes())
+            .unwrap()
+    };
     eventually(|| {
-        is_later(&get.output().unwrap().stdout)
-            && is_later(&std::fs::read(fixture.path("a/journal-head")).unwrap())
+        is_later(&stored_head()) && is_later(&std::fs::read(fixture.path("a/journal-head")).unwrap())
     });
     drop(nodes);
-    fixture
+    let _ = fixture
         .servers
         .primary
         .sql(&format!("delete from shanraq.journal where height > {surviving}"));

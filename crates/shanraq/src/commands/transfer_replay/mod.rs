@@ -2,6 +2,7 @@
 //!
 //! The node reproduces the items that have a valid proof. The others are sent as ordinary requests, in their place.
 
+mod conflicts;
 mod ordinary;
 
 use crate::output;
@@ -29,6 +30,9 @@ pub struct ReplayArgs {
     /// Give up the replay. The holds and scheduled transfers that wait for it then expire or run when they are due.
     #[arg(long, conflicts_with_all = ["file", "dry_run"])]
     waive: bool,
+    /// The file is only a part of the list, so holds and scheduled transfers go on waiting for the rest.
+    #[arg(long, conflicts_with = "waive")]
+    partial: bool,
     /// Ignore the proofs, and send everything as your own requests, which all controls judge.
     #[arg(long, conflicts_with = "waive")]
     as_requests: bool,
@@ -105,6 +109,7 @@ pub fn run(remote: &RemoteArgs, args: &ReplayArgs) -> Result<bool> {
         survey,
         has_begun: false,
         replay: Replay::default(),
+        conflicts: Default::default(),
     };
     sender.begin(!args.as_requests)?;
     list.for_each(|part| match part {
@@ -115,7 +120,7 @@ pub fn run(remote: &RemoteArgs, args: &ReplayArgs) -> Result<bool> {
             .try_for_each(|item| sender.send_ordinary(item)),
         Part::Ordinary(request) => sender.send_ordinary(*request),
     })?;
-    let replay = sender.end()?;
+    let replay = sender.end(args.partial)?;
     let report = json!({ "done": replay.applied, "there_before": replay.already_present, "refused": replay.refused, "differences": replay.differences });
     output::print(&[report], remote.json)?;
     Ok(replay.refused == 0 && replay.differences == 0)
@@ -129,6 +134,7 @@ struct Sender<'a> {
     /// Whether the node has a replay in progress for this list.
     has_begun: bool,
     replay: Replay,
+    conflicts: conflicts::Conflicts,
 }
 
 impl Sender<'_> {
@@ -169,7 +175,7 @@ impl Sender<'_> {
         if self.has_begun {
             self.rest.post(
                 &format!("{PATH}/replay"),
-                &json!({ "batches": self.survey.batches }),
+                &json!({ "batches": self.survey.batches, "timelines": self.survey.timelines }),
             )?;
         }
         Ok(())
@@ -178,7 +184,20 @@ impl Sender<'_> {
     fn send_batch(&mut self, batch: Batch) -> Result<()> {
         let mut items = batch.items.into_iter();
         while items.len() > 0 {
-            let body = json!({ "proofs": batch.proofs, "first": batch.proofs.len() - items.len() });
+            let independent = items
+                .as_slice()
+                .iter()
+                .take_while(|it| self.conflicts.obstacle(it).is_none())
+                .count();
+            if independent == 0
+                && let Some(item) = items.next()
+            {
+                let reason = self.conflicts.obstacle(&item).unwrap_or_default();
+                self.count_step(StepResult::Refused(reason), item)?;
+                continue;
+            }
+            let first = batch.proofs.len() - items.len();
+            let body = json!({ "proofs": batch.proofs, "first": first, "end": first + independent });
             let response = self
                 .rest
                 .post(&format!("{PATH}/replay/batch"), &body)
@@ -194,6 +213,9 @@ impl Sender<'_> {
 
     fn count_step(&mut self, result: StepResult, item: ReplayRequest) -> Result<()> {
         let subjects = subjects_of(&item);
+        if matches!(&result, StepResult::Refused(reason) if node::replay::StepResult::is_conflict(reason)) {
+            self.conflicts.add(&item);
+        }
         let replay = &mut self.replay;
         let (counter, detail) = match result {
             StepResult::NotAuthentic => return self.send_ordinary(item),
@@ -249,16 +271,24 @@ impl Sender<'_> {
         self.replay.send(&mut self.grpc, request, self.survey)
     }
 
-    fn end(mut self) -> Result<Replay> {
+    fn end(mut self, is_partial: bool) -> Result<Replay> {
         for id in &self.survey.uncertain_balancing_ids {
             self.replay.differences += 1;
             eprintln!(
                 "shanraq: transfer {id}: its balancing amount may differ, because a hold or scheduled transfer ended before it this time"
             );
         }
-        match (self.has_begun, self.replay.refused) {
+        match (self.has_begun && !is_partial, self.replay.refused) {
             (false, _) => {}
-            (true, 0) => drop(self.rest.post(&format!("{PATH}/replay/end"), &json!({}))?),
+            (true, 0) => {
+                let status = self.rest.post(&format!("{PATH}/replay/end"), &json!({}))?;
+                let RecoveryStatus { waiting, .. } = serde_json::from_value(status)?;
+                if waiting != "0" {
+                    eprintln!(
+                        "note: {waiting} holds and scheduled transfers wait for another list, or for --waive"
+                    );
+                }
+            }
             (true, _) => eprintln!(
                 "note: the replay stays open. Remove the cause and run it again, or end it with --waive"
             ),

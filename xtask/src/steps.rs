@@ -180,7 +180,7 @@ impl Step {
             Self::Tools => setup::install_tools(tiers),
             Self::Services => setup::install_services(tiers),
             Self::Test => tier::test(tiers, filter),
-            Self::Bank => tier::test_bank(0, 16),
+            Self::Bank => tier::test_bank(0, 24),
             Self::ClusterTests => tier::test_gate_clusters(),
             Self::Vault => tier::test_with_vault(),
             Self::Doctests => run_command(binary::with_clippy(&mut cargo(&[

@@ -730,6 +730,8 @@ mod tests {
             "API-0065 503 Unavailable urn:shanraq:problem:partner-unavailable",
             "API-0066 422 FailedPrecondition urn:shanraq:problem:no-regions",
             "API-0067 503 Unavailable urn:shanraq:problem:screening-unavailable",
+            "API-0075 503 Unavailable urn:shanraq:problem:awaits-replay",
+            "API-0074 403 PermissionDenied urn:shanraq:problem:proposal-rejected",
             "API-0068 422 FailedPrecondition urn:shanraq:problem:compliance-refused",
             "API-0069 503 Unavailable urn:shanraq:problem:account-keys-unavailable",
             "API-0070 400 InvalidArgument urn:shanraq:problem:card-number",

@@ -552,7 +552,7 @@ fn an_epoch_block_under_newer_rules_is_readable_by_older_binaries() {
     assert_eq!(versions_of(&epoch), (1, ledger::RULES_VERSION));
     let (command, outcome) = request(7, 1);
     epoch.push(TimestampNs(6), &command, &outcome);
-    assert_eq!(versions_of(&epoch), (5, ledger::RULES_VERSION));
+    assert_eq!(versions_of(&epoch), (6, ledger::RULES_VERSION));
     let mut rules_2_draft = Draft::new();
     rules_2_draft.set_rules_version(2);
     rules_2_draft.push(TimestampNs(6), &command, &outcome);

@@ -4,17 +4,20 @@ use crate::binary::{CommandOutput, shanraq};
 use crate::deadlines::TIMEOUT;
 use crate::wait::wait_for;
 use serde_json::Value;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::NamedTempFile;
+use ureq::tls::{Certificate, TlsConfig};
 
-/// A client of one plaintext address. Every request uses a new connection.
+/// A client of one address. Every request uses a new connection.
 #[derive(Clone)]
 pub struct Client {
     /// The address, as `host:port`.
     pub address: String,
     key: Option<Arc<Key>>,
+    ca_file: Option<PathBuf>,
     timeout: Duration,
 }
 
@@ -30,6 +33,7 @@ impl Client {
         Self {
             address: address.to_owned(),
             key: None,
+            ca_file: None,
             timeout: TIMEOUT,
         }
     }
@@ -49,6 +53,20 @@ impl Client {
         }
     }
 
+    /// A client that uses TLS, and trusts the CA in this file.
+    #[must_use]
+    pub fn with_ca_file(&self, file: &Path) -> Self {
+        Self {
+            ca_file: Some(file.to_owned()),
+            ..self.clone()
+        }
+    }
+
+    fn url(&self) -> String {
+        let scheme = if self.ca_file.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.address)
+    }
+
     /// A client that gives up on a REST request after this time.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -64,6 +82,11 @@ impl Client {
         command
             .args(line.split(' '))
             .env("SHANRAQ_ADDRESS", &self.address);
+        if let Some(file) = &self.ca_file {
+            command
+                .env("SHANRAQ_ADDRESS", self.url())
+                .env("SHANRAQ_CA_FILE", file);
+        }
         if let Some(key) = &self.key {
             command.env("SHANRAQ_KEY_FILE", key.file.path());
         }
@@ -87,7 +110,7 @@ impl Client {
     pub fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> Option<(u16, Vec<u8>)> {
         let mut request = ureq::http::Request::builder()
             .method(method)
-            .uri(format!("http://{}{path}", self.address));
+            .uri(self.url() + path);
         for line in headers.lines() {
             let (name, value) = line.split_once(':').expect("a header has a name and a value");
             request = request.header(name, value.trim());
@@ -107,6 +130,7 @@ impl Client {
             .http_status_as_error(false)
             .max_redirects(0)
             .timeout_global(Some(self.timeout))
+            .tls_config(self.ca_file.as_deref().map(trusting).unwrap_or_default())
             .proxy(None);
         let mut response = settings.build().new_agent().run(request).ok()?;
         let body = response.body_mut().with_config().read_to_vec().ok()?;
@@ -183,4 +207,12 @@ impl Client {
         assert_eq!(status, 200, "{method} {path}: {body:.300}");
         body
     }
+}
+
+fn trusting(ca_file: &Path) -> TlsConfig {
+    let pem = std::fs::read(ca_file).expect("the CA file is readable");
+    TlsConfig::builder()
+        .root_certs([Certificate::from_pem(&pem).expect("the CA file holds a certificate")].into())
+        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+        .build()
 }

@@ -453,6 +453,7 @@ const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
         "administrator",
         &[
             "read_books",
+            "replay",
             "post",
             "manage_accounts",
             "manage_webhooks",

@@ -84,6 +84,7 @@ impl Bank {
             &Value::Null,
         );
         self.change("POST", "/v1/periods", &json!({ "through": "now" }));
+        eventually(|| self.get("/v1/periods")["periods"][0]["sha256"].is_string());
         eventually(|| {
             self.admin
                 .send("POST", "/v1/accounts/2/statement/receipt?format=csv", "", "")

@@ -83,7 +83,7 @@ impl Bank {
             let paid = number(&self.get("/v1/ledgers/978/trial-balance")["totals"]["debits_posted"]);
             assert_eq!(
                 paid,
-                100 * self.model.payment_files.len() as u128,
+                100 * (1..=self.model.payment_files.len() as u128).sum::<u128>(),
                 "the payment files"
             );
         }

@@ -249,9 +249,11 @@ impl Bank {
     /// Pays 1.00 in ledger 978.
     pub fn upload_payment_file(&mut self) {
         let number = self.id_beside(1);
+        // A file with the amount of an earlier one would be refused as a suspected duplicate.
+        let euros = self.model.payment_files.len() + 1;
         let header = "payment_id,debtor_account,creditor_account,amount,currency,remittance";
         let file = format!(
-            "{header}\n{number},KZ719980000000009001,DE89370400440532013000,1.00,EUR,Invoice {number}\n"
+            "{header}\n{number},KZ719980000000009001,DE89370400440532013000,{euros}.00,EUR,Invoice {number}\n"
         );
         let path = self.write(&format!("{number}.csv"), &file);
         self.upload(&path);

@@ -26,6 +26,7 @@ fn a_restriction_that_a_restore_drops_is_caught() {
     bank.erase(customer.account, false);
     let mut names = vec![format!("key:{key}"), format!("erasure:{}", customer.account)];
     bank.model.erased.push(customer);
+    let never_erased = bank.former_customer();
     for step in [
         Bank::freeze,
         Bank::list_name,
@@ -53,6 +54,7 @@ fn a_restriction_that_a_restore_drops_is_caught() {
     assert_caught(bank, "a prohibition was lifted", Bank::check_limits_and_policies);
     assert_caught(bank, "a single person committed", Bank::check_approval);
     assert_caught(bank, "erased text is readable", |it| it.check_erasures());
+    bank.model.erased = vec![never_erased];
     assert_caught(bank, "erased text is readable", |it| {
         it.check_list_has_no_erased_text()
     });

@@ -174,7 +174,7 @@ fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
     assert!(!number.is_null() && user(&bank, &bank.teller.name)["number"] == number);
 
     bank.erase_customer();
-    let person = format!("/v1/persons?accounts={}", bank.model.erased[0].account);
+    let person = format!("/v1/persons?account_ids={}", bank.model.erased[0].account);
     let is_destroyed = |bank: &Bank| bank.get(&person).to_string().contains(r#":"destroyed""#);
     bank.environment.kill_and_restart();
     assert!(!is_destroyed(&bank));

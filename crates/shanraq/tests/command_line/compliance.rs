@@ -51,7 +51,9 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
     });
     let earlier = fixture.restore("earlier", &["--test", "--after-transfer", "5"]);
     assert!(
-        earlier.stderr.contains("undoes later sanctions lists"),
+        ["kept: list:custom", "kept: freeze:3", "undone: close a period"]
+            .iter()
+            .all(|it| earlier.stderr.contains(it)),
         "{earlier:#?}"
     );
     fixture.restore("new", &[]).json();

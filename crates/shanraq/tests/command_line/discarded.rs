@@ -108,9 +108,10 @@ fn discarded_requests_are_replayed_exactly_once() {
     let node = fixture.serve("new");
     let replay = || node.run(&format!("transfer replay {list_name} --json"));
     let first_replay = replay().json();
+    // The restore has carried the cancellation over, so it takes effect before its line is reached.
     assert_eq!(
         (&first_replay[0]["there_before"], &first_replay[0]["refused"]),
-        (&json!(0), &json!(0)),
+        (&json!(1), &json!(0)),
         "{first_replay}"
     );
     assert_eq!(visible_state(&node), original_state);
@@ -206,9 +207,17 @@ fn a_replay_reproduces_expiries_and_scheduled_transfers_or_names_the_difference(
         node.run_ok(&replay_command);
         assert_eq!(balances(&node), original_balances);
     }
-    // Here the restored node executes the scheduled transfer at startup, before the deposit that funds it is
-    // replayed.
-    let (node, replay_command) = prepare_replay("late", &["--after-transfer", "20"]);
+    // This scheduled transfer is overdue at startup, and waits for the deposit that funds it.
+    let (node, replay_command) = prepare_replay("waiting", &["--after-transfer", "20"]);
+    node.run_ok(&replay_command);
+    assert_eq!(balances(&node), original_balances);
+
+    let (node, replay_command) = prepare_replay("unproven", &["--after-transfer", "5"]);
+    node.run_ok(&format!("{replay_command} --as-requests"));
+    assert_eq!(balances(&node), original_balances);
+
+    let (node, replay_command) = prepare_replay("waived", &["--after-transfer", "20"]);
+    node.run_ok("transfer replay --waive");
     eventually(|| transfer_state(&node, "20") == "failed");
     node.run(&replay_command).assert_fails(
         2,

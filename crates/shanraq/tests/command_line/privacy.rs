@@ -5,7 +5,7 @@ use crate::command_line::damage::list_files;
 use harness::binary::{CommandOutput, run, shanraq};
 use harness::node::Node;
 use harness::vault::Vault;
-use harness::wait::eventually;
+use harness::wait::{eventually, wait_for};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,6 +49,8 @@ fn names(node: &Node) -> [Value; 2] {
 fn store_contents(fixture: &ArchiveFixture) -> BTreeMap<PathBuf, Vec<u8>> {
     let files = list_files(&fixture.path("store")).into_iter();
     files
+        // A file with an extension is still being written.
+        .filter(|file| file.extension().is_none())
         .map(|file| (file.clone(), fs::read(file).unwrap()))
         .collect()
 }
@@ -173,8 +175,9 @@ fn money_survives_the_loss_of_the_key_store_and_an_old_copy_of_it_brings_no_key_
     let node = fixture.serve_with("data", &table);
     node.run_ok("privacy enable");
     fill(&node);
-    eventually(|| store_contents(&fixture).len() == 257);
-    let backup = store_contents(&fixture);
+    let backup = wait_for("the store has every key", || {
+        Some(store_contents(&fixture)).filter(|files| files.len() == 257)
+    });
     node.run_ok(ERASE);
     let destroyed = store_contents(&fixture);
     drop(node);
@@ -194,10 +197,12 @@ fn money_survives_the_loss_of_the_key_store_and_an_old_copy_of_it_brings_no_key_
     );
     assert_eq!(node.run("privacy status").code, 2);
 
-    fs::create_dir(fixture.path("store")).unwrap();
-    backup
-        .iter()
-        .for_each(|(file, bytes)| fs::write(file, bytes).unwrap());
+    let copy = fixture.path("copy");
+    fs::create_dir(&copy).unwrap();
+    for (file, bytes) in &backup {
+        fs::write(copy.join(file.file_name().unwrap()), bytes).unwrap();
+    }
+    fs::rename(copy, fixture.path("store")).unwrap();
     eventually(|| names(&node) == ["erased", "Lindqvist"] && store_contents(&fixture) == destroyed);
     node.run("privacy enable --replace-lost-keys --yes")
         .assert_fails(1, &["not lost"]);

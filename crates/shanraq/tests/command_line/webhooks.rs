@@ -271,7 +271,7 @@ fn a_restore_keeps_later_removals_and_rotations_but_no_later_webhook() {
     std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
     let restored = fixture.restore("new", &["--height", &target]);
     assert!(
-        restored.code == 0 && restored.stderr.contains("webhook 3 was added after"),
+        restored.code == 0 && restored.stderr.contains("undone: adding webhook 3"),
         "{restored:?}"
     );
     let node = fixture.serve_with("new", &config);

@@ -1,5 +1,5 @@
 //! Tests point-in-time recovery of PostgreSQL with pgBackRest, using the rendered files and the manual's
-//! commands. A node whose local state is ahead of the recovered journal must keep working.
+//! commands. A node whose local state is ahead of the recovered journal works again once the loss is accepted.
 
 use crate::on_postgres::support::{Fixture, Payments as _, all_results_are};
 use harness::binary::{run_checked, shanraq, stdout};
@@ -178,15 +178,24 @@ fn a_node_keeps_working_after_a_pgbackrest_point_in_time_recovery() {
     host.fixture.servers.primary.stop(StopMode::Fast);
     host.run_manual_lines("restore.sh", &target_time);
     host.fixture.servers.primary.start();
+    let list = host.fixture.path("discarded.jsonl");
+    run_checked(
+        shanraq()
+            .args(["journal", "accept-loss", "--yes", "--config"])
+            .arg(host.fixture.path("archiving.toml"))
+            .arg("--dir")
+            .arg(host.fixture.path("node"))
+            .arg("--discarded")
+            .arg(&list),
+    );
     let node = host.serve();
     assert_eq!(node.credited_total(), "50");
     assert!(all_results_are(&node.pay(100..110), "exists"));
-    assert!(all_results_are(&node.pay(110..120), "created"));
+    node.run_ok(&format!("transfer replay {}", list.display()));
+    assert!(all_results_are(&node.pay(110..120), "exists"));
     assert_eq!(node.credited_total(), "100");
     // The previous timeline is kept.
     host.wait_for_archive(&node, 2);
     let log = fs::read_to_string(host.log_path()).unwrap();
-    for code in ["NOD-0016", "NOD-0025", "ARC-0007"] {
-        assert!(log.contains(code), "{code}: {log}");
-    }
+    assert!(log.contains("ARC-0007"), "{log}");
 }

@@ -1,7 +1,7 @@
 //! A database that has lost its last commits, as after a failover to an asynchronous standby.
 
 use crate::on_postgres::members::{status, wait_for_writer};
-use crate::on_postgres::support::{Fixture, Payments as _};
+use crate::on_postgres::support::{DATABASE, Fixture, Payments as _};
 use data_encoding::BASE64;
 use harness::binary::{CommandOutput, run};
 use harness::etcd::Servers;
@@ -40,10 +40,10 @@ fn no_node_leads_until_the_loss_is_accepted() {
         is_later(&stored_head()) && is_later(&std::fs::read(fixture.path("a/journal-head")).unwrap())
     });
     drop(nodes);
-    let _ = fixture
-        .servers
-        .primary
-        .sql(&format!("delete from shanraq.journal where height > {surviving}"));
+    let _ = fixture.servers.primary.sql_in(
+        DATABASE,
+        &format!("delete from shanraq.journal where height > {surviving}"),
+    );
 
     CommandOutput::capture(&mut fixture.serve_command("config.toml", "a", "127.0.0.1:0"))
         .assert_fails(1, &["NOD-0028"]);

@@ -17,16 +17,17 @@ fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let addresses = listeners.map(|it| it.local_addr().unwrap().to_string());
     let start = |shard: usize, directory: &str| {
-        let mut config = format!(
-            "[archive]\nurl = {:?}\n[shard]\nnumber = {shard}\n",
-            fixture.url()
-        );
+        let mut config = format!("[shard]\nnumber = {shard}\n");
         if shard > 0 {
             config += &format!(
                 "first = [{:?}]\n[node]\nkey_file = {:?}\n",
                 addresses[0],
                 fixture.path("0/keys")
             );
+        }
+        // The archive would keep the old copy from starting. Without it, only the other shards can notice the rollback.
+        if directory != "old" {
+            config += &format!("[archive]\nurl = {:?}\n", fixture.url());
         }
         fs::write(fixture.path("node.toml"), config).unwrap();
         let mut serve = shanraq();

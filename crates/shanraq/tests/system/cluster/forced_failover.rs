@@ -38,7 +38,7 @@ fn pay(client: &Client, id: u32, debit: u32) -> Value {
 #[test]
 #[ignore = "needs root, and starts two regions"]
 fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
-    let cluster = Cluster::start(&["--regions", "2"], prepare);
+    let cluster = Cluster::start(&["--regions", "2", "--tls"], prepare);
     let directory = cluster.path().display();
     let operate = |line: &str| {
         let output = run(&format!("{line} --dir {directory}"));
@@ -52,6 +52,11 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
             topology.hosts_in(region).next().unwrap().address,
             topology.ports.node
         ))
+        .with_ca_file(
+            &cluster
+                .path()
+                .join("secrets/pki/issued/client/operator/authorities.pem"),
+        )
     });
     let key = east
         .run_ok(&format!(
@@ -115,7 +120,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     post("/v1/accounts/3/freeze", json!({ "reason": "court order" }));
     let is_destroyed = |client: &Client| {
         client
-            .call("GET", "/v1/persons?accounts=4", &Value::Null)
+            .call("GET", "/v1/persons?account_ids=4", &Value::Null)
             .to_string()
             .contains(r#":"destroyed""#)
     };

@@ -349,6 +349,18 @@ groups:
           summary: A case of the kind {{ $labels.kind }} is open and needs a review.
           runbook_url: docs/runbooks/audit.md
           cause_url: https://192.0.2.1:7482/alerts/CaseIsOpen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: TransfersAwaitReplay
+        expr: |-
+          (max(shanraq_transfers_awaiting_replay) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="TransfersAwaitReplay", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: page
+        annotations:
+          summary: Holds and scheduled transfers wait until lost history is replayed, or the replay is waived.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: https://192.0.2.1:7482/alerts/TransfersAwaitReplay?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: WitnessFails
         expr: |-
           (max(shanraq_audit_failing_witnesses) > 0)

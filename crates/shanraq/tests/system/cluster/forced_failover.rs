@@ -8,13 +8,22 @@ use harness::wait::wait_with_backoff;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
+use topology::Role;
 
 fn prepare(directory: &Path) {
     let layout = local_cluster::RegionLayout {
         edges: 0,
         link: topology::Link::default(),
     };
-    local_cluster::prepare_regions(directory, layout, Path::new(shanraq().get_program())).unwrap();
+    let local =
+        local_cluster::prepare_regions(directory, layout, Path::new(shanraq().get_program())).unwrap();
+    let mut topology = local.topology().clone();
+    for host in &mut topology.hosts {
+        host.roles
+            .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
+    }
+    // With secrets that exist already, the ledger starts without an administrator.
+    topology::Secrets::open(&directory.join("secrets")).unwrap();
     run_checked(
         Command::new("install")
             .args(["-d", "-m700", "-o", "postgres", "archive", "key-store"])
@@ -24,7 +33,7 @@ fn prepare(directory: &Path) {
     let tables = format!(
         "[archive]\nurl = 'file://{directory}/archive'\n[privacy]\nkey_store = '{directory}/key-store'\n"
     );
-    std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + &tables).unwrap();
+    std::fs::write(file, toml::to_string_pretty(&topology).unwrap() + &tables).unwrap();
 }
 
 fn pay(client: &Client, id: u32, debit: u32) -> Value {
@@ -78,6 +87,8 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     east.run_ok("transfer create --id 9 --debit 4 --credit 1 --ledger 1 --code 1 --amount 0 --flag pending --flag closing_debit");
 
     operate("cluster cut east west");
+    // The home continues alone once a block has not reached the partner.
+    assert_eq!(pay(&east, 10, 2)["repeated"], false);
     wait_with_backoff("the home is alone", || {
         run(&format!("region status --json --dir {directory}"))
             .stdout
@@ -88,7 +99,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
         "/v1/persons/erase",
         json!({ "account_ids": [4], "reference": "request", "immediately": true }),
     );
-    assert_eq!(pay(&east, 10, 2)["repeated"], false);
+
     post("/v1/accounts/2/freeze", json!({ "reason": "court order" }));
     post(
         &format!("/v1/access/keys/{}/end", till["id"].as_str().unwrap()),
@@ -99,15 +110,12 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
         "/v1/ledgers/7/durability",
         &json!({ "durability": "region", "may_degrade": true }),
     );
-    let now = jiff::Timestamp::now();
+    east.get("/v1/freezes"); // A read makes a follower catch up.
+    let height_of = |it: &Value| it["height"].as_str().unwrap().parse::<u64>().unwrap();
+    let height = height_of(&east.get("/status"));
     wait_with_backoff("the archive has the revocation", || {
         let timelines = run(&format!("backup list --json --from file://{directory}/archive")).json();
-        (timelines[0]["last_block"]
-            .as_str()?
-            .parse::<jiff::Timestamp>()
-            .ok()?
-            > now)
-            .then_some(())
+        (height_of(&timelines[0]) >= height).then_some(())
     });
     let chmod = |mode| {
         run_checked(

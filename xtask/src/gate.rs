@@ -40,6 +40,25 @@ impl Options {
             && (self.filter.is_none() || step == Step::Test)
     }
 
+    fn conflict(&self) -> Option<String> {
+        // Nextest runs once for each tier, and fails if a run matches nothing.
+        if self.filter.is_some() && self.tier.len() > 1 {
+            return Some("--filter: give at most one --tier".to_owned());
+        }
+        let step = self.only.iter().find(|step| !self.selects(**step))?;
+        Some(format!(
+            "--only: {} does not belong to the selected tier",
+            name_of(step)
+        ))
+    }
+
+    fn needs_root(&self) -> bool {
+        self.steps().into_iter().any(|step| {
+            step.plan().tier == Some(Tier::System)
+                || step == Step::Test && self.filter.is_none() && self.tiers().contains(&Tier::System)
+        })
+    }
+
     /// The selected steps and their prerequisites.
     fn steps(&self) -> Vec<Step> {
         let all = || Step::value_variants().iter().copied();
@@ -55,13 +74,13 @@ pub fn run(options: &Options) -> Result<()> {
     if let Some(step) = options.child {
         return step.execute(options.tiers(), None);
     }
-    for step in &options.only {
-        ensure!(
-            options.selects(*step),
-            "--only: {} does not belong to the selected tier",
-            name_of(step)
-        );
+    if let Some(conflict) = options.conflict() {
+        clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, conflict + "\n").exit();
     }
+    ensure!(
+        !options.needs_root() || tooling::process::is_root(),
+        "the system tier needs root; without root, run `cargo test` or `cargo xtask test --tier fast`"
+    );
     let started = Instant::now();
     let steps = options.steps();
     let run_lane = |lane: Lane, earlier: &[StepOutcome]| {
@@ -149,6 +168,20 @@ mod tests {
         assert_eq!(
             only(&[Step::Failover]).steps(),
             [Step::Build, Step::Tools, Step::Services, Step::Failover]
+        );
+    }
+
+    #[test]
+    fn impossible_selections_are_known_before_the_build() {
+        let fast = |step| Options {
+            tier: vec![Tier::Fast],
+            ..only(&[step])
+        };
+        assert!(fast(Step::Failover).conflict().is_some() && fast(Step::Test).conflict().is_none());
+        assert!(
+            only(&[Step::Test]).needs_root()
+                && !fast(Step::Test).needs_root()
+                && !only(&[Step::Lint]).needs_root()
         );
     }
 

@@ -36,7 +36,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Run the merge gate, as CI does, and report the time of each step.
+    /// Run the merge gate, as CI does, and report the time of each step. Its system tier requires root.
     Test(gate::Options),
     /// Install everything that the Rust tests need. Requires root.
     Setup,
@@ -61,19 +61,19 @@ enum Task {
     Bench(bench::Options),
     /// Kill a node repeatedly under load, and check that no acknowledged write is lost, changed or duplicated.
     Crash(campaigns::CrashOptions),
-    /// Fill a node's disk, and check that it rejects writes, serves reads and recovers by itself.
+    /// Fill a node's disk, and check that it rejects writes, serves reads and recovers by itself. Requires root.
     FullDisk(campaigns::FullDiskOptions),
     /// Run every kind of query on a long history, and compare the results with the reference model.
     Scale(campaigns::ScaleOptions),
-    /// Inject faults into a cluster under load, and compare the clients' responses with the ledger.
+    /// Inject faults into a cluster under load, and compare the clients' responses with the ledger. Requires root.
     Campaign(campaigns::CampaignOptions),
-    /// Inject faults into a cluster, and check that each alert fires in time and resolves.
+    /// Inject faults into a cluster, and check that each alert fires in time and resolves. Requires root.
     Alerts(campaigns::AlertsOptions),
     /// Inject faults into two regions under load, or measure them. Requires root.
     Regions(campaigns::LayoutOptions),
     /// Add shards and inject faults under cross-shard load. With `--cluster`, it requires root.
     Shards(campaigns::LayoutOptions),
-    /// Upgrade a cluster under load from an earlier release, host by host, and check the clients' responses.
+    /// Upgrade a cluster under load from an earlier release, host by host, and check the clients' responses. Requires root.
     Update(campaigns::UpdateOptions),
     /// Compare performance with an earlier commit in alternating runs, and report the noise.
     Compare(earlier_release::CompareOptions),
@@ -81,7 +81,7 @@ enum Task {
     Measure(measure::Options),
     /// Measure how long a standby takes to catch up on 5 million transfers.
     CatchUp,
-    /// Stop a cluster's OpenSearch under load, and check that no log line is lost or duplicated.
+    /// Stop a cluster's OpenSearch under load, and check that no log line is lost or duplicated. Requires root.
     Logs(log_shipping::Options),
     /// Deploy on a local Kubernetes, kill pods under load, and check the ledger. Requires root.
     Kubernetes(kubernetes::Options),

@@ -70,6 +70,11 @@ pub fn run(options: &Options) -> Result<()> {
     let status = StatusFile {
         root: workspace_root(),
     };
+    if !options.status {
+        tooling::process::install_packages(&[("git", "git")])?;
+    }
+    // If git cannot read the checkout, every recorded pass would look outdated.
+    status.clean_commit()?;
     let mut outcomes = Vec::new();
     for suite in Suite::value_variants()
         .iter()

@@ -112,3 +112,28 @@ fn path_entries() -> Result<Vec<PathBuf>> {
     let path = std::env::var_os("PATH").context("PATH is not set")?;
     Ok(std::env::split_paths(&path).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs git"]
+    fn no_ordinary_test_has_a_name_that_the_gate_leaves_out() {
+        let mut grep = Command::new("git");
+        grep.args([
+            "grep",
+            "-hE",
+            "-B1",
+            "^ *(async )?fn (manual|subprocess)_",
+            "--",
+            "*.rs",
+        ]);
+        let found = capture(grep.current_dir(workspace_root())).unwrap();
+        let ordinary: Vec<_> = found.split("--\n").filter(|it| it.contains("test]")).collect();
+        assert!(
+            ordinary.is_empty(),
+            "rename these tests, or mark them as ignored: {ordinary:?}"
+        );
+    }
+}

@@ -298,7 +298,7 @@ fn an_old_value_date_does_not_extend_the_period() {
 }
 
 #[test]
-fn manual_decisions_are_checked_and_final() {
+fn decisions_by_hand_are_checked_and_final() {
     let mut book = Book::default();
     let ledger = [transfer(1, 10, 499, &["A"]), transfer(2, 10, -7, &[])];
     import(&mut book, &mt940(10, 0, &[(500, "A")]), &ledger);

@@ -1,7 +1,7 @@
 //! Measures the throughput of single transfers from many concurrent callers, with the node and the client in
 //! one process.
 //!
-//! `cargo run --release -p client --example calls -- [callers] [seconds]`
+//! `cargo run --release -p shanraq-client --example calls -- [callers] [seconds]`
 
 use api::ApiConfig;
 use ledger::{Account, AccountId, Amount, Code, CreateTransferResult, LedgerId, Transfer, TransferId};

@@ -1,7 +1,7 @@
 //! Benchmarks the ledger in isolation: plain transfers over 10,000 accounts on one thread, without disk or
 //! network.
 //!
-//! `cargo run --release -p ledger --example engine -- --seed 1 --transfers 20000000`
+//! `cargo run --release -p shanraq-ledger --example engine -- --seed 1 --transfers 20000000`
 //! With `--two-phase 1`, half of the transfers are pending and the other half post them.
 //!
 //! Only `Ledger::apply` and `Ledger::forget_archived` are timed, not building the requests. An empty archive

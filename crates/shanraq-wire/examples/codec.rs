@@ -1,6 +1,6 @@
 //! Benchmarks the per-transfer cost of encoding, decoding and converting requests and replies.
 //!
-//! `cargo run --release -p wire --example codec`
+//! `cargo run --release -p shanraq-wire --example codec`
 
 use ledger::{
     AccountId, Amount, Balances, Code, CreateTransferResult, LedgerId, TimestampNs, Transfer, TransferId,

@@ -133,7 +133,8 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
             .contains(r#":"destroyed""#)
     };
     assert!(!is_destroyed(&east), "a key was destroyed without the partner");
-    operate("cluster stop east");
+    operate("cluster kill east");
+    cluster.wait_for_status("the home is down", |status| status["writer"].is_null());
     chmod("700");
 
     operate("region failover --to west --accept-loss");
@@ -149,11 +150,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     );
     let gaps = west.call("GET", "/v1/events?since=1&types=history.lost", &Value::Null);
     assert_eq!(gaps["events"][0]["data"]["gap"]["cause"], "forced_failover");
-    assert!(
-        west.run_ok("ledger durability --ledger 7")
-            .stdout
-            .contains("region")
-    );
+    assert!(west.run_ok("ledger durability --json").stdout.contains("region"));
 
     operate("cluster heal");
     operate("cluster start east");

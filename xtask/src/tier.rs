@@ -99,8 +99,9 @@ fn nextest_command(filterset: &str, run_ignored: &str) -> Result<Command> {
     command.args(["--filterset", filterset, "--run-ignored", run_ignored]);
     if run_ignored != "default" {
         // The object store's directory goes last, because its environment may have its own `python3`.
-        let path = path_entries()?
+        let path = setup::install_newer_node_js()?
             .into_iter()
+            .chain(path_entries()?)
             .chain([setup::install_object_store()?]);
         command.env("PATH", std::env::join_paths(path)?);
     }

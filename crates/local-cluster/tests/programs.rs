@@ -176,7 +176,8 @@ fn postgres_parses_every_setting_as_intended() {
         .into_owned();
     let as_postgres = |args: &[&str]| {
         let user = ["--reuid", "postgres", "--regid", "postgres", "--clear-groups"];
-        run("setpriv", &[&user[..], args].concat())
+        // PostgreSQL logs a complaint if it cannot enter the checkout, such as one in root's home.
+        run("setpriv", &[&user[..], &["env", "--chdir=/"], args].concat())
     };
     let (succeeded, output) = as_postgres(&[&initdb, "-D", &data, "--wal-segsize=16", "--no-sync"]);
     assert!(succeeded, "{output}");

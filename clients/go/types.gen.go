@@ -582,6 +582,9 @@ type EventData struct {
 	// Counts The number of its payments with each outcome, such as `paid` or `refused`.
 	Counts map[string]int64 `json:"counts,omitempty,omitzero"`
 
+	// Gap The period whose history is lost.
+	Gap *HistoryGap `json:"gap,omitempty"`
+
 	// ImportID The id of the upload's receipt.
 	ImportID Uint128 `json:"import_id,omitempty,omitzero"`
 
@@ -611,6 +614,24 @@ type EventPage struct {
 
 	// HasMore Whether the next request may have events without waiting.
 	HasMore bool `json:"has_more"`
+}
+
+// HistoryGap A period whose history is lost. Times are in nanoseconds since 1970.
+type HistoryGap struct {
+	// After The time of the last entry that survived.
+	After Uint64 `json:"after"`
+
+	// Cause `restore`, `forced_failover`, `shortened_journal` or `salvage`.
+	Cause string `json:"cause"`
+
+	// KnownUntil The time of the last lost entry that any copy held.
+	KnownUntil Uint64 `json:"known_until"`
+
+	// Recorded When the ledger recorded the gap.
+	Recorded Uint64 `json:"recorded"`
+
+	// Timelines The timelines whose replay lists the ledger accepts.
+	Timelines []string `json:"timelines"`
 }
 
 // HoldStatus What became of a hold.

@@ -830,6 +830,19 @@ export interface components {
       /** @description The ids of up to 1,000 refunds, oldest first. */
       ids: bigint[];
     };
+    /** @description A period whose history is lost. Times are in nanoseconds since 1970. */
+    HistoryGap: {
+      /** @description `restore`, `forced_failover`, `shortened_journal` or `salvage`. */
+      cause: string;
+      /** @description The time of the last entry that survived. */
+      after: bigint;
+      /** @description The time of the last lost entry that any copy held. */
+      known_until: bigint;
+      /** @description When the ledger recorded the gap. */
+      recorded: bigint;
+      /** @description The timelines whose replay lists the ledger accepts. */
+      timelines: string[];
+    };
     /** @description Which shard owns which ids. */
     Placement: {
       /** @description Ordered by number. A ledger without added shards has shard 0. */
@@ -885,6 +898,8 @@ export interface components {
       counts?: {
         [key: string]: number;
       };
+      /** @description The period whose history is lost. */
+      gap?: components["schemas"]["HistoryGap"];
     };
   };
   responses: never;
@@ -1099,12 +1114,22 @@ export const shapes = {
     required: ["refunded", "refundable", "ids"],
     fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
   },
+  HistoryGap: {
+    required: ["cause", "after", "known_until", "recorded", "timelines"],
+    fields: { after: "u64", known_until: "u64", recorded: "u64" },
+  },
   Placement: { required: ["shards"], fields: { shards: ["ShardPlacement"] } },
   ShardPlacement: { required: ["weight"], fields: { weight: 4294967295 } },
   EventPage: { required: ["events", "cursor", "has_more"], fields: { events: ["Event"] } },
   Event: { required: ["id", "type", "timestamp", "cursor", "data"], fields: { data: "EventData" } },
   EventData: {
     required: [],
-    fields: { transfer: "StoredTransfer", transfer_id: "u128", proposal_id: "u128", import_id: "u128" },
+    fields: {
+      transfer: "StoredTransfer",
+      transfer_id: "u128",
+      proposal_id: "u128",
+      import_id: "u128",
+      gap: "HistoryGap",
+    },
   },
 };

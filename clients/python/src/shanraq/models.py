@@ -795,6 +795,36 @@ class RefundStatus(ResponseModel):
     """
 
 
+class HistoryGap(ResponseModel):
+    """
+    A period whose history is lost. Times are in nanoseconds since 1970.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    cause: str
+    """
+    `restore`, `forced_failover`, `shortened_journal` or `salvage`.
+    """
+    after: U64
+    """
+    The time of the last entry that survived.
+    """
+    known_until: U64
+    """
+    The time of the last lost entry that any copy held.
+    """
+    recorded: U64
+    """
+    When the ledger recorded the gap.
+    """
+    timelines: list[str]
+    """
+    The timelines whose replay lists the ledger accepts.
+    """
+
+
 class ShardPlacement(ResponseModel):
     """
     One shard's ids.
@@ -979,6 +1009,10 @@ class EventData(ResponseModel):
     counts: dict[str, int] | None = None
     """
     The number of its payments with each outcome, such as `paid` or `refused`.
+    """
+    gap: HistoryGap | None = None
+    """
+    The period whose history is lost.
     """
 
 

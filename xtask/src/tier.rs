@@ -31,8 +31,8 @@ const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
 const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
 /// Of the ignored tests, these need root.
 const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluster))";
-const POSTGRES_VERSION_TESTS: &str = "package(projection) and test(/^postgres::/) \
-    or package(journal-postgres) and test(/^schema::/) or package(sentinel) and kind(test) and test(/^fence::/)";
+const POSTGRES_VERSION_TESTS: &str = "package(sql-projection) and test(/^postgres::/) \
+    or package(journal-postgres) and test(/^schema::/) or package(postgres-failover) and kind(test) and test(/^fence::/)";
 
 /// Runs the Rust tests of these tiers that no other step runs, or all of the gate's that match a nextest filterset.
 pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {

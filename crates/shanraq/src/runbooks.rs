@@ -70,7 +70,7 @@ fn every_shanraq_command_in_the_runbooks_parses() {
 
 #[test]
 fn other_commands_name_existing_programs_units_and_ports() {
-    let units = repository_root().join("crates/topology/tests/golden/three/h1/systemd");
+    let units = repository_root().join("crates/deployment/topology/tests/golden/three/h1/systemd");
     for (page, line) in runbook_commands() {
         let words = split_words(&line);
         let program = words[0].as_str();

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 /// The kernel settings that `shanraq cluster render` writes for a host. A golden test keeps both files up to
 /// date.
-const SYSCTL_CONF: &str = include_str!("../../../crates/topology/tests/golden/three/h1/sysctl/shanraq.conf");
+const SYSCTL_CONF: &str =
+    include_str!("../../../crates/deployment/topology/tests/golden/three/h1/sysctl/shanraq.conf");
 const TMPFILES_CONF: &str =
-    include_str!("../../../crates/topology/tests/golden/three/h1/tmpfiles/shanraq.conf");
+    include_str!("../../../crates/deployment/topology/tests/golden/three/h1/tmpfiles/shanraq.conf");
 
 /// Applies the rendered kernel settings and restores the old ones on drop. Without the required privileges,
 /// nothing changes.

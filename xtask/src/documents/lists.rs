@@ -38,9 +38,12 @@ const REFERENCE_PAGES: [ReferencePage; 2] = [
 /// All differences between the reference pages and the source.
 pub fn problems(root: &Path) -> Result<Vec<String>> {
     let mut sources = Vec::new();
-    for folder in list_directory(&root.join("crates"))? {
+    let mut folders = vec![root.join("crates")];
+    while let Some(folder) = folders.pop() {
         if folder.join("src").is_dir() {
             read_sources(&folder.join("src"), &mut sources)?;
+        } else if folder.is_dir() {
+            folders.extend(list_directory(&folder)?);
         }
     }
     let mut problems = Vec::new();

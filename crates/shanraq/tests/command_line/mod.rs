@@ -10,7 +10,7 @@ use harness::certificates;
 use harness::user_agent as browser;
 mod base_backups;
 mod compliance;
-#[path = "../../../archive/tests/support/damage.rs"]
+#[path = "../../../cluster/archive/tests/support/damage.rs"]
 mod damage;
 mod damaged_archives;
 mod data_keys;

@@ -1,7 +1,7 @@
 //! Tests the probe's anomaly detection and `shanraq capacity` against a real Prometheus with four weeks of
 //! hourly metrics.
 
-#[path = "../../../topology/tests/support/mod.rs"]
+#[path = "../../../deployment/topology/tests/support/mod.rs"]
 mod example;
 
 use harness::wait::wait_with_backoff;

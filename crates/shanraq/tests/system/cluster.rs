@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Runs a runbook line, substituting the local cluster's addresses and paths. Returns false for lines
     /// that cannot run here: there is no systemd, and network partitions are tested in
-    /// `crates/local-cluster/tests/netns.rs`.
+    /// `crates/deployment/local-cluster/tests/netns.rs`.
     fn run_line(&self, line: &str) -> bool {
         let network_fault_commands = ["cluster cut ", "cluster impair ", "cluster heal "];
         let is_runnable = ["shanraq ", "curl ", "runuser "]

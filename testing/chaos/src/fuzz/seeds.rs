@@ -194,9 +194,9 @@ pub fn rest_bodies() -> Vec<Vec<u8>> {
 /// pain.001 files in the oldest, the most common and the newest version of the message.
 pub fn pain001() -> Vec<Vec<u8>> {
     let files: [&[u8]; 3] = [
-        include_bytes!("../../../../crates/payments/tests/golden/pain.001.001.03.xml"),
-        include_bytes!("../../../../crates/payments/tests/golden/pain.001.001.09.xml"),
-        include_bytes!("../../../../crates/payments/tests/golden/pain.001.001.13.xml"),
+        include_bytes!("../../../../crates/banking/payments/tests/golden/pain.001.001.03.xml"),
+        include_bytes!("../../../../crates/banking/payments/tests/golden/pain.001.001.09.xml"),
+        include_bytes!("../../../../crates/banking/payments/tests/golden/pain.001.001.13.xml"),
     ];
     files.map(<[u8]>::to_vec).to_vec()
 }

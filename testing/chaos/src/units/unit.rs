@@ -95,8 +95,9 @@ mod tests {
     #[test]
     fn rendered_units_are_parsed() {
         let golden = |name: &str| {
-            let path =
-                format!("../../crates/topology/tests/golden/monitored/h1/systemd/shanraq-{name}.service");
+            let path = format!(
+                "../../crates/deployment/topology/tests/golden/monitored/h1/systemd/shanraq-{name}.service"
+            );
             Unit::parse(&std::fs::read_to_string(path).unwrap()).unwrap()
         };
         let patroni = golden("patroni");

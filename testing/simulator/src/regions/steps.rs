@@ -1,4 +1,4 @@
-//! What the nodes and PostgreSQL servers of a region do in one step. It mirrors `crates/member/src/region`.
+//! What the nodes and PostgreSQL servers of a region do in one step. It mirrors `crates/cluster/member/src/region`.
 
 use super::RegionCanary;
 use super::world::{Block, COPIES, NAMES, Request, SERVERS, STEP, Swap, Term, World};

@@ -11,13 +11,11 @@ use std::process::Command;
 use tooling::binary::{self, BuildScope};
 use tooling::node::Node;
 use tooling::process::{capture, find_program, run as run_command, workspace_root};
-use tooling::{go, python};
+use tooling::{go, node_js, python};
 
 /// The directories in `clients` that have a `build.sh`. The Rust client is built with the workspace.
 const LANGUAGES: &[&str] = &["python", "typescript", "go", "java"];
 const SUITE: &str = "clients/conformance";
-/// The TypeScript library needs Node.js 20, which is newer than Debian's.
-const NODE_JS_VERSION_MIN: u32 = 20;
 
 /// Checks every library, even after one has failed.
 pub fn run() -> Result<()> {
@@ -113,8 +111,8 @@ fn provide_toolchains(launchers: &Path) -> Result<OsString> {
     // This also installs Python itself.
     let pinned_tools = python::CLIENTS.ensure_installed()?;
     fs::create_dir_all(launchers)?;
-    if node_js_version() < Some(NODE_JS_VERSION_MIN) || find_program("npm").is_none() {
-        write_node_js_launchers(&crate::clients::node_js_directory(&pinned_tools)?, launchers)?;
+    if !node_js::is_installed() || find_program("npm").is_none() {
+        write_node_js_launchers(&node_js::pinned_directory(&pinned_tools)?, launchers)?;
     }
     let go_root = capture(Command::new(go::toolchain()?).args(["env", "GOROOT"]))?;
     let inherited = std::env::var_os("PATH").context("PATH is not set")?;
@@ -122,11 +120,6 @@ fn provide_toolchains(launchers: &Path) -> Result<OsString> {
         .into_iter()
         .chain(std::env::split_paths(&inherited));
     Ok(std::env::join_paths(directories)?)
-}
-
-fn node_js_version() -> Option<u32> {
-    let version = capture(Command::new("node").arg("--version")).ok()?;
-    version.strip_prefix('v')?.split('.').next()?.parse().ok()
 }
 
 /// The Python package of Node.js has no working `npm` and `npx`, because a wheel cannot contain links.

@@ -10,5 +10,6 @@ pub mod installed;
 pub mod kernel;
 pub mod machine;
 pub mod node;
+pub mod node_js;
 pub mod process;
 pub mod python;

@@ -224,7 +224,11 @@ impl Batch {
         };
         for item in items {
             let request = ReplayRequest::new(&item)?;
-            let proof = proofs.get(&item.sha256());
+            let proof = if proofs.is_empty() {
+                None
+            } else {
+                proofs.get(&item.sha256())
+            };
             if proof.is_none_or(|it| self.bytes + it.len() > BATCH_BYTES_MAX)
                 || self.proofs.len() == BATCH_PROOFS_MAX
             {

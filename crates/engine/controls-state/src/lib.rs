@@ -44,7 +44,8 @@ use std::sync::Arc;
 pub const APPROVER: &str = "approver";
 
 const SECOND_NS: u64 = 1_000_000_000;
-const DAY_NS: u64 = 86_400 * SECOND_NS;
+/// The period of daily totals and limits.
+pub const DAY_NS: u64 = 86_400 * SECOND_NS;
 
 /// The state of all controls. A clone shares its memory with the original.
 #[derive(Clone, Debug, Default)]

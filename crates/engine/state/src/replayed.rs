@@ -2,6 +2,7 @@
 //! [`controls::recovery`].
 
 use crate::{Command, State};
+use controls::DAY_NS;
 use controls::recovery::{Recovery, RecoveryAction, Stop};
 use controls::{Action, GuardedCommand};
 use ledger::{
@@ -10,8 +11,6 @@ use ledger::{
 };
 use shards::codec::enum_codec;
 use shards::{Origin, ShardId};
-
-const DAY_NS: u64 = 86_400_000_000_000;
 
 /// A ledger command of lost history, in the name of its original maker. No control judges it again.
 #[derive(Clone, Debug, PartialEq, Eq)]

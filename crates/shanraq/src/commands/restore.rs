@@ -170,6 +170,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         loss,
         plan,
         later_shards,
+        unreadable_shards,
     } = plan_loss(args, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let restored_head = match copy.zip(locations.as_deref()) {
         Some((copy, locations)) => {
@@ -212,6 +213,20 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         discarded_transfers.map_err(|error| anyhow!("--discarded: {state}: {}", format_chain(&error)))
     });
     let discarded_transfers = discarded_transfers.transpose()?;
+    if discarded_transfers.is_some() && !unreadable_shards.is_empty() {
+        let restored = if locations.is_some() {
+            "the ledger is restored, but "
+        } else {
+            ""
+        };
+        bail!(
+            "--discarded: {restored}the list is incomplete: {}",
+            unreadable_shards.join("; ")
+        );
+    }
+    unreadable_shards
+        .iter()
+        .for_each(|message| eprintln!("warning: {message}"));
     print_report(args, &parts, &restored_head, discarded_transfers, &plan, started)
 }
 
@@ -257,6 +272,8 @@ struct PlannedLoss {
     plan: Plan,
     /// The shards that were added after the target. All of their entries are lost.
     later_shards: Vec<(Chain, Cut)>,
+    /// A message for each such shard whose archive cannot be opened.
+    unreadable_shards: Vec<String>,
 }
 
 /// Reads what all timelines hold after the cuts. `at_cut` is the state of shard 0 there, if it is known.
@@ -271,6 +288,7 @@ fn plan_loss(
         tails.extend(read_timelines(chain, cut, keys, at_cut.take()).context("--from")?);
     }
     let mut later_shards = Vec::new();
+    let mut unreadable_shards = Vec::new();
     if !tails[0].added_shards().is_empty() {
         let first = &parts[0].0;
         let history = ShardHistory::read(first)?;
@@ -278,7 +296,8 @@ fn plan_loss(
             let chain = match history.open(first.store(), keys, shard) {
                 Ok(chain) => chain,
                 Err(error) => {
-                    eprintln!("warning: no list holds the bookings of shard {shard}: {error:#}");
+                    unreadable_shards
+                        .push(format!("the bookings of shard {shard} cannot be read: {error:#}"));
                     continue;
                 }
             };
@@ -298,6 +317,7 @@ fn plan_loss(
         loss,
         plan,
         later_shards,
+        unreadable_shards,
     })
 }
 

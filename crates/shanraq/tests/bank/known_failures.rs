@@ -1,5 +1,5 @@
-//! Faults that the seeded steps avoid, because the product still has them. Each must fail here, so whoever fixes one
-//! moves it into the steps.
+//! Faults that the seeded steps avoid, because the product still has them. Each test asserts that its fault is still
+//! there, so a fix must move the situation into the steps.
 
 use super::model::{Bank, Payment, send, text};
 use super::money::in_milliseconds;

@@ -270,6 +270,16 @@ fn a_replay_neither_runs_another_transfer_under_a_lost_id_nor_repeats_a_stop_tha
 #[test]
 #[ignore = "slow: runs the binary"]
 fn nothing_is_replayed_onto_an_id_that_now_means_something_else() {
+    replay_onto_reused_ids(|_| {});
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_list_without_proofs_is_not_replayed_onto_reused_ids_either() {
+    replay_onto_reused_ids(|line| drop(line.as_object_mut().unwrap().remove("proofs")));
+}
+
+fn replay_onto_reused_ids(edit: fn(&mut Value)) {
     let mut bank = Bank::start(1);
     bank.create_account(50, &[]);
     let deposit = Payment {
@@ -283,6 +293,20 @@ fn nothing_is_replayed_onto_an_id_that_now_means_something_else() {
         &bank.admin,
         &json!({ "id": 60, "pending_id": hold.id.to_string(), "amount": 100, "flags": ["post_pending_transfer"] }),
     );
+    let unrelated = bank.own_payment(3);
+    let second_deposit = Payment {
+        credit: 50,
+        ..bank.own_payment(4)
+    };
+    bank.admin.call(
+        "POST",
+        "/v1/transfers",
+        &json!({ "transfers": ([second_deposit, unrelated].map(|it| it.with("code", json!(1)))) }),
+    );
+    let refunded = bank.own_payment(9);
+    bank.book(refunded);
+    bank.admin
+        .run_ok(&format!("transfer reverse {} --id 61", refunded.id));
     bank.restore(0, "");
     bank.create_account(50, &["debits_must_not_exceed_credits"]);
     send(
@@ -293,14 +317,20 @@ fn nothing_is_replayed_onto_an_id_that_now_means_something_else() {
         }
         .with("flags", json!(["pending"])),
     );
+    bank.book(Payment {
+        amount: 90,
+        ..refunded
+    });
+    bank.edit_list(edit);
     bank.replay().assert_fails(
         2,
         &["account 50 is now another account", "is now another transfer"],
     );
     assert_eq!(
-        [deposit.id, 60].map(|id| bank.state_of(id)),
-        [99; 2].map(|id| bank.state_of(id))
+        [deposit.id, second_deposit.id, 60, 61].map(|id| bank.state_of(id)),
+        [99; 4].map(|id| bank.state_of(id))
     );
+    assert_eq!(bank.state_of(unrelated.id), "applied");
 }
 
 #[test]
@@ -324,4 +354,35 @@ fn a_list_holds_a_later_shard_and_is_awaited_across_another_restore() {
     bank.model.restores = 1;
     assert_eq!(bank.replay().code, 0);
     bank.check_everything();
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_list_that_lacks_a_later_shard_is_not_reported_as_complete() {
+    let mut bank = Bank::start(1);
+    bank.get_approval_for("shard add 1");
+    harness::environment::add_shards(&bank.admin, 2);
+    let target = bank.model.marks[0].transfer;
+    bank.environment.while_stopped(|environment| {
+        let copy = environment.path("copy");
+        assert_eq!(
+            environment
+                .run_offline(&format!(
+                    "backup create --dir data --to file://{}",
+                    copy.display()
+                ))
+                .code,
+            0
+        );
+        std::fs::remove_dir_all(copy.join("shards")).unwrap();
+        let source = format!(
+            "--from file://{} --key-file data/keys --key-store key-store",
+            copy.display()
+        );
+        environment
+            .run_offline(&format!(
+                "restore {source} --after-transfer {target} --discarded list"
+            ))
+            .assert_fails(1, &["the list is incomplete", "shard 1"]);
+    });
 }

@@ -74,6 +74,7 @@ struct Replay {
     differences: u64,
     /// Scheduled transfers held back until the list reaches their execution.
     deferred: HashMap<u128, proto::Transfer>,
+    conflicts: conflicts::Conflicts,
 }
 
 impl Replay {
@@ -109,7 +110,6 @@ pub fn run(remote: &RemoteArgs, args: &ReplayArgs) -> Result<bool> {
         survey,
         has_begun: false,
         replay: Replay::default(),
-        conflicts: Default::default(),
     };
     sender.begin(!args.as_requests)?;
     list.for_each(|part| match part {
@@ -134,7 +134,6 @@ struct Sender<'a> {
     /// Whether the node has a replay in progress for this list.
     has_begun: bool,
     replay: Replay,
-    conflicts: conflicts::Conflicts,
 }
 
 impl Sender<'_> {
@@ -187,12 +186,13 @@ impl Sender<'_> {
             let independent = items
                 .as_slice()
                 .iter()
-                .take_while(|it| self.conflicts.obstacle(it).is_none())
+                .take_while(|it| self.replay.conflicts.obstacle(it).is_none())
                 .count();
             if independent == 0
                 && let Some(item) = items.next()
             {
-                let reason = self.conflicts.obstacle(&item).unwrap_or_default();
+                let reason = self.replay.conflicts.obstacle(&item).unwrap_or_default();
+                self.replay.conflicts.add_withheld(&item.transfers, &reason);
                 self.count_step(StepResult::Refused(reason), item)?;
                 continue;
             }
@@ -214,7 +214,11 @@ impl Sender<'_> {
     fn count_step(&mut self, result: StepResult, item: ReplayRequest) -> Result<()> {
         let subjects = subjects_of(&item);
         if matches!(&result, StepResult::Refused(reason) if node::replay::StepResult::is_conflict(reason)) {
-            self.conflicts.add(&item);
+            let accounts = item.accounts.iter().flat_map(wire::convert::account_from_wire);
+            self.replay.conflicts.add_accounts(accounts.map(|it| it.id.0));
+            self.replay
+                .conflicts
+                .add_transfers(item.transfers.iter().map(transfer_id));
         }
         let replay = &mut self.replay;
         let (counter, detail) = match result {
@@ -264,6 +268,11 @@ impl Sender<'_> {
                 .post(&format!("{PATH}/replay/end"), &json!({ "ids": ids }))?;
         }
         for (account, label) in &request.labels {
+            if let Some(reason) = self.replay.conflicts.account_obstacle(*account) {
+                self.replay
+                    .count_result("label of account", &account.to_string(), &reason);
+                continue;
+            }
             self.rest.put(&format!("/v1/accounts/{account}/label"), label)?;
             self.replay.applied += 1;
         }

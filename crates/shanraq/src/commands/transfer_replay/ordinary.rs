@@ -11,12 +11,11 @@ use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
+use node::replay::StepResult;
 use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
 use remote::grpc::GrpcClient;
-
 use std::collections::HashSet;
-
 use std::time::{Duration, Instant};
 use wire::convert;
 use wire::v1 as proto;
@@ -44,11 +43,25 @@ impl Replay {
         let transfers = self.defer_scheduled(request.transfers, list);
         self.create_transfers(remote, transfers)?;
         self.mark_ids_failed(remote, &request.failed_ids)?;
-        if !request.cancelled_ids.is_empty() {
-            self.cancel(remote, &request.cancelled_ids)?;
+        let cancelled_ids = self.without_conflicts("cancelling transfer", request.cancelled_ids);
+        if !cancelled_ids.is_empty() {
+            self.cancel(remote, &cancelled_ids)?;
         }
         self.execute_scheduled(remote, &request.executed)?;
-        self.void_expired_holds(remote, &request.expired_ids)
+        let expired_ids = self.without_conflicts("releasing the expired hold", request.expired_ids);
+        self.void_expired_holds(remote, &expired_ids)
+    }
+
+    /// Reports the ids that may now belong to other transfers, and returns the rest.
+    fn without_conflicts(&mut self, kind: &str, mut ids: Vec<u128>) -> Vec<u128> {
+        ids.retain(|id| {
+            let obstacle = self.conflicts.transfer_obstacle(*id);
+            if let Some(reason) = &obstacle {
+                self.count_result(kind, &id.to_string(), reason);
+            }
+            obstacle.is_none()
+        });
+        ids
     }
 
     /// Sends refunds one by one, so that they count against the refund cap again.
@@ -57,6 +70,10 @@ impl Replay {
             let refund = convert::event_from_wire(wire)?;
             // The reversal of a transaction has an empty transfer for each one that was already refunded.
             if refund.amount.0 == 0 {
+                continue;
+            }
+            if let Some(reason) = self.conflicts.refund_obstacle(wire) {
+                self.count_result("refund", &refund.id.to_string(), &reason);
                 continue;
             }
             let part = Refund::Part(refund.user_data_128, AmountArg::Minor(refund.amount.0));
@@ -78,7 +95,7 @@ impl Replay {
         let (mut send_now, mut previous_is_linked) = (Vec::new(), false);
         for mut transfer in transfers {
             let id = transfer_id(&transfer);
-            let is_linked = transfer.flags & u32::from(TransferFlags::LINKED.bits()) != 0;
+            let is_linked = is_linked(&transfer);
             if transfer.not_before != 0 && list.cancelled_ids.contains(&id) {
                 transfer.not_before = FAR_FUTURE_NS;
             }
@@ -140,18 +157,7 @@ impl Replay {
         self.mark_ids_failed(remote, &refused)?;
         let ids: Vec<u128> = executed.iter().map(|(id, _)| *id).collect();
         let deferred: Vec<_> = ids.iter().filter_map(|id| self.deferred.remove(id)).collect();
-        let initial_states = remote.transfer_states(&ids)?;
-        let used_ids: HashSet<u128> = ids
-            .iter()
-            .zip(&initial_states)
-            .filter(|(_, it)| it.state() != State::Unspecified)
-            .map(|(id, _)| *id)
-            .collect();
-        let (already_sent, unsent): (Vec<_>, Vec<_>) = deferred
-            .into_iter()
-            .partition(|it| used_ids.contains(&transfer_id(it)));
-        self.already_present += already_sent.len() as u64;
-        self.create_transfers(remote, unsent)?;
+        self.create_transfers(remote, deferred)?;
         let deadline = Instant::now() + EXECUTION_TIMEOUT;
         let mut states = remote.transfer_states(&ids)?;
         while states.iter().any(|it| it.state() == State::Scheduled) && Instant::now() < deadline {
@@ -229,6 +235,8 @@ impl Replay {
     fn create_accounts(&mut self, remote: &mut GrpcClient, accounts: Vec<proto::Account>) -> Result<()> {
         let ids = accounts.iter().map(convert::account_from_wire);
         let ids: Vec<u128> = ids.map(|it| Ok(it?.id.0)).collect::<Result<_>>()?;
+        let linked = u32::from(ledger::AccountFlags::LINKED.bits());
+        let links: Vec<bool> = accounts.iter().map(|it| it.flags & linked != 0).collect();
         let request = proto::CreateAccountsRequest { accounts };
         let reply = remote.call(request, async |client, request| {
             client.create_accounts(request).await
@@ -245,10 +253,39 @@ impl Replay {
             let found = page.accounts.iter().map(convert::account_from_wire);
             found.map(|it| Ok(it?.id.0)).collect()
         };
-        self.count_batch_results("account", &ids, results.collect::<Result<_>>()?, lookup_existing)
+        let results: Vec<_> = results.collect::<Result<_>>()?;
+        self.conflicts
+            .add_accounts(conflicting_ids(&ids, &links, &results));
+        self.count_batch_results("account", &ids, results, lookup_existing)
     }
 
+    /// Sends the chains that build on no conflict. A capture or void is sent only once the result of its hold is known.
     fn create_transfers(&mut self, remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<()> {
+        let (mut batch, mut batch_ids) = (Vec::new(), HashSet::new());
+        for chain in transfers.split_inclusive(|it| !is_linked(it)) {
+            if chain
+                .iter()
+                .flat_map(convert::event_from_wire)
+                .any(|it| batch_ids.contains(&it.pending_id.0))
+            {
+                self.submit_chains(remote, std::mem::take(&mut batch))?;
+                batch_ids.clear();
+            }
+            if let Some(reason) = self.conflicts.chain_obstacle(chain) {
+                self.conflicts.add_withheld(chain, &reason);
+                for transfer in chain {
+                    self.count_result("transfer", &transfer_id(transfer).to_string(), &reason);
+                }
+            } else {
+                batch_ids.extend(chain.iter().map(transfer_id));
+                batch.extend_from_slice(chain);
+            }
+        }
+        self.submit_chains(remote, batch)
+    }
+
+    fn submit_chains(&mut self, remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<()> {
+        let links: Vec<bool> = transfers.iter().map(is_linked).collect();
         let ids = transfers.iter().map(convert::event_from_wire);
         let ids: Vec<u128> = ids.map(|it| Ok(it?.id.0)).collect::<Result<_>>()?;
         let results = submit(remote, transfers)?
@@ -264,7 +301,10 @@ impl Replay {
             let ids = found.map(|it| Ok(convert::transfer_from_wire(it)?.id.0));
             ids.collect()
         };
-        self.count_batch_results("transfer", &ids, results.collect(), lookup_existing)
+        let results: Vec<_> = results.collect();
+        self.conflicts
+            .add_transfers(conflicting_ids(&ids, &links, &results));
+        self.count_batch_results("transfer", &ids, results, lookup_existing)
     }
 
     /// Counts a batch's results. When a linked chain already exists, only one event reports that and the
@@ -315,6 +355,21 @@ impl Replay {
         }
         Ok(())
     }
+}
+
+fn is_linked(transfer: &proto::Transfer) -> bool {
+    transfer.flags & u32::from(TransferFlags::LINKED.bits()) != 0
+}
+
+/// All ids of the chains that have a conflict, because a chain reports only its first one.
+fn conflicting_ids(ids: &[u128], links: &[bool], results: &[&str]) -> Vec<u128> {
+    let positions: Vec<usize> = (0..results.len().min(ids.len())).collect();
+    positions
+        .split_inclusive(|at| !links[*at])
+        .filter(|chain| chain.iter().any(|at| StepResult::is_conflict(results[*at])))
+        .flatten()
+        .map(|at| ids[*at])
+        .collect()
 }
 
 fn submit(remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<Vec<TransferReply>> {

@@ -292,3 +292,31 @@ async fn whoever_cannot_read_all_books_gets_no_blocks_proofs_or_ids() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_stay_in_the_spool_until_the_partner_region_holds_them() {
+    let (bank, _) = audited_bank().await;
+    let node = &bank.server.node;
+    node.enable_regions(|| Duration::ZERO);
+    let gate = node.release_gate().unwrap();
+    let copy_up_to = |copied_height| {
+        gate.update(regions::ReleaseState {
+            permit_until: Duration::MAX,
+            local_until: Duration::MAX,
+            copied_height,
+            ..Default::default()
+        })
+    };
+    let is_spool_empty = async || {
+        bank.get(&bank.root_key, "/metrics")
+            .await
+            .text()
+            .contains("\nshanraq_audit_backlog_bytes 0\n")
+    };
+    copy_up_to(node.written_head().height.0);
+    bank.get(&bank.root_key, "/v1/accounts/2").await.ok();
+    harness::wait::eventually_async(async || gate.has_waiters()).await;
+    assert!(!is_spool_empty().await);
+    copy_up_to(u64::MAX);
+    harness::wait::eventually_async(is_spool_empty).await;
+}

@@ -1,502 +1,15 @@
 //! Checks the structure of the workspace: dependencies point inward, `crates/` never depends on `testing/`,
 //! and no test file is left out of its crate's test binary.
 
+mod rules;
+
 use anyhow::{Result, ensure};
+use rules::{BANS, Ban, EXCEPTIONS, FOLDERS, PUBLIC, SHARED};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use tooling::process::{capture, cargo, workspace_root};
-
-/// The allowed dependencies of a crate, direct or transitive. Names omit the `shanraq-` prefix.
-struct Rule {
-    package: &'static str,
-    /// The only workspace crates that it may depend on.
-    allowed: &'static [&'static str],
-    /// Third-party crates that it must not depend on.
-    forbidden: &'static [&'static str],
-}
-
-/// The pure core must do no I/O, read no clock and draw no randomness.
-const IMPURE_CRATES: &[&str] = &[
-    "tokio",
-    "rand",
-    "rustix",
-    "tracing",
-    "aws-lc-rs",
-    "getrandom",
-    "libc",
-    "axum",
-    "tonic",
-];
-/// Synchronous crates must not depend on an async runtime.
-const ASYNC_CRATES: &[&str] = &["tokio", "axum", "tonic", "hyper"];
-
-const RULES: &[Rule] = &[
-    Rule {
-        package: "ledger",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "access-state",
-        allowed: &["ledger"],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "policy",
-        allowed: &["ledger", "access-state", "metrics"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "state",
-        allowed: &["access-state", "controls-state", "ledger", "records", "shards"],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "records",
-        allowed: &["ledger"],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "regions",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "shards",
-        allowed: &["ledger"],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "controls-state",
-        allowed: &["access-state", "ledger"],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "aml",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "autoscale",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "incidents",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "card-numbers",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    // The vault is independent of the ledger, which keeps the nodes out of PCI DSS scope.
-    Rule {
-        package: "card-vault",
-        allowed: &[
-            "account-keys",
-            "card-numbers",
-            "connect",
-            "key-providers",
-            "logs",
-            "metrics",
-            "runtime",
-            "storage",
-            "toml-file",
-        ],
-        forbidden: &["tonic"],
-    },
-    Rule {
-        package: "controls-report",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "transparency",
-        allowed: &[],
-        forbidden: ASYNC_CRATES,
-    },
-    // An auditor's verifier contains no node and cannot use the network.
-    Rule {
-        package: "evidence",
-        allowed: &[
-            "access-state",
-            "controls-state",
-            "ledger",
-            "records",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "toml-file",
-            "transparency",
-        ],
-        forbidden: &["tokio", "axum", "tonic", "hyper", "rustls", "socket2", "ureq"],
-    },
-    // The console reaches the ledger only through the REST API.
-    Rule {
-        package: "web-console",
-        allowed: &[],
-        forbidden: &[],
-    },
-    Rule {
-        package: "storage",
-        allowed: &[],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "account-keys",
-        allowed: &["metrics", "storage"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "privacy",
-        allowed: &[
-            "account-keys",
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "node",
-            "regions",
-        ],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "toml-file",
-        allowed: &[],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "metrics",
-        allowed: &[],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "logs",
-        allowed: &[],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "pki",
-        allowed: &[],
-        // It must not open sockets either.
-        forbidden: &["tokio", "axum", "tonic", "hyper", "rustls", "socket2"],
-    },
-    Rule {
-        package: "connect",
-        allowed: &["toml-file"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "login-methods",
-        allowed: &["ledger", "connect"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "journal",
-        allowed: &[
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "shards",
-            "state",
-            "storage",
-        ],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "archive",
-        allowed: &[
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "connect",
-            "toml-file",
-        ],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "history",
-        allowed: &["ledger", "storage"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "payments",
-        allowed: &["ledger", "toml-file"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "classification",
-        allowed: &["ledger"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "screening",
-        allowed: &[],
-        forbidden: IMPURE_CRATES,
-    },
-    Rule {
-        package: "reconciliation",
-        allowed: &["payments", "ledger", "toml-file"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "journal-postgres",
-        allowed: &[
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "connect",
-        ],
-        forbidden: &["axum", "tonic", "hyper"],
-    },
-    Rule {
-        package: "etcd",
-        allowed: &["connect"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "live-settings",
-        allowed: &["etcd", "connect"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "postgres-failover",
-        allowed: &["etcd", "toml-file", "connect"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "election",
-        allowed: &["etcd", "connect"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "topology",
-        allowed: &["autoscale", "storage", "toml-file", "pki"],
-        // It must not open sockets either.
-        forbidden: &["tokio", "axum", "tonic", "hyper", "socket2"],
-    },
-    Rule {
-        package: "rollout",
-        allowed: &["autoscale", "topology", "storage", "toml-file", "connect", "pki"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "key-providers",
-        allowed: &["metrics", "account-keys", "storage", "connect"],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "key-rotation",
-        allowed: &[
-            "metrics",
-            "autoscale",
-            "account-keys",
-            "key-providers",
-            "rollout",
-            "topology",
-            "storage",
-            "toml-file",
-            "connect",
-            "pki",
-        ],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "local-cluster",
-        allowed: &[
-            "autoscale",
-            "rollout",
-            "topology",
-            "storage",
-            "toml-file",
-            "connect",
-            "pki",
-        ],
-        forbidden: ASYNC_CRATES,
-    },
-    Rule {
-        package: "node",
-        allowed: &[
-            "account-keys",
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "state",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "regions",
-            "shards",
-        ],
-        forbidden: &["axum", "tonic", "hyper"],
-    },
-    Rule {
-        package: "wire",
-        allowed: &["ledger"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "client",
-        allowed: &["ledger", "wire", "connect"],
-        // Applications compile all of its dependencies.
-        forbidden: &["axum", "tokio-postgres", "ureq"],
-    },
-    Rule {
-        package: "compliance-jobs",
-        allowed: &[
-            "account-keys",
-            "regions",
-            "aml",
-            "screening",
-            "reconciliation",
-            "payments",
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "controls-report",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "node",
-            "toml-file",
-        ],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "gateway",
-        allowed: &[
-            "account-keys",
-            "privacy",
-            "card-numbers",
-            "compliance-jobs",
-            "aml",
-            "screening",
-            "reconciliation",
-            "payments",
-            "access-state",
-            "policy",
-            "ledger",
-            "records",
-            "controls-state",
-            "controls-report",
-            "shards",
-            "state",
-            "wire",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "node",
-            "regions",
-            "connect",
-            "login-methods",
-            "audit",
-            "evidence",
-            "transparency",
-            "toml-file",
-        ],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "api",
-        allowed: &[
-            "account-keys",
-            "privacy",
-            "card-numbers",
-            "compliance-jobs",
-            "aml",
-            "screening",
-            "reconciliation",
-            "gateway",
-            "audit",
-            "evidence",
-            "transparency",
-            "access-state",
-            "policy",
-            "ledger",
-            "records",
-            "controls-state",
-            "controls-report",
-            "shards",
-            "state",
-            "wire",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "node",
-            "regions",
-            "connect",
-            "login-methods",
-            "traces",
-            "payments",
-            "toml-file",
-        ],
-        forbidden: &[],
-    },
-    Rule {
-        package: "traces",
-        allowed: &["connect", "metrics"],
-        forbidden: &["axum"],
-    },
-    Rule {
-        package: "member",
-        allowed: &[
-            "account-keys",
-            "access-state",
-            "ledger",
-            "records",
-            "controls-state",
-            "shards",
-            "state",
-            "storage",
-            "journal",
-            "history",
-            "metrics",
-            "node",
-            "regions",
-            "wire",
-            "journal-postgres",
-            "etcd",
-            "election",
-            "connect",
-        ],
-        forbidden: &[],
-    },
-    Rule {
-        package: "xtask",
-        allowed: &["tooling", "e2e", "perf"],
-        forbidden: &["tokio", "axum", "tonic"],
-    },
-];
 
 /// Crates that applications depend on. They must accept newer versions of their own dependencies.
 const PUBLIC_LIBRARIES: &[&str] = &[
@@ -517,22 +30,16 @@ pub fn check() -> Result<()> {
     ]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let mut problems = pinned_dependencies(&metadata);
-    problems.extend(dependencies_on_test_code(&metadata, &workspace_root()));
+    problems.extend(folder_violations(&metadata, &workspace_root()));
     let members: BTreeSet<&str> = packages(&metadata)
         .filter_map(|package| package["name"].as_str())
         .collect();
-    let workspace_crates = members
-        .iter()
-        .map(|name| name.trim_start_matches(PACKAGE_PREFIX).to_owned())
-        .collect();
-    for rule in RULES {
-        let prefixed = format!("{PACKAGE_PREFIX}{}", rule.package);
-        let package = members.get(prefixed.as_str()).unwrap_or(&rule.package);
-        problems.extend(violations(
-            rule,
-            &workspace_crates,
-            &transitive_dependencies(package)?,
-        ));
+    for ban in BANS {
+        for name in ban.packages {
+            let prefixed = format!("{PACKAGE_PREFIX}{name}");
+            let package = members.get(prefixed.as_str()).unwrap_or(name);
+            problems.extend(ban_violations(ban, name, &transitive_dependencies(package)?));
+        }
     }
     for manifest in packages(&metadata).filter_map(|package| package["manifest_path"].as_str()) {
         problems.extend(undeclared_tests(&Path::new(manifest).with_file_name("tests"))?);
@@ -542,7 +49,7 @@ pub fn check() -> Result<()> {
         "the workspace breaks these rules:\n  {}",
         problems.join("\n  ")
     );
-    println!("{} dependency rules hold", RULES.len());
+    println!("the dependency rules hold for {} crates", members.len());
     Ok(())
 }
 
@@ -579,19 +86,46 @@ fn pinned_dependencies(metadata: &Value) -> Vec<String> {
         .collect()
 }
 
-/// The dependencies of `crates/` on `testing/`.
-fn dependencies_on_test_code(metadata: &Value, root: &Path) -> Vec<String> {
-    let is_under = |path: &Value, folder| {
-        path.as_str()
-            .is_some_and(|path| Path::new(path).starts_with(root.join(folder)))
+/// The folder of the crate in a directory. `None` if the crate does not ship.
+fn folder_of<'a>(directory: &'a Path, root: &Path) -> Option<&'a str> {
+    let folder = directory
+        .strip_prefix(root.join("crates"))
+        .ok()?
+        .parent()?
+        .to_str()?;
+    Some(if folder.is_empty() { PUBLIC } else { folder })
+}
+
+/// The direct dependencies of shipped crates that no rule allows.
+fn folder_violations(metadata: &Value, root: &Path) -> Vec<String> {
+    let allows = |table: &[(&str, &[&str])], from: &str, to: &str| {
+        table
+            .iter()
+            .any(|(name, allowed)| *name == from && allowed.contains(&to))
     };
-    dependencies(metadata)
-        .filter(|(package, dependency)| {
-            is_under(&package["manifest_path"], "crates") && is_under(&dependency["path"], "testing")
-        })
-        .map(|(package, dependency)| {
-            format!("{} ships, but depends on {}", package["name"], dependency["name"])
-        })
+    let violation = |(package, dependency): (&Value, &Value)| {
+        let name = package["name"].as_str()?;
+        let folder = folder_of(Path::new(package["manifest_path"].as_str()?).parent()?, root)?;
+        let target = dependency["name"].as_str()?;
+        let Some(target_folder) = folder_of(Path::new(dependency["path"].as_str()?), root) else {
+            return Some(format!("{name} ships, but depends on {target}"));
+        };
+        let is_allowed = name == "shanraq"
+            || folder == target_folder
+            || allows(FOLDERS, folder, target_folder)
+            || (folder != PUBLIC && SHARED.contains(&target))
+            || allows(EXCEPTIONS, name, target)
+            || allows(EXCEPTIONS, name, target_folder);
+        (!is_allowed).then(|| format!("{folder}/{name} depends on {target_folder}/{target}"))
+    };
+    dependencies(metadata).filter_map(violation).collect()
+}
+
+fn ban_violations(ban: &Ban, package: &str, reached: &BTreeSet<String>) -> Vec<String> {
+    ban.forbidden
+        .iter()
+        .filter(|name| reached.contains(**name))
+        .map(|name| format!("{package} reaches {name}, but {}", ban.reason))
         .collect()
 }
 
@@ -612,19 +146,6 @@ fn undeclared_tests(folder: &Path) -> Result<Vec<String>> {
         }
     }
     Ok(undeclared)
-}
-
-fn violations(rule: &Rule, workspace_crates: &BTreeSet<String>, reached: &BTreeSet<String>) -> Vec<String> {
-    let disallowed_internal = reached.iter().filter(|name| {
-        workspace_crates.contains(*name) && *name != rule.package && !rule.allowed.contains(&name.as_str())
-    });
-    let forbidden_external = reached
-        .iter()
-        .filter(|name| rule.forbidden.contains(&name.as_str()));
-    disallowed_internal
-        .chain(forbidden_external)
-        .map(|name| format!("{} reaches {name}", rule.package))
-        .collect()
 }
 
 /// The crate and all its normal dependencies on this platform.
@@ -654,30 +175,42 @@ mod tests {
         names.iter().map(|name| (*name).to_owned()).collect()
     }
 
-    const RULE: Rule = Rule {
-        package: "history",
-        allowed: &["ledger"],
-        forbidden: &["tokio"],
-    };
-
     #[test]
-    fn an_allowed_dependency_is_not_reported() {
-        let found = violations(
-            &RULE,
-            &set(&["history", "ledger", "node"]),
-            &set(&["history", "ledger", "serde"]),
+    fn only_a_banned_dependency_is_reported() {
+        let ban = Ban {
+            reason: "it blocks",
+            packages: &[],
+            forbidden: &["axum", "tokio"],
+        };
+        assert_eq!(
+            ban_violations(&ban, "history", &set(&["serde", "tokio"])),
+            ["history reaches tokio, but it blocks"]
         );
-        assert_eq!(found, Vec::<String>::new());
     }
 
     #[test]
-    fn an_outward_dependency_and_a_forbidden_one_are_both_reported() {
-        let found = violations(
-            &RULE,
-            &set(&["history", "ledger", "node"]),
-            &set(&["history", "node", "tokio"]),
-        );
-        assert_eq!(found, ["history reaches node", "history reaches tokio"]);
+    fn dependencies_between_folders_point_inward() {
+        for (from, to, is_allowed) in [
+            ("engine/node", "engine/state", true),
+            ("serving/api", "engine/node", true),
+            ("engine/node", "serving/api", false),
+            ("engine/node", "cluster/regions", true),
+            ("serving/server", "cluster/etcd", true),
+            ("serving/api", "cluster/etcd", false),
+            ("shanraq-client", "engine/storage", false),
+            ("unlisted/tool", "base/metrics", false),
+            ("shanraq", "cli/bench", true),
+        ] {
+            let dependency =
+                serde_json::json!({ "name": to.rsplit('/').next(), "path": format!("/x/crates/{to}") });
+            let metadata = serde_json::json!({ "packages": [{ "name": from.rsplit('/').next(),
+                "manifest_path": format!("/x/crates/{from}/Cargo.toml"), "dependencies": [dependency] }] });
+            assert_eq!(
+                folder_violations(&metadata, Path::new("/x")).is_empty(),
+                is_allowed,
+                "{from} to {to}"
+            );
+        }
     }
 
     #[test]
@@ -695,8 +228,8 @@ mod tests {
     fn only_tests_of_shipped_crates_may_use_test_code() {
         let metadata = r#"{"packages":[{"name":"node","manifest_path":"/x/crates/engine/node/Cargo.toml","dependencies":[
             {"name":"harness","path":"/x/testing/harness","kind":"dev"},{"name":"chaos","path":"/x/testing/chaos","kind":null}]}]}"#;
-        let found = dependencies_on_test_code(&serde_json::from_str(metadata).unwrap(), Path::new("/x"));
-        assert_eq!(found, [r#""node" ships, but depends on "chaos""#]);
+        let found = folder_violations(&serde_json::from_str(metadata).unwrap(), Path::new("/x"));
+        assert_eq!(found, ["node ships, but depends on chaos"]);
     }
 
     #[test]

@@ -1,0 +1,100 @@
+//! Which crates may depend on which. Names omit the `shanraq-` prefix.
+
+/// Stands for the released libraries, which lie directly in `crates/`.
+pub(super) const PUBLIC: &str = "public";
+
+/// Each folder of `crates/`, with the other folders on which its crates may depend directly. The binary may depend on all of them.
+#[rustfmt::skip]
+pub(super) const FOLDERS: &[(&str, &[&str])] = &[
+    (PUBLIC,       &[]),
+    ("base",       &[PUBLIC]),
+    ("engine",     &[PUBLIC, "base"]),
+    ("deployment", &[PUBLIC, "base"]),
+    ("monitoring", &[PUBLIC, "base"]),
+    ("banking",    &[PUBLIC, "base", "engine"]),
+    ("cluster",    &[PUBLIC, "base", "engine"]),
+    ("compliance", &[PUBLIC, "base", "engine", "banking"]),
+    ("serving",    &[PUBLIC, "base", "engine", "banking", "compliance"]),
+    ("cli",        &[PUBLIC, "base", "engine", "banking", "compliance", "cluster", "deployment", "serving"]),
+];
+
+/// Crates without a node, a network or a process, on which every folder may depend.
+pub(super) const SHARED: &[&str] = &[
+    "account-keys",
+    "api-types",
+    "autoscale",
+    "logs",
+    "regions",
+    "storage",
+];
+
+/// Further folders or crates on which a single crate may depend directly.
+#[rustfmt::skip]
+pub(super) const EXCEPTIONS: &[(&str, &[&str])] = &[
+    ("api", &["traces"]),
+    ("card-vault", &["key-providers"]),
+    // These assemble whole processes and procedures.
+    ("server", &["cluster", "deployment"]),
+    ("backup", &["cli-client", "gateway", "policy", "screening", "sql-projection", "topology"]),
+    ("monitor", &["api", "gateway", "member", "postgres-failover", "topology"]),
+];
+
+/// Crates that some packages must not reach, directly or through others.
+pub(super) struct Ban {
+    pub reason: &'static str,
+    pub packages: &'static [&'static str],
+    pub forbidden: &'static [&'static str],
+}
+
+#[rustfmt::skip]
+pub(super) const BANS: &[Ban] = &[
+    Ban {
+        reason: "a pure crate does no I/O, reads no clock and draws no randomness",
+        packages: &["access-state", "aml", "autoscale", "card-numbers", "controls-report", "controls-state",
+            "incidents", "ledger", "records", "regions", "screening", "shards", "state"],
+        forbidden: &["tokio", "rand", "rustix", "tracing", "aws-lc-rs", "getrandom", "libc", "axum", "tonic", "metrics", "toml-file"],
+    },
+    Ban {
+        reason: "a synchronous crate needs no async runtime",
+        packages: &["account-keys", "api-types", "classification", "evidence", "history", "journal", "key-providers",
+            "key-rotation", "local-cluster", "login-methods", "logs", "metrics", "payments", "pki", "policy",
+            "reconciliation", "rollout", "storage", "toml-file", "topology", "transparency"],
+        forbidden: &["tokio", "axum", "tonic", "hyper"],
+    },
+    Ban {
+        reason: "it must not use the network",
+        packages: &["evidence", "pki", "topology"],
+        forbidden: &["connect", "rustls", "socket2", "ureq"],
+    },
+    Ban {
+        reason: "the engine knows no wire format",
+        packages: &["journal-postgres", "node"],
+        forbidden: &["axum", "tonic", "hyper"],
+    },
+    Ban {
+        reason: "it serves no HTTP",
+        packages: &["archive", "compliance-jobs", "connect", "election", "etcd", "gateway", "live-settings",
+            "postgres-failover", "privacy", "traces", "wire"],
+        forbidden: &["axum"],
+    },
+    Ban {
+        reason: "applications compile all of its dependencies",
+        packages: &["client"],
+        forbidden: &["axum", "tokio-postgres", "ureq"],
+    },
+    Ban {
+        reason: "the vault is independent of the ledger, which keeps the nodes out of PCI DSS scope",
+        packages: &["card-vault"],
+        forbidden: &["ledger", "tonic"],
+    },
+    Ban {
+        reason: "the console reaches the ledger only through the REST API",
+        packages: &["web-console"],
+        forbidden: &["state", "storage", "client"],
+    },
+    Ban {
+        reason: "it is compiled first, and must start quickly",
+        packages: &["xtask"],
+        forbidden: &["ledger", "connect", "storage", "tokio", "axum", "tonic"],
+    },
+];

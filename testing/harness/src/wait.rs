@@ -32,6 +32,15 @@ pub fn eventually(condition: impl FnMut() -> bool) {
     wait_until("the condition holds", condition);
 }
 
+/// Like [`eventually`], in an asynchronous test.
+pub async fn eventually_async(mut condition: impl AsyncFnMut() -> bool) {
+    let started = Instant::now();
+    while !condition().await {
+        assert!(started.elapsed() < TIMEOUT, "the condition never held");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Like [`wait_for`], for a cluster or a monitor: it polls rarely, waits longer, and prints how long it took.
 #[track_caller]
 pub fn wait_with_backoff<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {

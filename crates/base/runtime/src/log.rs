@@ -3,9 +3,8 @@
 
 use crate::log_config::{LogConfig, LogFormat};
 use crate::log_ecs::EcsFormatter;
+use crate::request_context::RequestLogContext;
 use anyhow::{Result, anyhow};
-#[cfg(feature = "api")]
-pub(crate) use api::RequestLogContext;
 use std::fmt;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
@@ -13,20 +12,6 @@ use tracing_subscriber::fmt::FmtContext;
 use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::reload::Error;
-
-/// Stands in for the API's type in a process that has no such requests.
-#[cfg(not(feature = "api"))]
-pub(crate) struct RequestLogContext {
-    pub operation: &'static str,
-    pub trace: &'static str,
-}
-
-#[cfg(not(feature = "api"))]
-impl RequestLogContext {
-    pub fn current() -> Option<Self> {
-        None
-    }
-}
 
 /// Replaces the active filter.
 type ReloadFilter = Box<dyn Fn(EnvFilter) -> Result<(), Error> + Send>;

@@ -1,6 +1,7 @@
 //! Formats log events with Elastic Common Schema field names.
 
-use crate::log::{RequestLogContext, count_line};
+use crate::log::count_line;
+use crate::request_context::RequestLogContext;
 use jiff::Timestamp;
 use logs::{Fields, Level, Record, ecs_field_name};
 use serde_json::Value;

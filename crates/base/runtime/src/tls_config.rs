@@ -2,8 +2,6 @@
 //! connection, and reloads certificates when their files change or on SIGHUP.
 
 use anyhow::{Context, Result, bail};
-#[cfg(feature = "api")]
-use api::ServerTls;
 use clap::Args;
 use connect::Tls;
 use connect::postgres::ConnectOptions;
@@ -11,6 +9,17 @@ use connect::tls::{ClientAuthPolicy, Credentials, FileFault, KeyPairPaths, Liste
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tokio::signal::unix::{SignalKind, signal};
+
+/// A node's TLS configuration.
+#[derive(Clone, Debug, Default)]
+pub struct ServerTls {
+    /// For the client listener, where client certificates are optional. `None` means plaintext.
+    pub api: Option<Listener>,
+    /// For the member listener, where client certificates are required. `None` means plaintext.
+    pub members: Option<Listener>,
+    /// For connections to the member that requests are forwarded to.
+    pub outbound: Tls,
+}
 
 /// The kinds of peers that connect to the API port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +95,6 @@ impl TlsConfig {
     }
 
     /// Returns the TLS settings for incoming connections.
-    #[cfg(feature = "api")]
     pub fn server_tls(&self, callers: ApiCallers) -> ServerTls {
         let listener = |credentials: Option<&Credentials>, policy| Listener::new(credentials?, policy);
         let (default_credentials, sni_credentials) = match (&self.api_credentials, &self.cluster_credentials)

@@ -102,9 +102,13 @@ impl Trail {
     }
 
     /// Extends the log. The writer also signs a checkpoint when one is due, and looks for intrusions.
-    pub fn maintain(&self) {
+    ///
+    /// # Errors
+    /// [`AuditError`] if the log cannot be extended.
+    pub fn maintain(&self) -> Result<(), AuditError> {
         let is_writer = self.node.status().writable;
-        if self.is_enabled() && self.extend_log().is_ok() && is_writer {
+        let extended = self.is_enabled().then(|| self.extend_log()).transpose();
+        if matches!(extended, Ok(Some(_))) && is_writer {
             if self.node.is_first_writer() {
                 self.detect_intrusions();
             }
@@ -127,6 +131,7 @@ impl Trail {
                 );
             }
         }
+        extended.map(drop)
     }
 
     /// Turns the trail on, unless somebody has ever turned it on or off.

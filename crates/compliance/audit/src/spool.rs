@@ -188,7 +188,8 @@ impl Trail {
     }
 
     /// Makes the records in memory durable.
-    pub fn sync_records(&self) {
+    /// Returns false if the spool cannot be written.
+    pub fn sync_records(&self) -> bool {
         let mut spool = lock(&self.spool);
         let mut chunks = std::mem::take(&mut lock(&self.recorder).chunks).into_iter();
         while let Some(chunk) = chunks.next() {
@@ -208,6 +209,7 @@ impl Trail {
                 .fetch_sub(chunk.len() as u64, Ordering::Relaxed);
         }
         self.update_backlog(&mut spool, false);
+        !spool.is_failing
     }
 
     fn update_backlog(&self, spool: &mut Spool, has_progressed: bool) {

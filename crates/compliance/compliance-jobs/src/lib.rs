@@ -25,7 +25,7 @@ use controls::compliance::{ComplianceAction, ComplianceCase};
 use data_encoding::BASE64;
 use ledger::{AccountId, ActorId, Height, LedgerId};
 use node::{Node, ReadError, Request, RequestBody, SubmitError};
-use std::convert::Infallible;
+use service::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Run, Schedule};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
@@ -62,7 +62,7 @@ pub struct Service {
     probe_ledger: LedgerId,
     screener: Mutex<Option<Arc<Screener>>>,
     books: Mutex<books::Books>,
-    wakeup: Notify,
+    wakeup: Arc<Notify>,
     metrics: stats::Metrics,
 }
 
@@ -75,49 +75,49 @@ impl Service {
             probe_ledger,
             screener: Mutex::default(),
             books: Mutex::default(),
-            wakeup: Notify::new(),
+            wakeup: Arc::default(),
             metrics: stats::Metrics::default(),
         }
     }
 
-    /// Does the background work until it is cancelled. Each loop resumes from the replicated state, so a restart or
-    /// a failover loses nothing.
-    pub async fn run(&self) -> Infallible {
-        // A macro, because the future of an async closure that borrows its state is not known to be `Send`.
-        macro_rules! repeat {
-            ($task:literal, $work:expr) => {
-                async {
-                    let mut last_error = None;
-                    loop {
-                        last_error = self.run_and_pause($task, last_error, $work).await;
-                    }
-                }
-            };
-        }
-        let (mut monitor, mut checker, mut measured) = (None, None, None);
-        tokio::select! {
-            never = repeat!("rescreen", self.rescreen_if_due()) => never,
-            never = repeat!("period close", self.complete_periods()) => never,
-            never = repeat!("reconciliation", self.measure_breaks(&mut measured)) => never,
-            never = repeat!("monitoring", self.monitor_new_rows(&mut monitor)) => never,
-            never = repeat!("integrity check", self.check_integrity(&mut checker)) => never,
-        }
+    /// Starts the background work. Each task resumes from the replicated state, so a restart or a failover loses nothing.
+    pub fn start_tasks(self: &Arc<Self>, tasks: &mut AsyncTasks) {
+        let schedule = |name| Schedule {
+            wakeup: self.wakeup.clone(),
+            error_code: Some("CMP-0003"),
+            ..Schedule::new(name, POLL_INTERVAL)
+        };
+        let long = |name| Schedule {
+            stuck_after: LONG_RUN_STUCK_AFTER,
+            ..schedule(name)
+        };
+        tasks.spawn(schedule("rescreen"), self.clone(), |it| {
+            it.run(it.rescreen_if_due())
+        });
+        tasks.spawn(schedule("period-close"), self.clone(), |it| {
+            it.run(it.complete_periods())
+        });
+        tasks.spawn(
+            schedule("reconciliation"),
+            (self.clone(), None),
+            |(it, measured)| it.run(it.measure_breaks(measured)),
+        );
+        tasks.spawn(long("aml"), (self.clone(), None), |(it, monitor)| {
+            it.run(it.monitor_new_rows(monitor))
+        });
+        tasks.spawn(long("integrity"), (self.clone(), None), |(it, checker)| {
+            it.run(it.check_integrity(checker))
+        });
     }
 
-    /// Runs one round of a task, logs its error unless the previous round had the same, and waits for the next round.
-    async fn run_and_pause(
-        &self,
-        task: &str,
-        last_error: Option<ComplianceError>,
-        work: impl Future<Output = Result<(), ComplianceError>>,
-    ) -> Option<ComplianceError> {
-        let woken = self.wakeup.notified();
-        let error = work.await.err().filter(|_| !self.node.is_stopping());
-        if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-            tracing::warn!(code = "CMP-0003", task, %error, "compliance work failed; retrying");
-        }
-        let _ = tokio::time::timeout(POLL_INTERVAL, woken).await;
-        error
+    /// An error while the node stops is no failure of the task.
+    fn run<'a>(&'a self, work: impl Future<Output = Result<(), ComplianceError>> + Send + 'a) -> Run<'a> {
+        Box::pin(async move {
+            match work.await {
+                Err(error) if !self.node.is_stopping() => Err(error.into()),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Starts the background work that a change has made due, and waits until `is_done` holds. Cancel safe.

@@ -19,14 +19,13 @@ use controls::Action;
 use controls::privacy::{Privacy, PrivacyAction};
 use ledger::{ActorId, Height};
 use node::{Node, ReadError, Request, RequestBody, SubmitError, SystemClock};
-use std::convert::Infallible;
-use std::sync::{Mutex, PoisonError};
+use service::tasks::{AsyncTasks, Schedule};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How often the background loop looks for work. A change that arrives through this node wakes it at once.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why data protection work failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,7 +50,7 @@ pub enum PrivacyError {
 /// The data protection work of one node.
 pub struct Service {
     node: Node,
-    wakeup: Notify,
+    wakeup: Arc<Notify>,
     /// The key set whose last synchronization with the key store failed, and why.
     store_error: Mutex<Option<(u32, StoreError)>>,
     counts: Mutex<stats::CountsCache>,
@@ -67,35 +66,38 @@ impl Service {
     pub fn new(node: Node) -> Self {
         Self {
             node,
-            wakeup: Notify::new(),
+            wakeup: Arc::default(),
             store_error: Mutex::default(),
             counts: Mutex::default(),
         }
     }
 
-    /// Does the background work until it is cancelled.
-    pub async fn run(&self) -> Infallible {
-        let (mut progress, mut last_error) = (destruction::Progress::default(), None);
-        loop {
-            let woken = self.wakeup.notified();
-            let round = async {
-                self.synchronize_keys(&mut progress).await?;
-                self.expire_if_due().await?;
-                self.begin_destructions(&mut progress).await?;
-                self.synchronize_keys(&mut progress).await
-            };
-            let error = round.await.err().filter(|_| !self.node.is_stopping());
-            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                tracing::warn!(code = "PRV-0001", %error, "data protection work failed; retrying");
-            }
-            let pause = if error.is_some() {
-                RETRY_INTERVAL
-            } else {
-                POLL_INTERVAL
-            };
-            last_error = error;
-            let _ = tokio::time::timeout(pause, woken).await;
-        }
+    /// Starts the background work.
+    pub fn start_tasks(self: &Arc<Self>, tasks: &mut AsyncTasks) {
+        let schedule = Schedule {
+            wakeup: self.wakeup.clone(),
+            error_code: Some("PRV-0001"),
+            ..Schedule::new("privacy", POLL_INTERVAL)
+        };
+        tasks.spawn(
+            schedule,
+            (self.clone(), destruction::Progress::default()),
+            |(service, progress)| {
+                Box::pin(async move {
+                    match service.run_once(progress).await {
+                        Err(error) if !service.node.is_stopping() => Err(error.into()),
+                        _ => Ok(()),
+                    }
+                })
+            },
+        );
+    }
+
+    async fn run_once(&self, progress: &mut destruction::Progress) -> Result<(), PrivacyError> {
+        self.synchronize_keys(progress).await?;
+        self.expire_if_due().await?;
+        self.begin_destructions(progress).await?;
+        self.synchronize_keys(progress).await
     }
 
     /// Starts the background work that a change has made due, and waits until `is_done` holds. Cancel safe.

@@ -7,6 +7,7 @@ use crate::prometheus::PrometheusClient;
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use metrics::Exposition;
+use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -64,31 +65,48 @@ pub struct Baselines {
     assessments: Mutex<Vec<(&'static str, Assessment)>>,
 }
 
-impl Baselines {
-    /// Refreshes the results periodically on a background thread until the process exits.
-    pub fn spawn_refresh(self: &Arc<Self>, prometheus: PrometheusClient) -> Result<()> {
-        let this = self.clone();
-        let mut was_ok = true;
-        let refresh_loop = move || loop {
-            let result = evaluate_metrics(&prometheus, Timestamp::now());
-            match &result {
-                Err(error) if was_ok => {
-                    tracing::warn!(
-                        error = format!("{error:#}"),
-                        code = "PRB-0003",
-                        "cannot compute baselines"
-                    );
-                }
-                Ok(_) if !was_ok => tracing::info!("baselines are available again"),
-                _ => {}
+struct Refresh {
+    baselines: Arc<Baselines>,
+    prometheus: PrometheusClient,
+    was_ok: bool,
+}
+
+impl BackgroundTask for Refresh {
+    const NAME: &'static str = "baselines";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        let result = evaluate_metrics(&self.prometheus, Timestamp::now());
+        match &result {
+            Err(error) if self.was_ok => {
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    code = "PRB-0003",
+                    "cannot compute baselines"
+                );
             }
-            was_ok = result.is_ok();
-            *this.assessments.lock().expect("mutex is not poisoned") = result.unwrap_or_default();
-            std::thread::sleep(REFRESH_INTERVAL);
-        };
-        let thread = std::thread::Builder::new().name("baselines".to_owned());
-        thread.spawn(refresh_loop).context("cannot start a thread")?;
-        Ok(())
+            Ok(_) if !self.was_ok => tracing::info!("baselines are available again"),
+            _ => {}
+        }
+        self.was_ok = result.is_ok();
+        *self.baselines.assessments.lock().expect("mutex is not poisoned") = result.unwrap_or_default();
+        NextRun::polling(REFRESH_INTERVAL, !self.was_ok)
+    }
+}
+
+impl Baselines {
+    /// Refreshes the results periodically.
+    pub fn spawn_refresh(
+        self: &Arc<Self>,
+        prometheus: PrometheusClient,
+        tasks: &mut TaskRunner,
+    ) -> Result<()> {
+        tasks
+            .spawn(Refresh {
+                baselines: self.clone(),
+                prometheus,
+                was_ok: true,
+            })
+            .context("cannot start a thread")
     }
 
     pub fn render(&self) -> String {

@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
+use metrics::Collector as _;
 use service::log_config::LogConfig;
 use service::tasks::TaskRunner;
 use service::tls_config::TlsConfig;
@@ -82,11 +83,13 @@ fn start_services(config: &Config, tls_config: &TlsConfig, tasks: &mut TaskRunne
         .clone()
         .routes()
         .merge(incidents.clone().map(Incidents::routes).unwrap_or_default());
+    let task_statuses = tasks.statuses();
     let metrics = move || async move {
         let mut exposition = metrics::Exposition::default();
         incidents.iter().for_each(|it| it.write_metrics(&mut exposition));
         updates.iter().for_each(|it| it.write_metrics(&mut exposition));
         scaling.write_metrics(&mut exposition);
+        task_statuses.write(&mut exposition);
         exposition.write_process_metrics(ledger::RULES_VERSION);
         ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], exposition.into_text())
     };

@@ -10,8 +10,10 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use client::{Client, Options, Secret};
 use connect::tls::TlsTable;
+use metrics::Collector as _;
 use serde::Deserialize;
 use service::log_config::LogConfig;
+use service::tasks::TaskRunner;
 use service::tls_config::{ApiCallers, TlsConfig};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -96,16 +98,17 @@ async fn probe_and_serve(config: ProbeConfig, tls_config: &TlsConfig, config_fil
         .context("ledger")?;
     let stats = Arc::new(ProbeStats::new());
     let baselines = Arc::new(Baselines::default());
+    let mut tasks = TaskRunner::default();
     if let Some(monitor) = &config.monitor {
-        baselines.spawn_refresh(PrometheusClient::new(
-            "monitor",
-            monitor,
-            &tls_config.outbound_tls(),
-        )?)?;
+        let prometheus = PrometheusClient::new("monitor", monitor, &tls_config.outbound_tls())?;
+        baselines.spawn_refresh(prometheus, &mut tasks)?;
     }
+    let task_statuses = tasks.statuses();
     let exported_stats = stats.clone();
     let handler = move || async move {
-        let text = exported_stats.render() + &baselines.render();
+        let mut task_metrics = metrics::Exposition::default();
+        task_statuses.write(&mut task_metrics);
+        let text = exported_stats.render() + &baselines.render() + &task_metrics.into_text();
         ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)
     };
     let router = Router::new().route("/metrics", get(handler));

@@ -112,6 +112,7 @@ impl Updates {
 
 impl BackgroundTask for Poll {
     const NAME: &'static str = "update-feed";
+    const STUCK_AFTER: Duration = Duration::from_hours(72);
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
         let found = self
@@ -122,7 +123,11 @@ impl BackgroundTask for Poll {
         if let Some(found) = found {
             *findings = found;
         }
-        NextRun::After(if *is_failing { RETRY_INTERVAL } else { INTERVAL })
+        if *is_failing {
+            NextRun::Retry(RETRY_INTERVAL)
+        } else {
+            NextRun::After(INTERVAL)
+        }
     }
 }
 

@@ -31,6 +31,7 @@ use crate::service::shard_network::{self, ShardNetwork};
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiServices, ApiState};
 use crate::service::workers::Workers;
+use ::service::tasks::AsyncTasks;
 use auth::{Gateway, ListenerKind, Observer};
 use axum::Router;
 use axum::extract::Request;
@@ -229,26 +230,26 @@ async fn run(
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(&state);
     tokio::spawn(state.gateway.update_search_index());
-    tokio::spawn(state.record_activity());
+
     let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
     let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
     let shard_tasks = state.shards.as_ref().map(|network| {
         let channels = state.gateway.connect_shards(network.clone());
         network.set_embedded_routes(state.gateway.shard(), Some(member_acceptor.router.clone()));
-        [
-            tokio::spawn(channels),
-            tokio::spawn(state.clone().report_to_first_shard()),
-        ]
-        .map(AbortOnDrop)
+        let mut reports = AsyncTasks::new(&config.tasks);
+        state.start_shard_reports(&mut reports);
+        (AbortOnDrop(tokio::spawn(channels)), reports)
     });
-    let audit_state = state.clone();
-    let audit_tasks = AbortOnDrop(tokio::spawn(async move { audit_state.run_audit_tasks().await }));
-    let compliance_work =
-        (!config.is_read_only).then(|| AbortOnDrop(tokio::spawn(state.gateway.compliance_work())));
-    let control_checks = AbortOnDrop(tokio::spawn(state.clone().check_controls_periodically()));
-    let deliveries = AbortOnDrop(tokio::spawn(crate::rest::webhooks::deliver_webhooks(
-        state.clone(),
-    )));
+    // Deliveries stop before the requests have drained, and the other tasks after that.
+    let mut deliveries = AsyncTasks::new(&config.tasks);
+    let mut tasks = AsyncTasks::new(&config.tasks);
+    state.start_recording_activity(&mut tasks);
+    if !config.is_read_only {
+        state.start_audit_tasks(&mut tasks);
+        state.gateway.start_compliance_tasks(&mut tasks);
+        state.start_control_checks(&mut tasks);
+        crate::rest::webhooks::deliver_webhooks(&state, &mut deliveries);
+    }
     let result = tokio::select! {
         result = api_acceptor.run_if_bound(api_listener, &graceful) => result,
         result = member_acceptor.run_if_bound(member_listener, &graceful) => result,
@@ -262,7 +263,7 @@ async fn run(
     {
         tracing::warn!("the drain timeout expired with requests still in flight");
     }
-    drop((audit_tasks, compliance_work, control_checks));
+    drop(tasks);
     state.finish_audit().await;
     drop(shard_tasks);
     if let Some(network) = &state.shards {

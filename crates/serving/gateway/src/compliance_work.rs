@@ -195,15 +195,10 @@ impl Gateway {
         }
     }
 
-    /// The node's compliance and data protection work, to run in the background.
-    pub fn compliance_work(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (compliance, privacy) = (self.compliance.clone(), self.privacy.clone());
-        async move {
-            tokio::select! {
-                never = compliance.run() => match never {},
-                never = privacy.run() => match never {},
-            }
-        }
+    /// Starts the node's compliance and data protection work.
+    pub fn start_compliance_tasks(&self, tasks: &mut service::tasks::AsyncTasks) {
+        self.compliance.start_tasks(tasks);
+        self.privacy.start_tasks(tasks);
     }
 
     /// The compliance service, for an operation that shows nothing of the books.

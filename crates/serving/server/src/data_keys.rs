@@ -67,10 +67,10 @@ impl BackgroundTask for ReloadTask {
                 tracing::error!(code = "KEY-0014", %error, "cannot load the key file; keeping the loaded keys");
             }
         }
-        NextRun::After(match result {
-            Err(KeyError::Provider { .. }) => PROVIDER_RETRY_DELAY,
-            _ => POLL_INTERVAL,
-        })
+        match result {
+            Err(KeyError::Provider { .. }) => NextRun::Retry(PROVIDER_RETRY_DELAY),
+            _ => NextRun::polling(POLL_INTERVAL, result.is_err()),
+        }
     }
 }
 

@@ -65,16 +65,16 @@ impl BackgroundTask for EmbeddedServers {
     const NAME: &'static str = "shards";
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
-        NextRun::After(match self.start_new_shards() {
-            Ok(()) => POLL_INTERVAL,
+        match self.start_new_shards() {
+            Ok(()) => NextRun::After(POLL_INTERVAL),
             Err(error) => {
                 tracing::error!(
                     error = format!("{error:#}"),
                     "a shard that was added cannot start; retrying"
                 );
-                RETRY_DELAY
+                NextRun::Retry(RETRY_DELAY)
             }
-        })
+        }
     }
 }
 

@@ -108,7 +108,7 @@ impl BackgroundTask for PromotionTask {
             Some(Err(error)) => tracing::warn!(%error, "the node cannot become the writer yet"),
             None => {}
         }
-        NextRun::After(PROMOTION_RETRY_DELAY)
+        NextRun::Retry(PROMOTION_RETRY_DELAY)
     }
 }
 

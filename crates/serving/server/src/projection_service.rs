@@ -288,7 +288,8 @@ impl BlockSource for DirectorySource {
 pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
     service::log::start(&config.log, "projection")?;
     let mut tasks = TaskRunner::default();
-    let key_metrics = config.follow_key_file(&mut tasks)?;
+    let mut collectors = Vec::from_iter(config.follow_key_file(&mut tasks)?);
+    collectors.push(tasks.statuses());
     let metrics = Arc::new(Metrics::default());
     // This runtime only serves metrics and signals. The projection runs on the current thread.
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -296,7 +297,7 @@ pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
         .enable_all()
         .build()?;
     let (stop_sender, stop_receiver) = channel();
-    let metrics_address = runtime.block_on(serve_metrics(config, metrics.clone(), key_metrics))?;
+    let metrics_address = runtime.block_on(serve_metrics(config, metrics.clone(), collectors))?;
     service::signals::on_stop_signal(&runtime, move || {
         let _ = stop_sender.send(());
     })?;
@@ -354,7 +355,7 @@ fn update_tables(
 async fn serve_metrics(
     config: &ProjectionConfig,
     metrics: Arc<Metrics>,
-    key_metrics: Option<Arc<dyn Collector>>,
+    collectors: Vec<Arc<dyn Collector>>,
 ) -> Result<Option<String>> {
     config.loaded_tls.start_reloading()?;
     let Some(listen) = config.metrics else {
@@ -365,11 +366,11 @@ async fn serve_metrics(
         .with_context(|| format!("metrics: cannot listen on {listen}"))?;
     let address = listener.local_addr()?;
     let handler = move || async move {
-        let mut keys = Exposition::default();
-        key_metrics.inspect(|collector| collector.write(&mut keys));
+        let mut collected = Exposition::default();
+        collectors.iter().for_each(|it| it.write(&mut collected));
         (
             [(CONTENT_TYPE, metrics::CONTENT_TYPE)],
-            metrics.render() + &keys.into_text(),
+            metrics.render() + &collected.into_text(),
         )
     };
     let app = Router::new().route("/metrics", get(handler));

@@ -152,7 +152,7 @@ impl Server {
             tasks.spawn(drills)?;
         }
         api_config.monitoring = Arc::new(monitored);
-        api_config.collectors.push(tasks.collector());
+        api_config.tasks = tasks.statuses();
         Ok(Self {
             runtime: runtime_with_threads(config.api_threads())?,
             _settings_follower: settings_follower,

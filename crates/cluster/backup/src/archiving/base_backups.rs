@@ -64,6 +64,7 @@ pub(super) struct BaseBackupTask {
 
 impl BackgroundTask for BaseBackupTask {
     const NAME: &'static str = "archive-backup";
+    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
 
     fn start(&mut self) {
         node::run_at_low_priority();
@@ -80,7 +81,7 @@ impl BackgroundTask for BaseBackupTask {
             self.shared.metrics.base_backup_at.store(0, Relaxed);
             self.shared.metrics.bundle_missing_keys.store(0, Relaxed);
         }
-        NextRun::After(TICK)
+        NextRun::polling(TICK, self.last_run_failed)
     }
 }
 

@@ -58,6 +58,7 @@ impl ScrubTask {
 
 impl BackgroundTask for ScrubTask {
     const NAME: &'static str = "archive-scrub";
+    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
 
     fn start(&mut self) {
         node::run_at_low_priority();
@@ -72,6 +73,7 @@ impl BackgroundTask for ScrubTask {
             None => {
                 *lock(&self.shared.metrics.first_gap) = None;
                 self.next_pass_at = Instant::now();
+                self.last_pass_failed = false;
             }
             Some((timeline, last_height))
                 if self.shared.needs_scrub.swap(false, Relaxed) || self.next_pass_at <= Instant::now() =>
@@ -80,7 +82,7 @@ impl BackgroundTask for ScrubTask {
             }
             Some(_) => {}
         }
-        NextRun::After(TICK)
+        NextRun::polling(TICK, self.last_pass_failed)
     }
 }
 

@@ -75,7 +75,8 @@ impl BackgroundTask for UploadTask {
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
         self.upload_if_due();
         let wait = self.next_upload_at.checked_duration_since(Instant::now());
-        NextRun::After(wait.map_or(TICK, |wait| wait.min(TICK)))
+        let is_failing = self.last_error_code.is_some() && !self.shared.node.status().is_follower;
+        NextRun::polling(wait.map_or(TICK, |wait| wait.min(TICK)), is_failing)
     }
 
     fn finish(&mut self) {

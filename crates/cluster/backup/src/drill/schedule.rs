@@ -101,6 +101,7 @@ impl DrillScheduler {
 
 impl BackgroundTask for DrillScheduler {
     const NAME: &'static str = "drills";
+    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
     const ON_SHUTDOWN: OnShutdown = OnShutdown::Wait;
 
     fn start(&mut self) {

@@ -130,6 +130,7 @@ impl BackgroundTask for Notify {
                 }
             };
             self.incidents.record(escalations.map(event).collect());
+            return NextRun::polling(INTERVAL, !is_accepted && !self.alertmanagers.is_empty());
         }
         NextRun::After(INTERVAL)
     }

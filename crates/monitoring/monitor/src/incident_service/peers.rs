@@ -87,7 +87,8 @@ impl BackgroundTask for Exchange {
         let result = self.pull();
         match self.failures.note(result) {
             Some(true) => NextRun::After(Duration::ZERO),
-            _ => NextRun::After(INTERVAL),
+            Some(false) => NextRun::After(INTERVAL),
+            None => NextRun::Retry(INTERVAL),
         }
     }
 }

@@ -121,6 +121,9 @@ impl BackgroundTask for Status {
                 .store(is_failing, Ordering::Relaxed);
             self.written = Some((Instant::now(), news));
         }
-        NextRun::After(INTERVAL)
+        NextRun::polling(
+            INTERVAL,
+            self.incidents.is_status_page_failing.load(Ordering::Relaxed),
+        )
     }
 }

@@ -207,8 +207,7 @@ impl BackgroundTask for Watch {
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
         let result = self.poll();
-        self.failures.note(result);
-        NextRun::After(INTERVAL)
+        NextRun::polling(INTERVAL, self.failures.note(result).is_none())
     }
 }
 

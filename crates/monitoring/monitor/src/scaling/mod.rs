@@ -238,7 +238,7 @@ impl BackgroundTask for Planner {
             .into_iter()
             .map(|text| Entry::Outcome { at: now(), text });
         let saved = self.journal.record(outcomes.collect(), &decision, &self.policy);
-        self.failures.note(saved);
+        let is_failing = self.failures.note(saved).is_none();
         let snapshot = Snapshot {
             decision,
             policy: self.policy.clone(),
@@ -251,6 +251,6 @@ impl BackgroundTask for Planner {
         if let Scaling::Local(shared) = &*self.shared {
             *lock(shared) = Some(Arc::new(snapshot));
         }
-        NextRun::After(self.interval.saturating_sub(started.elapsed()))
+        NextRun::polling(self.interval.saturating_sub(started.elapsed()), is_failing)
     }
 }

@@ -7,6 +7,7 @@ use super::browser::SESSION_HEADER;
 use crate::error::ApiError;
 use crate::net::proxy_protocol::ClientAddress;
 use crate::service::call::RequestContext;
+use crate::service::trace;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, header};
@@ -38,7 +39,7 @@ pub(crate) async fn provide_local_api(State(api): State<Router>, mut page: Reque
     }
     credentials.insert(SESSION_HEADER, HeaderValue::from_static("cookie"));
     if let Some(context) = page.extensions().get::<RequestContext>() {
-        context.trace.propagate(&mut credentials);
+        trace::propagate(context.trace, &mut credentials);
     }
     let address = page.extensions().get::<ClientAddress>().cloned();
     let certificate = page.extensions().get::<PeerCertificate>().cloned();

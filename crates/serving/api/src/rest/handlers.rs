@@ -508,6 +508,7 @@ pub(crate) async fn metrics(State(state): State<ApiState>, headers: HeaderMap) -
     state.write_control_metrics(&mut exposition);
     state.deliveries.write_metrics(&mut exposition);
     state.metrics.write(&mut exposition);
+    state.config.tasks.write(&mut exposition);
     if let Some(cluster) = &state.cluster {
         cluster
             .read_balancer

@@ -5,13 +5,13 @@
 use crate::service::metrics::{LATENCY_BOUNDS_US, LatencyCounts};
 use crate::service::number::Uint64;
 use crate::service::state::ApiState;
+use ::service::tasks::{AsyncTasks, Schedule};
 use node::SystemClock;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::MissedTickBehavior;
 
 const STEP_S: u32 = 5;
 const STEPS_MAX: usize = 720;
@@ -104,21 +104,18 @@ impl ActivityRing {
 }
 
 impl ApiState {
-    /// Begins the first step, and returns the task that begins the others until the listener stops.
-    pub(crate) fn record_activity(&self) -> impl Future<Output = ()> + use<> {
+    /// Begins the first step, and starts the task that begins the others.
+    pub(crate) fn start_recording_activity(&self, tasks: &mut AsyncTasks) {
         self.begin_activity_step();
-        let (state, step) = (self.clone(), Duration::from_secs(STEP_S.into()));
-        let mut timer = tokio::time::interval_at(tokio::time::Instant::now() + step, step);
-        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut stopping = self.stopping.clone();
-        async move {
-            loop {
-                tokio::select! {
-                    _ = timer.tick() => state.begin_activity_step(),
-                    _ = stopping.changed() => return,
-                }
-            }
-        }
+        let step = Duration::from_secs(STEP_S.into());
+        let schedule = Schedule {
+            first_delay: step,
+            ..Schedule::new("activity", step)
+        };
+        tasks.spawn(schedule, self.clone(), |state| {
+            state.begin_activity_step();
+            Box::pin(async { Ok(()) })
+        });
     }
 
     fn begin_activity_step(&self) {

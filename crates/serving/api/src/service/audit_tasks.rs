@@ -3,6 +3,8 @@
 
 use crate::error::ApiError;
 use crate::service::state::ApiState;
+use ::service::tasks::{AsyncTasks, Schedule};
+use anyhow::{Context as _, ensure};
 use audit::{Batch, Trail};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
@@ -10,7 +12,7 @@ use axum::http::{StatusCode, Version};
 use controls::ExternalSubject;
 use node::WriterLocation;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Only nodes of the cluster may call a path with this prefix.
 pub(crate) const COMMIT_PATH: &str = "/shanraq.members.v1.Members/CommitAuditRecords";
@@ -37,38 +39,39 @@ pub(crate) async fn commit_batch(
 }
 
 impl ApiState {
-    /// Runs until it is cancelled.
-    pub(crate) async fn run_audit_tasks(&self) -> std::convert::Infallible {
-        if self.config.is_read_only {
-            return std::future::pending().await;
-        }
+    pub(crate) fn start_audit_tasks(&self, tasks: &mut AsyncTasks) {
         self.gateway.trail().record_startup();
-        let sync = async {
-            loop {
-                sleep(SYNC_INTERVAL).await;
-                if self.gateway.trail().has_unsynced_records() {
-                    self.with_trail(Trail::sync_records).await;
-                }
-            }
+        // Records wait in memory and reads are refused when the backlog is full, so these tasks do not back off.
+        let schedule = |name, interval| Schedule {
+            backoff_max: interval,
+            ..Schedule::new(name, interval)
         };
-        let commit = async {
-            loop {
-                self.commit_records().await;
-                sleep(COMMIT_INTERVAL).await;
-            }
-        };
-        let maintain = async {
-            loop {
-                let state = self.clone();
-                self.with_trail(move |trail| state.maintain(trail)).await;
-                sleep(COMMIT_INTERVAL).await;
-            }
-        };
-        tokio::select! {
-            never = sync => never,
-            never = commit => never,
-            never = maintain => never,
+        tasks.spawn(schedule("audit-sync", SYNC_INTERVAL), self.clone(), |state| {
+            Box::pin(state.sync_records())
+        });
+        tasks.spawn(schedule("audit-commit", COMMIT_INTERVAL), self.clone(), |state| {
+            Box::pin(state.commit_records())
+        });
+        tasks.spawn(schedule("audit-log", COMMIT_INTERVAL), self.clone(), |state| {
+            Box::pin(state.maintain_log())
+        });
+    }
+
+    async fn sync_records(&self) -> anyhow::Result<()> {
+        if self.gateway.trail().has_unsynced_records() {
+            ensure!(
+                self.with_trail(Trail::sync_records).await == Some(true),
+                "the audit spool cannot be written"
+            );
         }
+        Ok(())
+    }
+
+    async fn maintain_log(&self) -> anyhow::Result<()> {
+        let state = self.clone();
+        self.with_trail(move |trail| state.maintain(trail))
+            .await
+            .context("the node is stopping")?
     }
 
     /// Writes the closing record, and tries to commit all records.
@@ -109,7 +112,7 @@ impl ApiState {
         }
     }
 
-    fn maintain(&self, trail: &Trail) {
+    fn maintain(&self, trail: &Trail) -> anyhow::Result<()> {
         let unreported = std::mem::take(&mut self.config.settings.approval().unreported);
         let is_writer = self.gateway.status().writable;
         let is_reported = |value: &String| is_writer && trail.observe(ExternalSubject::LiveSettings, value);
@@ -126,20 +129,23 @@ impl ApiState {
                 trail.enable_by_default();
             }
         }
-        trail.maintain();
+        Ok(trail.maintain()?)
     }
 
     /// Commits the batches in order, until one fails.
-    async fn commit_records(&self) {
+    async fn commit_records(&self) -> anyhow::Result<()> {
         for _ in 0..self.with_trail(Trail::close_batch).await.unwrap_or(0) {
             let Some(batch) = self.with_trail(Trail::oldest_batch).await.flatten() else {
-                return;
+                break;
             };
-            if timeout(COMMIT_TIMEOUT, self.send_to_writer(batch.clone())).await != Ok(Some(true)) {
-                return;
-            }
+            let sent = timeout(COMMIT_TIMEOUT, self.send_to_writer(batch.clone())).await;
+            ensure!(
+                sent == Ok(Some(true)),
+                "the writer has not confirmed a batch of audit records"
+            );
             self.with_trail(move |trail| trail.remove_batch(&batch)).await;
         }
+        Ok(())
     }
 
     /// Commits a batch on the writer. It counts as stored only when an automatic region failover cannot lose it.

@@ -8,6 +8,7 @@ use crate::operations::RequiredNode;
 use crate::service::call::RequestContext;
 use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
 use crate::service::stages::{self, Stage};
+use crate::service::trace;
 use auth::{Gateway, Identity};
 use axum::body::Body;
 use axum::extract::Request;
@@ -176,7 +177,7 @@ pub(crate) fn prepare_forwarding(headers: &mut HeaderMap, gateway: &Gateway, con
     ] {
         headers.remove(name);
     }
-    context.trace.propagate(headers);
+    trace::propagate(context.trace, headers);
     // If this node could not identify the caller, the writer checks the credentials itself.
     if !matches!(context.caller.identity, Identity::Unknown) {
         headers.remove(header::AUTHORIZATION);

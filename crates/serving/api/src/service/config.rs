@@ -4,8 +4,8 @@ use crate::service::bounds::LiveBounds;
 use crate::service::monitoring::{Monitoring, Standalone};
 use crate::service::settings::SharedSettingsStatus;
 use crate::service::webhooks::WebhookConfig;
-use connect::Tls;
-use connect::tls::Listener;
+use ::service::tasks::TaskStatuses;
+pub use ::service::tls_config::ServerTls;
 use identity::local::RelyingParty;
 use metrics::Collector;
 use node::ShardId;
@@ -47,6 +47,8 @@ pub struct ApiConfig {
     pub drain_timeout: Duration,
     /// Where to export request traces. Default: no export.
     pub traces: Option<TraceOptions>,
+    /// Where the background tasks of the process report their status.
+    pub tasks: Arc<TaskStatuses>,
     /// Additional collectors for `/metrics`.
     pub collectors: Vec<Arc<dyn Collector>>,
     /// The source of reports on the cluster, the archive and the live settings. Default: the node has none.
@@ -89,17 +91,6 @@ impl ShardsConfig {
     }
 }
 
-/// A node's TLS configuration.
-#[derive(Clone, Debug, Default)]
-pub struct ServerTls {
-    /// For the client listener, where client certificates are optional. `None` means plaintext.
-    pub api: Option<Listener>,
-    /// For the member listener, where client certificates are required. `None` means plaintext.
-    pub members: Option<Listener>,
-    /// For connections to the member that requests are forwarded to.
-    pub outbound: Tls,
-}
-
 impl Default for ApiConfig {
     fn default() -> Self {
         Self {
@@ -116,6 +107,7 @@ impl Default for ApiConfig {
             write_timeout: Duration::from_secs(60),
             drain_timeout: Duration::from_secs(10),
             traces: None,
+            tasks: Arc::default(),
             collectors: Vec::new(),
             monitoring: Arc::new(Standalone),
             is_read_only: false,

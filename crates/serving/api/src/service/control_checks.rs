@@ -6,11 +6,11 @@ use crate::error::ApiError;
 use crate::service::monitoring::Backups;
 use crate::service::role_conflicts::role_conflicts;
 use crate::service::state::ApiState;
+use ::service::tasks::{AsyncTasks, Schedule};
 use connect::tls::Listener;
 use controls_report::facts::{Archive, Drill, Facts, Transport};
 use controls_report::{CONTROLS, Report, Status};
 use metrics::Exposition;
-use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -53,15 +53,20 @@ impl ApiState {
         Ok(report)
     }
 
-    /// Keeps the metric current until it is cancelled.
-    pub(crate) async fn check_controls_periodically(self) -> Infallible {
-        loop {
-            if self.is_writer() {
-                // After a failure, the statuses age and become `unknown`.
-                let _ = self.check_controls().await;
-            }
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
+    /// Keeps the metric current. After a failure, the statuses age and become `unknown`.
+    pub(crate) fn start_control_checks(&self, tasks: &mut AsyncTasks) {
+        tasks.spawn(
+            Schedule::new("control-checks", CHECK_INTERVAL),
+            self.clone(),
+            |state| {
+                Box::pin(async move {
+                    if state.is_writer() {
+                        state.check_controls().await?;
+                    }
+                    Ok(())
+                })
+            },
+        );
     }
 
     /// Writes the last statuses. Only the writer has the evidence, so other nodes write nothing.

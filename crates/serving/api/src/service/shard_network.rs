@@ -11,6 +11,7 @@ use crate::service::cluster::{Consistency, Forwarder, build_forwarder};
 use crate::service::config::ShardsConfig;
 use crate::service::shard_directory::{Directory, ShardNode};
 use crate::service::state::ApiState;
+use ::service::tasks::{AsyncTasks, Schedule};
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
@@ -20,7 +21,6 @@ use axum::routing::post;
 use connect::Tls;
 use futures::future::BoxFuture;
 use node::{CallKind, ShardId, ShardTransport, TransportError, WriterLocation};
-use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -240,31 +240,35 @@ impl ApiState {
         })
     }
 
-    /// Keeps this node's directory, and its entry in the others', up to date. Runs until it is cancelled.
-    pub(crate) async fn report_to_first_shard(self) -> Infallible {
-        let mut is_connected = true;
-        while let (Some(network), Some(own)) = (&self.shards, self.own_report()) {
-            let now = Instant::now();
-            if own.shard == 0 && own.is_writer {
-                network.directory().record(own, now);
-            } else if own.shard > 0 || self.gateway.placement().is_some() {
-                let report = tokio::time::timeout(REPORT_TIMEOUT, self.report(network, &own)).await;
-                let was_connected = std::mem::replace(&mut is_connected, report == Ok(Some(())));
-                if !is_connected {
-                    drop(
-                        tokio::time::timeout(REPORT_TIMEOUT, self.report_to_added_shards(network, &own))
-                            .await,
-                    );
-                }
-                if own.shard > 0 && was_connected && !is_connected {
-                    tracing::warn!(
-                        "the writer of shard 0 does not answer; check shard.first and node.key_file if this lasts"
-                    );
-                }
-            }
-            tokio::time::sleep(REPORT_INTERVAL).await;
+    /// Keeps this node's directory, and its entry in the others', up to date.
+    pub(crate) fn start_shard_reports(&self, tasks: &mut AsyncTasks) {
+        // A report also shows that this node is alive, so the task does not back off.
+        let schedule = Schedule {
+            backoff_max: REPORT_INTERVAL,
+            ..Schedule::new("shard-reports", REPORT_INTERVAL)
+        };
+        if self.own_report().is_some() {
+            tasks.spawn(schedule, self.clone(), |state| {
+                Box::pin(state.report_to_first_shard())
+            });
         }
-        std::future::pending().await
+    }
+
+    async fn report_to_first_shard(&self) -> anyhow::Result<()> {
+        let (Some(network), Some(own)) = (&self.shards, self.own_report()) else {
+            return Ok(());
+        };
+        if own.shard == 0 && own.is_writer {
+            network.directory().record(own, Instant::now());
+        } else if (own.shard > 0 || self.gateway.placement().is_some())
+            && tokio::time::timeout(REPORT_TIMEOUT, self.report(network, &own)).await != Ok(Some(()))
+        {
+            let _ = tokio::time::timeout(REPORT_TIMEOUT, self.report_to_added_shards(network, &own)).await;
+            anyhow::bail!(
+                "the writer of shard 0 does not answer; check shard.first and node.key_file if this lasts"
+            );
+        }
+        Ok(())
     }
 
     /// Lets a node that has started while shard 0 is down find this one.

@@ -1,47 +1,25 @@
 //! Trace ids that identify a request in the logs of every node that it reaches. Implements `traceparent` (W3C
-//! Trace Context) and tracks the request that the current thread is working on, so that log lines can include
-//! it.
-//!
-//! A `tracing` span is not used: a span that is enabled at every level costs an allocation per request, and
-//! almost no request logs anything.
+//! Trace Context).
 
+pub use ::service::request_context::{RequestLogContext, TraceId};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use std::cell::Cell;
-use std::fmt;
-use std::pin::pin;
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// Vendor-specific trace data. It is meaningless without `traceparent`.
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
 const TRACERESPONSE: HeaderName = HeaderName::from_static("traceresponse");
 
-thread_local! {
-    static CURRENT_REQUEST: Cell<Option<RequestLogContext>> = const { Cell::new(None) };
+fn random_trace_id() -> TraceId {
+    TraceId(rand::random::<u128>().max(1))
 }
 
-/// Identifies a request. It is never 0, and is displayed as 32 hexadecimal digits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TraceId(pub(crate) u128);
-
-impl fmt::Display for TraceId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:032x}", self.0)
-    }
-}
-
-impl TraceId {
-    pub(crate) fn random() -> Self {
-        Self(rand::random::<u128>().max(1))
-    }
-
-    /// Ensures that a forwarded request carries this id. A valid `traceparent` from the client is left
-    /// unchanged.
-    pub(crate) fn propagate(self, headers: &mut HeaderMap) {
-        if TraceContext::parse_headers(headers).is_none() {
-            let parent_span_id = (self.0 as u64).max(1);
-            headers.insert(TRACEPARENT, header_value(self, parent_span_id, false));
-            headers.remove(&TRACESTATE);
-        }
+/// Ensures that a forwarded request carries this id. A valid `traceparent` from the client is left
+/// unchanged.
+pub(crate) fn propagate(trace: TraceId, headers: &mut HeaderMap) {
+    if TraceContext::parse_headers(headers).is_none() {
+        let parent_span_id = (trace.0 as u64).max(1);
+        headers.insert(TRACEPARENT, header_value(trace, parent_span_id, false));
+        headers.remove(&TRACESTATE);
     }
 }
 
@@ -82,7 +60,7 @@ impl TraceContext {
 
     fn generate() -> Self {
         Self {
-            trace: TraceId::random(),
+            trace: random_trace_id(),
             parent_span_id: None,
             is_sampled: false,
             tracestate: None,
@@ -129,42 +107,6 @@ impl TraceContext {
     }
 }
 
-/// The request details that are added to log lines written while the request is being handled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RequestLogContext {
-    /// The operation id from `/openapi.json`, or `none` for unknown and internal operations.
-    pub operation: &'static str,
-    pub trace: TraceId,
-}
-
-impl RequestLogContext {
-    /// The request that this thread is currently working on.
-    #[must_use]
-    pub fn current() -> Option<Self> {
-        CURRENT_REQUEST.get()
-    }
-
-    /// Runs synchronous work with this request as the current one.
-    pub(crate) fn in_scope<T>(self, work: impl FnOnce() -> T) -> T {
-        let outer = CURRENT_REQUEST.replace(Some(self));
-        let output = work();
-        CURRENT_REQUEST.set(outer);
-        output
-    }
-
-    /// Runs a future with this request as the current one, on whichever thread polls it.
-    pub(crate) async fn scope<F: Future>(self, work: F) -> F::Output {
-        let mut work = pin!(work);
-        std::future::poll_fn(|context| {
-            let outer = CURRENT_REQUEST.replace(Some(self));
-            let polled = work.as_mut().poll(context);
-            CURRENT_REQUEST.set(outer);
-            polled
-        })
-        .await
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -208,34 +150,12 @@ mod tests {
             (TRACESTATE, HeaderValue::from_static("bank=1")),
         ]);
         let original = headers.clone();
-        TraceContext::parse_headers(&headers)
-            .unwrap()
-            .trace
-            .propagate(&mut headers);
+        propagate(TraceContext::parse_headers(&headers).unwrap().trace, &mut headers);
         assert_eq!(headers, original);
         headers.insert(TRACEPARENT, HeaderValue::from_static("nonsense"));
-        let generated = TraceId::random();
-        generated.propagate(&mut headers);
+        let generated = random_trace_id();
+        propagate(generated, &mut headers);
         assert_eq!(TraceContext::from_headers(&headers).trace, generated);
         assert!(!headers.contains_key(TRACESTATE));
-    }
-
-    #[tokio::test]
-    async fn the_current_request_is_set_only_while_it_is_polled() {
-        let request = |operation| RequestLogContext {
-            operation,
-            trace: TraceId::random(),
-        };
-        let (one, other) = (request("one"), request("other"));
-        let check = |request: RequestLogContext| {
-            request.scope(async move {
-                for _ in 0..3 {
-                    assert_eq!(RequestLogContext::current(), Some(request));
-                    tokio::task::yield_now().await;
-                }
-            })
-        };
-        tokio::join!(check(one), check(other));
-        assert_eq!(RequestLogContext::current(), None);
     }
 }

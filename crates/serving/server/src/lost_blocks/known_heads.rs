@@ -243,7 +243,10 @@ impl BackgroundTask for HeadFileTask {
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
         self.store();
-        NextRun::After(FILE_INTERVAL)
+        NextRun::polling(
+            FILE_INTERVAL,
+            self.stored.is_none() && self.heads.lock().newest.is_some(),
+        )
     }
 
     fn finish(&mut self) {
@@ -315,6 +318,7 @@ impl BackgroundTask for EtcdTask {
             .filter(|it| self.stored.as_ref() != Some(it))
         {
             self.stored = self.key.write(&head).ok().map(|()| head);
+            return NextRun::polling(ETCD_INTERVAL, self.stored.is_none());
         }
         NextRun::After(ETCD_INTERVAL)
     }

@@ -15,6 +15,14 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
     )];
     alerts.extend([
         alert(
+            "BackgroundTaskStuck",
+            Ticket,
+            "5m",
+            "shanraq_task_stuck > 0",
+            "The background task {{ $labels.task }} on {{ $labels.host }} hangs or keeps failing.",
+            "restart",
+        ),
+        alert(
             "UpdateAvailable",
             Ticket,
             "0s",

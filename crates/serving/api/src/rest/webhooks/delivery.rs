@@ -8,13 +8,13 @@ use super::sender::Sender;
 use crate::error::ApiError;
 use crate::rest::events;
 use crate::service::state::ApiState;
+use ::service::tasks::{AsyncTasks, Schedule};
 use auth::action::LIST_EVENTS;
 use auth::{AuthError, Caller, EventQuery, Webhook, WebhookProgress};
 use node::{ShardId, SystemClock, WriterLocation};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::sleep;
 
 const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
 const EVENTS_PER_PAGE: usize = 500;
@@ -37,21 +37,45 @@ const LEDGER_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 const GONE: u32 = 410;
 
-/// Keeps one task running for each webhook while this node is the writer. Cancelling it cancels them.
-pub(crate) async fn deliver_webhooks(state: ApiState) {
-    if state.config.is_read_only || state.gateway.shard() != ShardId::FIRST {
+/// Keeps one task running for each webhook while this node is the writer.
+pub(crate) fn deliver_webhooks(state: &ApiState, tasks: &mut AsyncTasks) {
+    if state.gateway.shard() != ShardId::FIRST {
         return;
     }
-    let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<u128, AbortHandle>::new());
-    loop {
-        sleep(SUPERVISION_INTERVAL).await;
+    let supervisor = Supervisor {
+        state: state.clone(),
+        tasks: JoinSet::new(),
+        running: BTreeMap::new(),
+    };
+    let schedule = Schedule {
+        first_delay: SUPERVISION_INTERVAL,
+        ..Schedule::new("webhooks", SUPERVISION_INTERVAL)
+    };
+    tasks.spawn(schedule, supervisor, |supervisor| {
+        Box::pin(std::future::ready(supervisor.update_tasks()))
+    });
+}
+
+/// Owns the task of each webhook. Dropping it cancels them.
+struct Supervisor {
+    state: ApiState,
+    tasks: JoinSet<()>,
+    running: BTreeMap<u128, AbortHandle>,
+}
+
+impl Supervisor {
+    fn update_tasks(&mut self) -> anyhow::Result<()> {
+        let Self {
+            state,
+            tasks,
+            running,
+        } = self;
         let is_writer =
             (state.cluster.as_ref()).is_none_or(|it| matches!(it.members.writer(), WriterLocation::Local));
         let webhooks = match is_writer {
-            true => state.gateway.webhooks_for_delivery(),
-            false => Ok(Vec::new()),
+            true => state.gateway.webhooks_for_delivery().map_err(ApiError::from)?,
+            false => Vec::new(),
         };
-        let Ok(webhooks) = webhooks else { continue };
         let is_wanted = |id: &u128| webhooks.iter().any(|(it, _)| it == id);
         running
             .extract_if(.., |id, task| !is_wanted(id) || task.is_finished())
@@ -68,6 +92,7 @@ pub(crate) async fn deliver_webhooks(state: ApiState) {
                 );
             }
         }
+        Ok(())
     }
 }
 

@@ -1,14 +1,11 @@
-//! Runs background tasks, each on a thread of its own, stops them together, and exports their status as
-//! metrics.
-//!
-//! Threads are used instead of async tasks because the work blocks on disks and object stores, and may run at
-//! low priority.
+//! Runs tasks that block on disks and object stores, or run at low priority, each on a thread of its own.
 
-use metrics::{Collector, Exposition};
+use super::STUCK_AFTER;
+use super::status::{TaskStatus, TaskStatuses};
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
@@ -20,6 +17,8 @@ pub trait BackgroundTask: Send + 'static {
     /// The name of the task's thread, and the `task` label of its metrics. Linux shows the first 15 bytes.
     const NAME: &'static str;
     const ON_SHUTDOWN: OnShutdown = OnShutdown::Abandon;
+    /// How long the task may run or fail without a success before it counts as stuck.
+    const STUCK_AFTER: Duration = STUCK_AFTER;
 
     /// Runs once on the task's thread, before the first [`Self::run_once`].
     fn start(&mut self) {}
@@ -35,7 +34,20 @@ pub trait BackgroundTask: Send + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextRun {
     After(Duration),
+    /// Like `After`, but the task's last attempt has failed.
+    Retry(Duration),
     Done,
+}
+
+impl NextRun {
+    /// The same pause after a success and a failure.
+    pub fn polling(pause: Duration, is_failing: bool) -> Self {
+        if is_failing {
+            Self::Retry(pause)
+        } else {
+            Self::After(pause)
+        }
+    }
 }
 
 /// Whether shutdown waits for a task.
@@ -84,25 +96,10 @@ struct RunningTask {
     exit_receiver: Receiver<()>,
 }
 
-#[derive(Debug)]
-struct TaskStatus {
-    name: &'static str,
-    runs: AtomicU64,
-    busy_since: Mutex<Option<Instant>>,
-}
-
-#[derive(Debug, Default)]
-struct TaskStatuses(Mutex<Vec<Arc<TaskStatus>>>);
-
 impl TaskRunner {
     /// Starts a task. Its first run begins immediately.
     pub fn spawn<T: BackgroundTask>(&mut self, task: T) -> io::Result<()> {
-        let status = Arc::new(TaskStatus {
-            name: T::NAME,
-            runs: AtomicU64::new(0),
-            busy_since: Mutex::new(None),
-        });
-        lock(&self.statuses.0).push(status.clone());
+        let status = self.statuses.register(T::NAME, T::STUCK_AFTER);
         let (exit_sender, exit_receiver) = channel();
         let shutdown = self.shutdown.clone();
         let handle = thread::Builder::new().name(T::NAME.to_owned()).spawn(move || {
@@ -119,7 +116,7 @@ impl TaskRunner {
     }
 
     /// The status of every task, for `/metrics`.
-    pub fn collector(&self) -> Arc<dyn Collector> {
+    pub fn statuses(&self) -> Arc<TaskStatuses> {
         self.statuses.clone()
     }
 
@@ -153,50 +150,21 @@ impl Drop for TaskRunner {
 fn run_task_loop(mut task: impl BackgroundTask, status: &TaskStatus, shutdown: &Shutdown) {
     task.start();
     while !shutdown.is_requested() {
-        *lock(&status.busy_since) = Some(Instant::now());
+        status.begin_run();
         let next = task.run_once(shutdown);
-        *lock(&status.busy_since) = None;
-        status.runs.fetch_add(1, Ordering::Relaxed);
+        status.end_run(!matches!(next, NextRun::Retry(_)));
         match next {
-            NextRun::After(pause) => shutdown.sleep(pause),
+            NextRun::After(pause) | NextRun::Retry(pause) => shutdown.sleep(pause),
             NextRun::Done => break,
         }
     }
     task.finish();
 }
 
-/// Locks state that a task shares with its metrics collector.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no thread panics while holding the lock")
-}
-
-impl Collector for TaskStatuses {
-    fn write(&self, exposition: &mut Exposition) {
-        let statuses = lock(&self.0);
-        if statuses.is_empty() {
-            return;
-        }
-        let mut runs_counter = exposition.counter(
-            "shanraq_task_runs_total",
-            "Completed runs of each background task.",
-        );
-        for status in statuses.iter() {
-            runs_counter.labelled(&[("task", status.name)], status.runs.load(Ordering::Relaxed));
-        }
-        let mut busy_gauge = exposition.gauge(
-            "shanraq_task_busy_seconds",
-            "How long the current run of each background task has taken so far; 0 while it is idle.",
-        );
-        for status in statuses.iter() {
-            let seconds = lock(&status.busy_since).map_or(0.0, |since| since.elapsed().as_secs_f64());
-            busy_gauge.labelled(&[("task", status.name)], seconds);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use metrics::{Collector, Exposition};
     use std::sync::mpsc::Sender;
 
     /// Reports each call, and follows a script of pauses.
@@ -242,7 +210,7 @@ mod tests {
             ["start", "run", "run", "finish"]
         );
         let mut exposition = Exposition::default();
-        runner.collector().write(&mut exposition);
+        runner.statuses().write(&mut exposition);
         let text = exposition.into_text();
         assert!(
             text.contains("shanraq_task_runs_total{task=\"scripted\"} 2\n"),

@@ -3,8 +3,8 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use connect::{Address, Host, Secret, Tls, Token};
+use durable_file::Mode;
 use std::fs;
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -92,20 +92,9 @@ pub fn device_token_path() -> Result<PathBuf> {
 
 /// Atomically writes a file that only its owner can read.
 pub fn write_private(path: &Path, text: &str) -> Result<()> {
-    let write = || -> std::io::Result<()> {
-        let directory = path
-            .parent()
-            .filter(|directory| !directory.as_os_str().is_empty());
-        let directory = directory.unwrap_or(Path::new("."));
-        fs::create_dir_all(directory)?;
-        // The temporary file is created with mode 0600.
-        let mut file = tempfile::NamedTempFile::new_in(directory)?;
-        writeln!(file, "{text}")?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        Ok(())
-    };
-    write().with_context(|| format!("cannot write {}", path.display()))
+    durable_file::create_directories(durable_file::directory_of(path), 0o777)
+        .and_then(|()| durable_file::replace(path, Mode::PRIVATE, format!("{text}\n")))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Returns the credential for a server: the stored key, if any. The key is never sent in plaintext beyond

@@ -2,11 +2,10 @@
 //! This module must not depend on how payments are booked.
 
 use anyhow::{Context, Result};
-use std::fs::{File, Permissions};
-use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read};
-use std::os::unix::fs::PermissionsExt;
+use durable_file::{Creation, Mode, PendingFile};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Read};
 use std::path::{Path, PathBuf};
-use tempfile::NamedTempFile;
 
 /// The file name suffix of reports.
 const SUFFIX: &str = ".pain002.xml";
@@ -17,29 +16,23 @@ const SUFFIX: &str = ".pain002.xml";
 pub fn save(
     directory: &Path,
     name: &str,
-    write: impl FnOnce(BufWriter<NamedTempFile>) -> Result<BufWriter<NamedTempFile>>,
+    write: impl FnOnce(BufWriter<PendingFile>) -> Result<BufWriter<PendingFile>>,
 ) -> Result<PathBuf> {
     let cannot_write_directory = || format!("cannot write to {}", directory.display());
-    std::fs::create_dir_all(directory).with_context(cannot_write_directory)?;
-    let file = tempfile::Builder::new()
-        // Let the umask decide, as for any ordinary file.
-        .permissions(Permissions::from_mode(0o666))
-        .tempfile_in(directory)
-        .with_context(cannot_write_directory)?;
+    durable_file::create_directories(directory, 0o777).with_context(cannot_write_directory)?;
+    let file = PendingFile::new_in(directory, Mode::Umask).with_context(cannot_write_directory)?;
     let output = write(BufWriter::new(file))?;
     let mut file = output
         .into_inner()
         .map_err(io::IntoInnerError::into_error)
         .with_context(cannot_write_directory)?;
-    file.as_file().sync_all().with_context(cannot_write_directory)?;
     let mut number = 1;
     loop {
         let path = directory.join(numbered_file_name(name, number));
         let cannot_write = || format!("cannot write {}", path.display());
-        match file.persist_noclobber(&path) {
-            Ok(_) => return Ok(path),
-            Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => file = failure.file,
-            Err(failure) => return Err(failure.error).with_context(cannot_write),
+        match file.create_new(&path).with_context(cannot_write)? {
+            Creation::Created => return Ok(path),
+            Creation::NameTaken(pending) => file = pending,
         }
         if is_same_report(file.path(), &path).with_context(cannot_write)? {
             return Ok(path);

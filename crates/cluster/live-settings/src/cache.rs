@@ -1,8 +1,8 @@
 //! Caches the last valid settings document in a node's data directory. etcd remains the source of truth.
 
 use crate::{ConfigurationError, Document};
-use std::fs::File;
-use std::io::{ErrorKind, Write as _};
+use durable_file::Mode;
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// Reads the cached document, if there is one.
@@ -26,13 +26,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Document>, ConfigurationError> 
 
 /// Replaces the cached document atomically.
 pub(crate) fn write(path: &Path, document: &Document) -> Result<(), ConfigurationError> {
-    let temporary = path.with_extension("new");
-    let result = File::create(&temporary).and_then(|mut file| {
-        file.write_all(&document.encode())?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, path)
-    });
-    result.map_err(|error| ConfigurationError::System {
+    durable_file::replace(path, Mode::Umask, document.encode()).map_err(|error| ConfigurationError::System {
         action: "write the cached settings",
         reason: format!("{}: {error}", path.display()),
     })

@@ -1,9 +1,9 @@
 //! The place that holds the seeds, and its implementation as a directory.
 
 use std::fmt;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// Named objects that can be overwritten for good. An error is the reason for a failure, and holds no secret.
@@ -65,8 +65,9 @@ impl DirectoryStore {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
-        // A former writer may be replacing the same object, so each attempt has a file of its own.
+        durable_file::create_directories(&self.0, 0o700)?;
+        // A former writer may be replacing the same object, so each attempt has a file of its own. It is not a
+        // `PendingFile`, because after a failure it must stay until `remove_leftovers` has zeroed it.
         let suffix = storage::hex(&crate::key_set::random::<8>());
         let temporary = self.0.join(format!("{name}.{suffix}"));
         let mut options = OpenOptions::new();

@@ -3,11 +3,10 @@
 
 use crate::certificate::encode_pem;
 use crate::{Certificate, PkiError};
+use durable_file::Mode;
 use rcgen::{KeyPair, PublicKeyData};
 use std::fmt;
-use std::fs::{self, File, Permissions};
-use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::fs;
 use std::path::{Path, PathBuf};
 use x509_parser::prelude::{FromDer, X509CertificationRequest};
 
@@ -44,7 +43,8 @@ impl TlsFiles {
     /// # Errors
     /// Fails on an I/O error.
     pub fn write(&self, directory: &Path) -> Result<(), PkiError> {
-        fs::create_dir_all(directory).map_err(|e| PkiError::io("create", directory, e))?;
+        durable_file::create_directories(directory, 0o777)
+            .map_err(|e| PkiError::io("create", directory, e))?;
         write_atomically(&directory.join(AUTHORITIES_FILE), 0o644, &self.authorities)?;
         write_atomically(&directory.join(CRL_FILE), 0o644, &self.crls)?;
         if let Some(key) = &self.key {
@@ -56,22 +56,7 @@ impl TlsFiles {
 
 /// Replaces a file atomically.
 pub(crate) fn write_atomically(path: &Path, mode: u32, text: &str) -> Result<(), PkiError> {
-    let temporary_path = path.with_extension("part");
-    let replace = || -> std::io::Result<()> {
-        let mut file = File::options()
-            .create(true)
-            .truncate(true)
-            .write(true)
-            .mode(mode)
-            .open(&temporary_path)?;
-        // The file may be left over from an interrupted write, or its mode may have been narrowed by the
-        // umask.
-        file.set_permissions(Permissions::from_mode(mode))?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary_path, path)
-    };
-    replace().map_err(|e| PkiError::io("write", path, e))
+    durable_file::replace(path, Mode::Exact(mode), text).map_err(|e| PkiError::io("write", path, e))
 }
 
 /// The contents of a PEM file, in order. Text between the blocks is ignored.

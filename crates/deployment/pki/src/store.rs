@@ -19,7 +19,6 @@ use crate::{
     Revocation, Role, Subject, TlsFiles,
 };
 use std::fs::{self, File};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -87,10 +86,7 @@ impl Store {
     /// Fails if a CA already exists, `scope` is not a valid DNS label, or on an I/O error.
     pub fn create(directory: &Path, scope: &str, days: u32, now: SystemTime) -> Result<Self, PkiError> {
         let signing_ca = CertificateAuthority::new(scope, days, now)?;
-        let mut builder = fs::DirBuilder::new();
-        builder.recursive(true).mode(0o700);
-        builder
-            .create(directory)
+        durable_file::create_directories(directory, 0o700)
             .map_err(|e| PkiError::io("create", directory, e))?;
         let lock = lock_directory(directory)?;
         if Self::exists_at(directory) {
@@ -400,7 +396,7 @@ impl Store {
         };
         let path = |name| self.directory.join(name);
         save_ca(&path(PREVIOUS_CA_FILE), &self.signing_ca)?;
-        fs::rename(path(NEXT_CA_FILE), path(SIGNING_CA_FILE))
+        durable_file::rename(path(NEXT_CA_FILE), path(SIGNING_CA_FILE))
             .map_err(|e| PkiError::io("rename", &path(NEXT_CA_FILE), e))?;
         self.stage = RotationStage::Previous(std::mem::replace(&mut self.signing_ca, next));
         self.publish_bundle_and_crls(&[], now)?;

@@ -1,10 +1,9 @@
 //! Writes rendered files to disk atomically, each with its mode and owner.
 
 use crate::{HostName, TopologyError};
+use durable_file::{Mode, PendingFile};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, Permissions};
 use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// A file that a host needs, relative to its configuration directory.
@@ -53,14 +52,16 @@ impl FileOwner {
 pub fn write_host(directory: &Path, files: &[RenderedFile]) -> Result<(), TopologyError> {
     for file in files {
         let path = directory.join(&file.path);
-        if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(|e| TopologyError::io("create", parent, e))?;
-        }
-        let temp_path = write_temp_file(&path, file).map_err(|e| TopologyError::io("write", &path, e))?;
+        let parent = durable_file::directory_of(&path);
+        durable_file::create_directories(parent, 0o777)
+            .map_err(|e| TopologyError::io("create", parent, e))?;
+        let write_error = |e| TopologyError::io("write", &path, e);
+        let mut pending = PendingFile::new_in(parent, Mode::Exact(file.mode)).map_err(write_error)?;
+        pending.write_all(file.text.as_bytes()).map_err(write_error)?;
         if file.owner != FileOwner::Root && crate::host::is_root() {
-            crate::host::set_owner(&temp_path, &crate::host::lookup_user(file.owner.as_str())?)?;
+            crate::host::set_owner(pending.path(), &crate::host::lookup_user(file.owner.as_str())?)?;
         }
-        fs::rename(&temp_path, &path).map_err(|e| TopologyError::io("rename", &temp_path, e))?;
+        pending.replace(&path).map_err(write_error)?;
     }
     Ok(())
 }
@@ -74,21 +75,4 @@ pub fn write_tree(out_dir: &Path, hosts: &[(HostName, Vec<RenderedFile>)]) -> Re
         write_host(&out_dir.join(&host.0), files)?;
     }
     Ok(())
-}
-
-fn write_temp_file(path: &Path, file: &RenderedFile) -> std::io::Result<PathBuf> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".part");
-    let temp_path = PathBuf::from(name);
-    let mut options = File::options();
-    let mut handle = options
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(file.mode)
-        .open(&temp_path)?;
-    handle.set_permissions(Permissions::from_mode(file.mode))?;
-    handle.write_all(file.text.as_bytes())?;
-    handle.sync_all()?;
-    Ok(temp_path)
 }

@@ -6,10 +6,10 @@
 use crate::{Certificates, EtcdPasswords, TlsMode, Topology, TopologyError};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use durable_file::Mode;
 use std::fmt;
-use std::fs::{self, File, Permissions};
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use storage::{FileSystem, KeyError, KeyRing, generate_access_key, split_access_key};
@@ -150,7 +150,7 @@ impl Secrets {
             load_or_generate_admin_key(&directory.join(ADMINISTRATOR_KEY_FILE))?;
         }
         if !directory.join("superuser").exists() {
-            write_atomically(&directory.join(AUDIT_MARKER_FILE), "on")?;
+            write_secret(&directory.join(AUDIT_MARKER_FILE), "on")?;
         }
         let (mut secrets, mut created) = Self::open(directory)?;
         secrets.certificates = certificates;
@@ -169,9 +169,7 @@ impl Secrets {
 }
 
 fn make_directory(directory: &Path) -> Result<(), TopologyError> {
-    let mut builder = fs::DirBuilder::new();
-    let created = builder.recursive(true).mode(0o700).create(directory);
-    created.map_err(|e| TopologyError::io("create", directory, e))
+    durable_file::create_directories(directory, 0o700).map_err(|e| TopologyError::io("create", directory, e))
 }
 
 fn load_or_generate_admin_key(path: &Path) -> Result<String, TopologyError> {
@@ -208,7 +206,7 @@ fn load_or_generate(path: &Path, generate: fn() -> String) -> Result<String, Top
                 return Err(TopologyError::damaged(path, problem));
             }
         }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => write_atomically(path, &generate())?,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => write_secret(path, &generate())?,
         Err(error) => return Err(TopologyError::io("read", path, error)),
     }
     let text = fs::read_to_string(path).map_err(|e| TopologyError::io("read", path, e))?;
@@ -227,22 +225,9 @@ fn generate_password() -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Writes a temporary file and renames it, so that a crash cannot leave a partial secret.
-fn write_atomically(path: &Path, text: &str) -> Result<(), TopologyError> {
-    let temp_path = path.with_extension("part");
-    let write = || -> std::io::Result<()> {
-        let mut file = File::options()
-            .create(true)
-            .truncate(true)
-            .write(true)
-            .mode(0o600)
-            .open(&temp_path)?;
-        file.set_permissions(Permissions::from_mode(0o600))?;
-        writeln!(file, "{text}")?;
-        file.sync_all()?;
-        fs::rename(&temp_path, path)
-    };
-    write().map_err(|e| TopologyError::io("write", path, e))
+fn write_secret(path: &Path, text: &str) -> Result<(), TopologyError> {
+    durable_file::replace(path, Mode::PRIVATE, format!("{text}\n"))
+        .map_err(|e| TopologyError::io("write", path, e))
 }
 
 #[cfg(test)]

@@ -1,23 +1,15 @@
 //! Durable writes of the monitor's own files.
 
 use anyhow::{Context, Result};
-use std::fs::{self, File, Permissions};
+use durable_file::Mode;
+use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 /// Replaces a file atomically. Its directory decides who can read it.
 pub(crate) fn replace(path: &Path, text: &str) -> Result<()> {
-    let write = || {
-        let temporary = path.with_extension("new");
-        let mut file = File::create(&temporary)?;
-        file.set_permissions(Permissions::from_mode(0o644))?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        File::open(path.parent().unwrap_or(path))?.sync_all()
-    };
-    write().with_context(|| format!("cannot write {}", path.display()))
+    durable_file::replace(path, Mode::Exact(0o644), text)
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 pub(crate) fn append(path: &Path, text: &str) -> Result<()> {

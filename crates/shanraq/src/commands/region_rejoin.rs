@@ -8,13 +8,12 @@ use super::region_salvage::Summary;
 use anyhow::{Context, Result, bail, ensure};
 use backup::lost_history::{LeaveOutArgs, salvage};
 use clap::Args;
+use durable_file::Mode;
 use member::{PatroniKeys, Site};
 use regions::{Failover, Pairing, Record, Salvage};
 use serde_json::json;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tempfile::NamedTempFile;
 use topology::{Host, KEYS_FILE, RegionKind, Role, Topology};
 
 /// Runs a command as the user that owns PostgreSQL and the key file.
@@ -146,17 +145,8 @@ fn salvage(
         carry_over(control, &summary.request)
             .context("the restrictions of the lost writes cannot be carried over")?;
     }
-    let directory = file
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
-    let write = || -> Result<()> {
-        let mut temporary = NamedTempFile::new_in(directory)?;
-        temporary.write_all(lines.as_bytes())?;
-        temporary.persist_noclobber(&file)?.sync_all()?;
-        Ok(std::fs::File::open(directory)?.sync_all()?)
-    };
-    write().with_context(|| format!("--salvage-to: cannot write {}", file.display()))?;
+    durable_file::create_new(&file, Mode::PRIVATE, lines)
+        .with_context(|| format!("--salvage-to: cannot write {}", file.display()))?;
     let salvage = Salvage {
         blocks: summary.blocks,
         transfers: summary.transfers,

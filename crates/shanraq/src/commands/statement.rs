@@ -3,6 +3,7 @@
 use crate::progress::StageProgressBar;
 use anyhow::{Context, Result, anyhow};
 use clap::{Args, ValueEnum};
+use durable_file::{Mode, PendingFile};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use payments::{Mapping, StatementFormat, StatementPeriod, StatementRequest, write_statement_in_zone};
@@ -142,16 +143,13 @@ fn write_output(
         return Ok(());
     };
     // Write atomically, so that a partial statement cannot pass for a complete one.
-    let directory = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
-    let file = tempfile::NamedTempFile::new_in(directory)
+    let directory = durable_file::directory_of(path);
+    let file = PendingFile::new_in(directory, Mode::PRIVATE)
         .with_context(|| format!("cannot write to {}", directory.display()))?;
     let mut output = BufWriter::new(file);
     write_statement_in_zone(zone, ledger, request, format, &mut output, &mut show_progress)?;
     let file = output.into_inner().map_err(|error| error.into_error())?;
-    file.persist(path)
+    file.replace(path)
         .with_context(|| format!("cannot write {}", path.display()))?;
     Ok(())
 }

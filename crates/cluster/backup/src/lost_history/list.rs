@@ -6,6 +6,7 @@ use super::{Loss, Plan, Tail};
 use crate::copying::Cut;
 use crate::discarded::{DiscardedEntry, TextReader};
 use anyhow::{Context, Result};
+use durable_file::{Mode, PendingFile};
 use journal::{Block, BlockReader, Command, Entry};
 use ledger::{
     ActorId, Amount, CommandBody, CreateTransferResult, Height, TimestampNs, TransferFlags, TransferId,
@@ -42,16 +43,14 @@ impl ListWriter<'_> {
     /// Like [`Self::write`], into a new file that appears atomically.
     pub fn write_file(&self, sources: &[ListSource<'_>], file: &Path) -> Result<u64> {
         let cannot_create = || format!("cannot create {}", file.display());
-        let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let temporary =
-            tempfile::NamedTempFile::new_in(parent.unwrap_or(Path::new("."))).with_context(cannot_create)?;
+        let temporary = PendingFile::new_in(durable_file::directory_of(file), Mode::PRIVATE)
+            .with_context(cannot_create)?;
         // The file holds customer data, so an interruption must not leave it behind.
         let cleanup = remove_on_stop_signal(temporary.path())?;
         let mut writer = BufWriter::new(temporary);
         let transfers = self.write(sources, &mut writer)?;
         let temporary = writer.into_inner().map_err(IntoInnerError::into_error)?;
-        temporary.as_file().sync_all()?;
-        temporary.persist(file).with_context(cannot_create)?;
+        temporary.replace(file).with_context(cannot_create)?;
         cleanup.shutdown_background();
         Ok(transfers)
     }

@@ -2,6 +2,7 @@
 
 use super::ExportError;
 use super::records::File as Layout;
+use durable_file::{directory_of, sync_directory};
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -26,7 +27,7 @@ impl StagingDirectory {
         let created = tempfile::Builder::new()
             .prefix(&prefix)
             .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(parent_of(&destination));
+            .tempdir_in(directory_of(&destination));
         match created {
             Ok(directory) => Ok(Self {
                 directory,
@@ -74,20 +75,11 @@ impl StagingDirectory {
         }
         self.check(renamed)?;
         self.directory.disable_cleanup(true);
-        self.check(sync_directory(parent_of(&self.destination)))
+        self.check(sync_directory(directory_of(&self.destination)))
     }
 }
 
 pub(super) fn finish_csv(mut writer: csv::Writer<File>) -> io::Result<()> {
     writer.flush()?;
     writer.get_ref().sync_all()
-}
-
-fn parent_of(path: &Path) -> &Path {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new("."))
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }

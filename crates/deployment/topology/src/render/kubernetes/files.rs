@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::fs::{self, Permissions};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::PathBuf;
 
 /// Files that only machines need: units, directories and kernel settings. In a pod, etcd uses environment
@@ -73,9 +73,8 @@ impl PodFiles {
     /// An I/O operation fails.
     pub fn install(&self) -> Result<(), TopologyError> {
         for (path, mode) in &self.directories {
-            let mut builder = fs::DirBuilder::new();
-            let created = builder.recursive(true).mode(*mode).create(path);
-            created.map_err(|e| TopologyError::io("create", path, e))?;
+            durable_file::create_directories(path, *mode)
+                .map_err(|e| TopologyError::io("create", path, e))?;
             // Kubernetes owns the volume roots, and it makes their contents group-accessible, so reset the
             // mode where we can.
             let metadata = fs::metadata(path).map_err(|e| TopologyError::io("read", path, e))?;

@@ -6,6 +6,7 @@
 use crate::{LocatedError, PaymentsError, verified_file};
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use std::io::{self, BufRead, Read};
+use text_input::encoding::{declared_encoding, utf16_without_bom};
 
 /// The detected encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,36 +105,6 @@ fn from_bom(head: &[u8], remedy: &'static str) -> Result<Option<TextEncoding>, P
             remedy,
         }),
     )
-}
-
-/// In UTF-16, delimiters and digits have a zero byte, always on the same side.
-fn utf16_without_bom(head: &[u8]) -> Option<&'static Encoding> {
-    let count_zeros = |side: usize| {
-        head.iter()
-            .skip(side)
-            .step_by(2)
-            .filter(|byte| **byte == 0)
-            .count()
-    };
-    let (even_zeros, odd_zeros) = (count_zeros(0), count_zeros(1));
-    let is_frequent = |zeros: usize| zeros * 16 > head.len();
-    match () {
-        () if is_frequent(odd_zeros) && odd_zeros > 8 * even_zeros => Some(UTF_16LE),
-        () if is_frequent(even_zeros) && even_zeros > 8 * odd_zeros => Some(UTF_16BE),
-        () => None,
-    }
-}
-
-/// Returns the label in `<?xml … encoding="…"?>`, which is ASCII in every encoding that reaches this point.
-fn declared_encoding(bytes: &[u8]) -> Option<String> {
-    let head = &bytes[..bytes.len().min(256)];
-    let head: String = head.iter().map(|byte| char::from(*byte)).collect();
-    let head = head.trim_start();
-    let declaration = head.strip_prefix("<?xml")?.split("?>").next()?;
-    let (_, rest) = declaration.split_once("encoding")?;
-    let rest = rest.trim_start().strip_prefix('=')?.trim_start();
-    let quote = rest.chars().next().filter(|c| matches!(c, '"' | '\''))?;
-    rest[1..].split(quote).next().map(|label| label.trim().to_owned())
 }
 
 /// Incrementally determines whether a byte stream is meant to be UTF-8.

@@ -2,7 +2,7 @@
 
 use crate::{Statement, StatementError, camt, mt940};
 use payments::text::{TextEncoding, Utf8Check};
-use std::io::Read;
+use text_input::TextError;
 
 /// The size limit of a file, both before and after decompression.
 pub const FILE_BYTES_MAX: usize = 64 << 20;
@@ -20,33 +20,14 @@ const HEAD_BYTES: usize = 4_096;
 /// Fails if the file has another format, is truncated or damaged, or exceeds [`FILE_BYTES_MAX`] or
 /// [`ITEMS_MAX`].
 pub fn read_statements(bytes: &[u8]) -> Result<Vec<Statement>, StatementError> {
-    check_size(bytes)?;
-    if bytes.starts_with(&[0x1f, 0x8b]) {
-        read_uncompressed(&decompress(bytes)?)
-    } else {
-        read_uncompressed(bytes)
-    }
-}
-
-fn check_size(bytes: &[u8]) -> Result<(), StatementError> {
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(StatementError::TooLarge {
+    match text_input::decompress(bytes.into(), FILE_BYTES_MAX) {
+        Ok(content) => read_uncompressed(&content),
+        Err(TextError::DamagedGzip(cause)) => Err(StatementError::damaged(0, "gzip", &cause)),
+        Err(_) => Err(StatementError::TooLarge {
             max: FILE_BYTES_MAX,
             unit: "bytes",
-        });
+        }),
     }
-    Ok(())
-}
-
-fn decompress(bytes: &[u8]) -> Result<Vec<u8>, StatementError> {
-    let mut content = Vec::new();
-    let mut decoder = flate2::read::MultiGzDecoder::new(bytes).take(FILE_BYTES_MAX as u64 + 1);
-    if let Err(error) = decoder.read_to_end(&mut content) {
-        let text = format!("{error}, after {} bytes of content", content.len());
-        return Err(StatementError::damaged(0, "gzip", &text));
-    }
-    check_size(&content)?;
-    Ok(content)
 }
 
 fn read_uncompressed(bytes: &[u8]) -> Result<Vec<Statement>, StatementError> {

@@ -1,19 +1,19 @@
 //! Backtests a CSV file of payments. The whole file is read first, because its rows may be in any order.
 
 mod header;
-mod text;
 mod values;
 
 use crate::backtest::printable;
 use crate::settings::DAY_S;
 use crate::{AmlError, Backtest, Decimal, Payment, Report, Rules, StructuringRule};
-use csv::StringRecord;
 use foldhash::{HashMap, HashSet};
 use header::Header;
 use std::io::Read;
-use text::Records;
+use text_input::{Records, StringRecord, TextError};
 use values::TimeKind;
 
+/// The limit applies both before and after decompression.
+const MAX_FILE_BYTES: usize = 1 << 30;
 const MAX_SCALE: u32 = 38;
 
 /// How to interpret a CSV file.
@@ -65,7 +65,7 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     if options.scale > MAX_SCALE {
         return Err(AmlError::setting("scale", format!("must be at most {MAX_SCALE}")));
     }
-    let mut table = Table::parse(&text::read(reader)?, options)?;
+    let mut table = Table::parse(&read_text(reader)?, options)?;
     table.payments.sort_by_key(|payment| payment.timestamp_ns);
 
     let mut backtest = Backtest::new(&table.adapt(rules, options));
@@ -90,6 +90,20 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     Ok(report)
 }
 
+fn read_text(reader: &mut dyn Read) -> Result<String, AmlError> {
+    let mut bytes = Vec::new();
+    let mut limited = reader.take(MAX_FILE_BYTES as u64 + 1);
+    limited.read_to_end(&mut bytes).map_err(AmlError::Read)?;
+    text_input::decode(bytes.into(), MAX_FILE_BYTES).map_err(|error| {
+        AmlError::InvalidFile(match error {
+            TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } => {
+                format!("{error}; split it by period")
+            }
+            _ => error.to_string(),
+        })
+    })
+}
+
 /// A file's payments. A payment's id is its line, and its accounts are indexes into `account_names`.
 #[derive(Default)]
 struct Table {
@@ -106,14 +120,16 @@ impl Table {
         let (header, mut records): (Header, Records<'_>) = header::find(text, !options.ignore_amounts)?;
         let mut table = Self::default();
         let mut record = StringRecord::new();
-        while let Some(line) = records.read(&mut record)? {
+        while let Some(line) = records.read(&mut record) {
             let row = Row {
                 header: &header,
                 record: &record,
                 line,
             };
             row.check_width()?;
-            if records.ended_inside_quotes(&record) {
+            let has_swallowed_lines =
+                records.unclosed_quote_line().is_some() && record[record.len() - 1].contains('\n');
+            if has_swallowed_lines && !text.trim_end().ends_with('"') {
                 return Err(row.error(record.len() - 1, "the value's opening quote is never closed"));
             }
             table.push(&row, options)?;

@@ -136,12 +136,19 @@ fn a_bad_row_is_named_by_line_and_column() {
 }
 
 #[test]
+fn windows_1252_gives_the_same_report_as_utf8() {
+    let text = SAMPLE.replace("Әлия", "José");
+    let bytes: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
+    assert_eq!(read(&bytes).unwrap(), read(&text).unwrap());
+}
+
+#[test]
 fn a_file_without_a_usable_header_or_encoding_is_rejected() {
     let files: [&[u8]; 6] = [
         b"",
         b"payer,amount,time\n",
         b"payer,payee,amount,amount,time\n",
-        b"payer,payee,amount,time\nZo\xeb,b,1,1\n",
+        b"payer,payee,amount,time\nZo\xeb,Zo\xc3\xab,1,1\n",
         b"\xff\xfep\0a",
         &gzip(SAMPLE)[..30],
     ];

@@ -4,7 +4,6 @@
 
 mod layout;
 mod number;
-mod text;
 mod time;
 
 pub use number::DecimalMark;
@@ -17,9 +16,10 @@ use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use layout::Layout;
 use std::collections::HashSet;
+use text_input::TextError;
 use time::Moment;
 
-/// The largest file that [`read_csv`] accepts: 64 MiB.
+/// The largest file that [`read_csv`] accepts, before and after decompression: 64 MiB.
 pub const MAX_CSV_BYTES: usize = 64 << 20;
 /// The most data rows that [`read_csv`] accepts.
 pub const MAX_CSV_ROWS: usize = 2_000_000;
@@ -48,6 +48,18 @@ fn row_error(line: u64, reason: String) -> AutoscaleError {
     AutoscaleError::InvalidRow { line, reason }
 }
 
+fn decode(bytes: &[u8]) -> Result<String, AutoscaleError> {
+    let reason = match text_input::decode_lossy(bytes.into(), MAX_CSV_BYTES) {
+        Ok(text) if text.trim().is_empty() => "the file is empty".to_owned(),
+        Ok(text) => return Ok(text),
+        Err(error @ (TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. })) => {
+            format!("{error}; export it with a longer step")
+        }
+        Err(error) => error.to_string(),
+    };
+    Err(AutoscaleError::InvalidFile(reason))
+}
+
 /// A cell's text for a message: quoted, escaped and cut short.
 fn quoted(cell: &str) -> String {
     format!("{:?}", cell.chars().take(40).collect::<String>())
@@ -61,7 +73,7 @@ fn quoted(cell: &str) -> String {
 /// `ASC-0002` if the file is empty, too large or not text, or if its columns are unclear.
 /// `ASC-0003`, with the line, for an invalid or ambiguous cell, or two values for one time.
 pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<Vec<Sample>, AutoscaleError> {
-    let text = text::decode(bytes)?;
+    let text = decode(bytes)?;
     let layout = Layout::detect(&text, options)?;
     let rows = layout.rows(&text)?;
     let mark = options

@@ -31,6 +31,16 @@ fn every_common_spelling_gives_the_same_series() {
 }
 
 #[test]
+fn gzip_is_read() {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut encoder, PLAIN.as_bytes()).unwrap();
+    assert_eq!(
+        read_csv(&encoder.finish().unwrap(), &CsvOptions::default()),
+        read(PLAIN)
+    );
+}
+
+#[test]
 fn utf16_is_read_with_and_without_a_byte_order_mark() {
     for text in [PLAIN.to_owned(), format!("\u{FEFF}{PLAIN}")] {
         for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {

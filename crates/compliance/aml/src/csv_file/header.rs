@@ -1,11 +1,9 @@
 //! Finds a file's delimiter, its header row and the columns that a backtest needs.
 
 use super::excerpt;
-use super::text::Records;
 use crate::AmlError;
-use csv::StringRecord;
+use text_input::{DELIMITERS, Records, StringRecord};
 
-const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Exports often put a title above the header.
 const MAX_TITLE_ROWS: usize = 20;
 
@@ -69,7 +67,7 @@ pub(super) fn find(text: &str, needs_amount: bool) -> Result<(Header, Records<'_
     for delimiter in DELIMITERS {
         let mut records = Records::new(text, delimiter);
         for _ in 0..=MAX_TITLE_ROWS {
-            let Some(line) = records.read(&mut record)? else {
+            let Some(line) = records.read(&mut record) else {
                 break;
             };
             let candidate = Candidate {

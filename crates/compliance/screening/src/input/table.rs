@@ -1,14 +1,11 @@
 //! Reads CSV as spreadsheets save it: with any common delimiter, title rows, empty rows and padded cells.
 
 use crate::error::ListError;
-use csv::{ReaderBuilder, StringRecord};
-use std::io::Read;
+pub(crate) use text_input::DELIMITERS;
+use text_input::{Records, StringRecord};
 
-pub(crate) const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// How many rows may precede the header.
 const TITLE_ROWS_MAX: usize = 10;
-/// A row that is appended to the text, which contains no zero bytes. An unclosed quotation mark swallows it.
-const END_ROW: &[u8] = b"\n\0";
 
 /// A row with at least one value.
 pub(crate) struct Row {
@@ -80,25 +77,18 @@ impl Row {
 
 /// Iterates over the rows that have a value.
 pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Result<Row, ListError>> {
-    let mut builder = ReaderBuilder::new();
-    builder.has_headers(false).flexible(true).delimiter(delimiter);
-    let records = builder.from_reader(text.as_bytes().chain(END_ROW)).into_records();
-    records.filter_map(|record| {
-        let cells = match record {
-            Ok(cells) => cells,
-            Err(error) => return Some(Err(ListError::Damaged(error.to_string()))),
-        };
-        let row = Row {
-            line: cells.position().map_or(0, csv::Position::line),
-            cells,
-        };
-        match row.cells.as_slice() {
-            "\0" => None,
-            all if all.ends_with('\0') => Some(Err(
-                row.damaged("a quotation mark is never closed; the file is truncated or damaged")
-            )),
-            _ => (row.used_width() > 0).then_some(Ok(row)),
+    let mut records = Records::new(text, delimiter);
+    std::iter::from_fn(move || {
+        if records.unclosed_quote_line().is_some() {
+            return None;
         }
+        let mut cells = StringRecord::new();
+        let line = records.read(&mut cells).or(records.unclosed_quote_line())?;
+        let row = Row { line, cells };
+        Some(match records.unclosed_quote_line() {
+            Some(_) => Err(row.damaged("a quotation mark is never closed; the file is truncated or damaged")),
+            None => Ok(row),
+        })
     })
 }
 

@@ -12,7 +12,7 @@ use remote::grpc::GrpcClient;
 use remote::port::GrpcPort;
 use service::tls_config::TlsArgs;
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Write an account statement. Its balances and entries are consistent with each other.

@@ -1,8 +1,19 @@
-//! Interactive prompts. Secrets are never echoed. Without a terminal, each prompt reads one line from
+//! Prompts and notices. Secrets are never echoed. Without a terminal, each prompt reads one line from
 //! standard input.
 
 use anyhow::{Context, Result, ensure};
+use backup::notice::Notice;
 use std::io::{IsTerminal as _, Write as _};
+
+/// Prints a notice of a recovery procedure to standard error.
+pub fn print_notice(notice: Notice) {
+    match notice {
+        Notice::Progress(text) => eprintln!("{text}"),
+        Notice::Warning(text) => eprintln!("warning: {text}"),
+        Notice::Note(text) => eprintln!("note: {text}"),
+        Notice::Mismatch(text) => eprintln!("shanraq: {text}"),
+    }
+}
 
 /// Prompts for a line, with echo.
 pub fn prompt_line(prompt: &str) -> Result<String> {

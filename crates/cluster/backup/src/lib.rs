@@ -14,6 +14,7 @@ pub mod data_directory;
 pub mod discarded;
 pub mod drill;
 pub mod lost_history;
+pub mod notice;
 pub mod replay_list;
 pub mod restore_target;
 pub mod settings;

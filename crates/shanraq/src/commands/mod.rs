@@ -66,7 +66,6 @@ pub mod profile;
 pub mod projection;
 pub mod reconcile;
 pub mod region;
-mod region_control;
 mod region_rejoin;
 mod region_salvage;
 mod region_status;

@@ -1,11 +1,10 @@
-//! `shanraq region`: argument parsing, and the commands that change only the record in the global etcd. They need
-//! no node, so they work while a region is down.
+//! `shanraq region`: argument parsing. The procedures are in `disaster_recovery::region`.
 
-use super::region_control::RegionControl;
 use super::{region_rejoin, region_salvage, region_status};
-use anyhow::{Result, ensure};
+use crate::terminal::print_notice;
+use anyhow::Result;
 use clap::{Args, Subcommand};
-use regions::Drill;
+use disaster_recovery::region::RegionControl;
 use std::path::PathBuf;
 
 /// Show and move the home region of a cluster that spans regions.
@@ -94,7 +93,12 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
     if let Action::Salvage(salvage) = &args.action {
         return region_salvage::run(salvage).map(|()| true);
     }
-    let control = RegionControl::open(&args.dir, args.topology.as_deref())?;
+    let control = RegionControl::open(
+        &args.dir,
+        args.topology.as_deref(),
+        server::build_runtime()?,
+        Box::new(print_notice),
+    )?;
     let message = match &args.action {
         Action::Status => return region_status::run(&control, args.json),
         Action::Switchover { to } => {
@@ -104,18 +108,15 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
             return region_status::print_moves(&[control.fail_over(to, *accept_loss)?], args.json, None);
         }
         Action::Drill { within_seconds } => {
-            let home = control.record()?.home;
-            let moves = [
-                control.switch_over(&control.other_full_region(&home))?,
-                control.switch_over(&home)?,
-            ];
-            return region_status::print_moves(&moves, args.json, Some(*within_seconds));
+            return region_status::print_moves(&control.drill()?, args.json, Some(*within_seconds));
         }
-        Action::ScheduleDrill { at, every_days, .. } => schedule_drill(&control, *at, *every_days)?,
+        Action::ScheduleDrill { at, every_days, .. } => {
+            control.schedule_drill(*at, *every_days)?;
+            at.map_or("no drill is scheduled", |_| "the drill is scheduled")
+        }
         Action::Rejoin(rejoin) => return region_rejoin::run(&control, rejoin, args.json).map(|()| true),
         Action::Degrade { undo } => {
-            control.change(|record| record.allow_degrading(!undo))?;
-            control.wait_for_renewal()?;
+            control.allow_degrading(!undo)?;
             match undo {
                 true => "region ledgers wait for the partner again",
                 false => "region ledgers accept writes as local until the regions are paired again",
@@ -123,10 +124,7 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
         }
         Action::Pause | Action::Resume => {
             let is_paused = matches!(args.action, Action::Pause);
-            control.change(|record| {
-                record.is_paused = is_paused;
-                Ok(())
-            })?;
+            control.set_paused(is_paused)?;
             if is_paused {
                 "automatic failover is off"
             } else {
@@ -134,18 +132,7 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
             }
         }
         Action::CloseGap { generation, note } => {
-            let note = note.trim();
-            ensure!(
-                (1..=500).contains(&note.chars().count()),
-                "--note: must have 1 to 500 characters"
-            );
-            control.change(|record| {
-                record
-                    .gap_mut(*generation)?
-                    .closed_because
-                    .get_or_insert_with(|| note.to_owned());
-                Ok(())
-            })?;
+            control.close_gap(*generation, note)?;
             "the gap is closed"
         }
         Action::Salvage(_) => unreachable!("it was handled above"),
@@ -155,30 +142,4 @@ pub fn run(args: &RegionArgs) -> Result<bool> {
         false => println!("{message}"),
     }
     Ok(true)
-}
-
-fn schedule_drill(
-    control: &RegionControl,
-    at: Option<jiff::Timestamp>,
-    every_days: u16,
-) -> Result<&'static str> {
-    let drill = |at: jiff::Timestamp| {
-        let days_ahead = at.duration_since(jiff::Timestamp::now()).as_secs_f64() / 86_400.0;
-        ensure!(
-            (0.0..=366.0).contains(&days_ahead),
-            "--at: {at} is not within the next 366 days"
-        );
-        Ok(Drill {
-            due_ns: at.as_nanosecond() as u64,
-            every_days,
-            started_in: None,
-            has_failed: false,
-        })
-    };
-    let drill = at.map(drill).transpose()?;
-    control.change(|record| {
-        record.drill = drill;
-        Ok(())
-    })?;
-    Ok(drill.map_or("no drill is scheduled", |_| "the drill is scheduled"))
 }

@@ -1,23 +1,13 @@
-//! `shanraq region rejoin`: salvages a deposed region's lost writes, sets its data aside, and copies it again.
-//!
-//! The data is never rewound, because both regions may have reached the same PostgreSQL timeline number. Every step
-//! can be repeated, so an interrupted command is simply run again.
+//! `shanraq region rejoin`: arguments and output.
 
-use super::region_control::RegionControl;
-use super::region_salvage::Summary;
-use anyhow::{Context, Result, bail, ensure};
-use backup::lost_history::{LeaveOutArgs, salvage};
+use anyhow::Result;
+use backup::lost_history::LeaveOutArgs;
 use clap::Args;
-use durable_file::Mode;
-use member::{PatroniKeys, Site};
-use regions::{Failover, Pairing, Record, Salvage};
+use disaster_recovery::region::RegionControl;
+use disaster_recovery::region::rejoin::{self, RejoinOptions, SalvagedWrites};
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
-use topology::{Host, KEYS_FILE, RegionKind, Role, Topology};
-
-/// Runs a command as the user that owns PostgreSQL and the key file.
-const AS_POSTGRES: &str = r#"cd / && exec runuser --user postgres -- "$@""#;
 
 /// Bring a deposed region back as the partner, or copy an edge again.
 ///
@@ -45,217 +35,29 @@ pub struct RejoinArgs {
 }
 
 pub fn run(control: &RegionControl, args: &RejoinArgs, json: bool) -> Result<()> {
-    let (name, region) = (&args.region, control.topology.region(&args.region)?);
-    ensure!(
-        region.kind != RegionKind::Witness,
-        "{name} is a witness, which holds no ledger data"
-    );
-    let (site, is_partner) = (control.topology.site(region), region.kind == RegionKind::Full);
-    let record = control.change(|record| match args.recopy || record.home == *name {
-        true => record.depose(name, is_partner),
-        false => Ok(()),
-    })?;
-    let mut salvaged = None;
-    if record.deposed.contains(name) {
-        ensure!(
-            record.writer.is_some() && record.unvalidated_failover().is_none(),
-            "the home region has no validated writer yet"
-        );
-        rollout::require_reachable(&site, &*control.hosts)?;
-        if let Some(failover) = unsalvaged_failover(&record, name).filter(|_| !args.without_salvage) {
-            salvaged = Some(salvage(control, &site, failover, args)?);
-        }
-        eprintln!("stopping {name} and setting its data aside");
-        rollout::set_data_aside(&site, &*control.hosts)?;
-        let mut rejoined = record.clone();
-        rejoined.deposed.remove(name);
-        control.runtime.block_on(async {
-            let patroni = PatroniKeys::new(&site.etcd_urls(), &control.tls, &site.name)?;
-            patroni.apply(&rejoined, name, &sites(&control.topology)).await?;
-            patroni.forget_cluster().await
-        })?;
-        control.change(|record| {
-            record.deposed.remove(name);
-            Ok(())
-        })?;
-    }
-    rollout::start_data_services(&site, &*control.hosts)?;
-    let goal = format!("{name} to copy the ledger");
-    control.wait_for(&goal, Duration::from_secs(args.within_seconds), |record, _| {
-        let is_serving = rollout::observe_region(&site, &control.secrets_dir)?.are_all_nodes_ready;
-        std::thread::sleep(Duration::from_millis(500));
-        Ok((is_serving && (!is_partner || record.pairing == Pairing::Paired)).then_some(()))
-    })?;
+    let name = &args.region;
+    let options = RejoinOptions {
+        region: name,
+        salvage_to: args.salvage_to.as_deref(),
+        without_salvage: args.without_salvage,
+        leave_out: &args.leave_out.leave_out,
+        recopy: args.recopy,
+        copy_timeout: Duration::from_secs(args.within_seconds),
+    };
+    let salvaged = rejoin::run(control, &options)?;
     match (json, salvaged) {
         (true, salvaged) => {
-            let (file, transfers) = salvaged.map(|(file, salvage)| (file, salvage.transfers)).unzip();
+            let (file, transfers) = salvaged.map(|it| (it.file, it.transfers)).unzip();
             println!(
                 "{}",
                 json!({ "region": name, "salvage_file": file, "salvaged_transfers": transfers })
             );
         }
-        (false, Some((file, salvage))) => println!(
-            "{name} has rejoined. {} lost transfers are in {file}; review them, then run `shanraq transfer replay {file}`",
-            salvage.transfers,
+        (false, Some(SalvagedWrites { file, transfers })) => println!(
+            "{name} has rejoined. {transfers} lost transfers are in {file}; review them, then run `shanraq transfer replay {file}`",
             file = file.display()
         ),
         (false, None) => println!("{name} has rejoined"),
     }
     Ok(())
-}
-
-/// The failover that deposed the region, if it left a gap that has not been salvaged.
-fn unsalvaged_failover<'a>(record: &'a Record, region: &str) -> Option<&'a Failover> {
-    let failover = record
-        .failovers
-        .iter()
-        .rfind(|it| it.from == region || it.to == region)?;
-    let is_unsalvaged = failover.gap.as_ref().is_some_and(|gap| gap.salvage.is_none());
-    (failover.to != region && is_unsalvaged).then_some(failover)
-}
-
-/// Writes the longest tail that any of the region's servers holds to a new file, and records that in the gap.
-fn salvage(
-    control: &RegionControl,
-    site: &Topology,
-    failover: &Failover,
-    args: &RejoinArgs,
-) -> Result<(PathBuf, Salvage)> {
-    let file = args.salvage_to.as_deref().map_or_else(
-        || format!("lost-writes-{}.jsonl", failover.generation).into(),
-        Path::to_owned,
-    );
-    ensure!(!file.exists(), "--salvage-to: {} already exists", file.display());
-    let after_height = failover.gap.as_ref().map_or(0, |gap| gap.after.height);
-    let (mut longest, mut errors) = (None::<(Summary, String)>, Vec::new());
-    for host in site.hosts_with(Role::Postgres) {
-        match read_tail(control, host, after_height, &args.leave_out) {
-            Ok(tail) => longest = longest.max(Some(tail)),
-            Err(error) => errors.push(format!("{}: {error:#}", host.name)),
-        }
-    }
-    // Any acknowledged block is on `copies` servers, so it is on one of those that were read.
-    let Some((summary, lines)) = longest.filter(|_| errors.len() < site.copies_in_region()) else {
-        bail!(
-            "too few servers of the region can be read; start them, or give up its lost writes with --without-salvage. {}",
-            errors.join("; ")
-        );
-    };
-    if !summary.request.is_empty() {
-        carry_over(control, &summary.request)
-            .context("the restrictions of the lost writes cannot be carried over")?;
-    }
-    durable_file::create_new(&file, Mode::PRIVATE, lines)
-        .with_context(|| format!("--salvage-to: cannot write {}", file.display()))?;
-    let salvage = Salvage {
-        blocks: summary.blocks,
-        transfers: summary.transfers,
-    };
-    eprintln!("saved {} lost transfers to {}", salvage.transfers, file.display());
-    control.change(|record| {
-        record.gap_mut(failover.generation)?.salvage = Some(salvage);
-        Ok(())
-    })?;
-    Ok((file, salvage))
-}
-
-/// Hands the restrictions of the lost blocks to the writer, and prints its report.
-fn carry_over(control: &RegionControl, request: &str) -> Result<()> {
-    // The node's user can write to the directory, so root must not follow what it finds there.
-    const LEAVE_REQUEST: &str = r#"cd "$1" && runuser --user "$(stat -c %U .)" -- sh -c 'rm -f "$2" && cat > "$1.new" && mv "$1.new" "$1"' sh "$2" "$3""#;
-    const READ_REPORT: &str =
-        r#"cd "$1" && if [ -f "$3" ]; then runuser --user "$(stat -c %U .)" -- cat "$3"; fi"#;
-    let writer = control
-        .record()?
-        .writer
-        .context("the home region has no writer")?;
-    let host = control
-        .topology
-        .hosts
-        .iter()
-        .find(|host| host.name.to_string() == writer.name);
-    let host = host.with_context(|| format!("the topology has no host {}", writer.name))?;
-    let args = [
-        host.directories.node().display().to_string(),
-        salvage::REQUEST_FILE.to_owned(),
-        salvage::REPORT_FILE.to_owned(),
-    ];
-    control
-        .hosts
-        .run(host, LEAVE_REQUEST, &args, request.as_bytes())?;
-    let report = control.wait_for(
-        "the writer to carry over the lost restrictions",
-        Duration::from_mins(5),
-        |_, _| {
-            Ok(
-                serde_json::from_str::<salvage::Report>(&control.hosts.run(host, READ_REPORT, &args, &[])?)
-                    .ok(),
-            )
-        },
-    )?;
-    report
-        .map_err(anyhow::Error::msg)?
-        .iter()
-        .for_each(|line| eprintln!("{line}"));
-    Ok(())
-}
-
-fn read_tail(
-    control: &RegionControl,
-    host: &Host,
-    after_height: u64,
-    leave_out: &LeaveOutArgs,
-) -> Result<(Summary, String)> {
-    let topology = &control.topology;
-    let command = [
-        topology.programs.shanraq.display().to_string(),
-        "region".to_owned(),
-        "salvage".to_owned(),
-        format!("--socket={}", host.directories.run.display()),
-        format!("--port={}", topology.ports.postgres),
-        format!("--key-file={}", host.directories.config.join(KEYS_FILE).display()),
-        format!("--after-height={after_height}"),
-    ];
-    let key_store = topology.privacy.iter().flat_map(|privacy| {
-        let variable =
-            |name: &str, path: &Option<PathBuf>| Some(format!("{name}={}", path.as_ref()?.display()));
-        [
-            Some("env".to_owned()),
-            Some(format!("SHANRAQ_KEY_STORE={}", privacy.key_store)),
-            variable("SHANRAQ_VAULT_TOKEN_FILE", &privacy.vault_token_file),
-            variable("SHANRAQ_VAULT_CA_FILE", &privacy.vault_ca_file),
-        ]
-    });
-    let command: Vec<String> = key_store
-        .flatten()
-        .chain(command)
-        .chain(
-            leave_out
-                .leave_out
-                .iter()
-                .map(|name| format!("--leave-out={name}")),
-        )
-        .collect();
-    let mut lines = control.hosts.run(host, AS_POSTGRES, &command, &[])?;
-    let summary = lines.split_off(lines.trim_end().rfind('\n').map_or(0, |end| end + 1));
-    Ok((
-        serde_json::from_str(&summary).context("the output is incomplete")?,
-        lines,
-    ))
-}
-
-fn sites(topology: &Topology) -> Vec<Site> {
-    let site = |region: &topology::Region| {
-        let servers = topology
-            .hosts_in(&region.name)
-            .filter(|host| host.has(Role::Postgres));
-        Site {
-            name: region.name.clone(),
-            is_full: region.kind == RegionKind::Full,
-            postgres: servers
-                .map(|host| (host.address.to_string(), topology.ports.postgres))
-                .collect(),
-        }
-    };
-    topology.regions.iter().map(site).collect()
 }

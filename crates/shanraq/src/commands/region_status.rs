@@ -1,135 +1,22 @@
 //! The output of `shanraq region`: the regions' status, and the report on a move of the home.
 
-use super::region_control::{Move, RegionControl};
 use crate::output;
 use anyhow::Result;
 use backup::timestamp::format_timestamp;
+use disaster_recovery::region::status::{self, Status};
+use disaster_recovery::region::{Move, RegionControl};
 use ledger::TimestampNs;
-use regions::{Failover, Pairing, Record};
-use serde::Serialize;
+use regions::Failover;
 use serde_json::{Value, json};
-use topology::{Region, RegionKind};
-
-/// A region further behind the writer than this needs attention.
-const STALENESS_MAX_S: f64 = 10.0;
-
-#[derive(Serialize)]
-struct SiteStatus {
-    name: String,
-    role: &'static str,
-    deposed: bool,
-    /// How many of its nodes respond.
-    nodes: usize,
-    /// An upper bound on how far its most current node is behind the writer.
-    staleness_seconds: Option<f64>,
-    /// How many of its members of the global etcd are not healthy.
-    global_etcd_down: usize,
-    #[serde(skip)]
-    lag_seconds: Option<f64>,
-}
-
-fn site_status(control: &RegionControl, record: &Record, region: &Region) -> Result<SiteStatus> {
-    let observed = rollout::observe_region(&control.topology.site(region), &control.secrets_dir)?;
-    let least = |field: &str| {
-        let values = observed
-            .region_maps
-            .iter()
-            .filter_map(|map| map["state"][field].as_f64());
-        values.min_by(f64::total_cmp)
-    };
-    Ok(SiteStatus {
-        name: region.name.clone(),
-        role: match region.kind {
-            RegionKind::Full if record.home == region.name => "home",
-            RegionKind::Full => "partner",
-            kind => kind.as_str(),
-        },
-        deposed: record.deposed.contains(&region.name),
-        nodes: observed.region_maps.len(),
-        staleness_seconds: least("staleness_seconds"),
-        global_etcd_down: observed.global_etcd_down,
-        lag_seconds: least("lag_seconds"),
-    })
-}
-
-fn problems(record: &Record, sites: &[SiteStatus]) -> Vec<String> {
-    let mut problems = Vec::new();
-    let mut report = |holds: bool, problem: String| problems.extend(holds.then_some(problem));
-    let has_writer = sites
-        .iter()
-        .any(|site| site.role == "home" && site.lag_seconds.is_some());
-    report(!has_writer, format!("no writer responds in {}", record.home));
-    let stopped = match record.is_degrading_allowed {
-        true => "region ledgers write as local",
-        false => "region ledgers that may not degrade are stopped (see `shanraq region degrade`)",
-    };
-    report(
-        record.pairing == Pairing::Alone,
-        format!(
-            "{} is alone: there is no automatic failover, and {stopped}",
-            record.home
-        ),
-    );
-    report(
-        record.switchover_to.is_some(),
-        "a switchover is in progress".to_owned(),
-    );
-    report(
-        record.is_paused,
-        "automatic failover is off; run `shanraq region resume`".to_owned(),
-    );
-    report(
-        record.drill.is_some_and(|drill| drill.has_failed),
-        "the last scheduled drill failed; schedule the next one to clear this".to_owned(),
-    );
-    for site in sites {
-        let (name, has_nodes) = (&site.name, site.role != "witness");
-        report(
-            site.global_etcd_down > 0,
-            format!("{name}: the global etcd is not healthy"),
-        );
-        report(
-            site.deposed,
-            format!("{name} is deposed; run `shanraq region rejoin {name}`"),
-        );
-        report(has_nodes && site.nodes == 0, format!("{name}: no node responds"));
-        let is_stale = site
-            .staleness_seconds
-            .is_none_or(|seconds| seconds > STALENESS_MAX_S);
-        report(
-            has_writer && site.nodes > 0 && !site.deposed && is_stale,
-            format!("{name} is not keeping up with the writer"),
-        );
-    }
-    for failover in &record.failovers {
-        let generation = failover.generation;
-        report(
-            failover.open_gap().is_some(),
-            format!("the gap of generation {generation} is open; see `shanraq region close-gap`"),
-        );
-    }
-    let validation = record.failovers.last().and_then(|it| it.validation.as_ref());
-    report(
-        validation.is_some_and(|it| !it.has_passed()),
-        "the last failover failed its validation".to_owned(),
-    );
-    problems
-}
 
 /// Prints the status. Returns whether nothing needs attention.
 pub fn run(control: &RegionControl, json: bool) -> Result<bool> {
-    let record = control.record()?;
-    let sites = control
-        .topology
-        .regions
-        .iter()
-        .map(|region| site_status(control, &record, region));
-    let sites = sites.collect::<Result<Vec<_>>>()?;
-    let problems = problems(&record, &sites);
-    let lag_seconds = sites
-        .iter()
-        .filter(|site| site.role == "home")
-        .find_map(|site| site.lag_seconds);
+    let Status {
+        record,
+        sites,
+        lag_seconds,
+        problems,
+    } = status::observe(control)?;
     let writer = record.writer.as_ref().map(|writer| writer.name.as_str());
     if json {
         let status = json!({
@@ -250,14 +137,7 @@ fn print_failover(failover: &Failover) {
 
 /// Prints moves of the home. Returns whether each passed its validation, within the time limit if there is one.
 pub fn print_moves(moves: &[Move], json: bool, within_seconds: Option<u64>) -> Result<bool> {
-    let has_passed = moves.iter().all(|it| {
-        let validation = it
-            .failover
-            .as_ref()
-            .and_then(|failover| failover.validation.as_ref());
-        validation.is_none_or(|it| it.has_passed())
-            && within_seconds.is_none_or(|limit| it.duration.as_secs() < limit)
-    });
+    let has_passed = moves.iter().all(|it| it.has_passed(within_seconds));
     if json {
         let to_json = |it: &Move| json!({ "home": it.home, "seconds": it.duration.as_secs_f64(), "failover": it.failover.as_ref().map(failover_json) });
         println!(

@@ -1,11 +1,12 @@
 //! An operator's connection to the regions of a cluster, and the steps that move its home.
 
 use anyhow::{Context, Result, bail, ensure};
+use backup::notice::Notice;
 use connect::Tls;
 use local_cluster::{LocalCluster, SupervisedHosts};
 use member::{RecordStore, StoreError};
 use node::SystemClock;
-use regions::{FAILOVER_WAIT, Failover, Pairing, Record, RecordError, Standby};
+use regions::{Drill, FAILOVER_WAIT, Failover, Pairing, Record, RecordError, Standby};
 use rollout::{HostManager, Systemd};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -21,12 +22,13 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A cluster with regions.
 pub struct RegionControl {
-    pub topology: Topology,
-    pub secrets_dir: PathBuf,
-    pub hosts: Box<dyn HostManager>,
-    pub tls: Tls,
+    pub(super) topology: Topology,
+    pub(super) secrets_dir: PathBuf,
+    pub(super) hosts: Box<dyn HostManager>,
+    pub(super) tls: Tls,
     store: RecordStore,
-    pub runtime: Runtime,
+    pub(super) runtime: Runtime,
+    notify: Box<dyn Fn(Notice)>,
 }
 
 /// The result of moving the home.
@@ -39,7 +41,13 @@ pub struct Move {
 }
 
 impl RegionControl {
-    pub fn open(directory: &Path, topology_file: Option<&Path>) -> Result<Self> {
+    /// Opens the cluster of `topology_file`, or else the local cluster in `directory`.
+    pub fn open(
+        directory: &Path,
+        topology_file: Option<&Path>,
+        runtime: Runtime,
+        notify: Box<dyn Fn(Notice)>,
+    ) -> Result<Self> {
         let (topology, secrets_dir, hosts): (_, _, Box<dyn HostManager>) = match topology_file {
             Some(file) => (
                 Topology::read(file)?,
@@ -57,7 +65,6 @@ impl RegionControl {
             .global_etcd()
             .context("this cluster has no [[regions]]")?;
         let tls = rollout::operator_credentials(&secrets_dir, &topology)?.map_or(Tls::Off, Tls::On);
-        let runtime = server::build_runtime()?;
         let store =
             runtime.block_on(async { RecordStore::new(&global_etcd.etcd_urls(), &tls, topology::LEDGER) })?;
         Ok(Self {
@@ -67,7 +74,12 @@ impl RegionControl {
             tls,
             store,
             runtime,
+            notify,
         })
+    }
+
+    pub(super) fn notify(&self, notice: Notice) {
+        (self.notify)(notice);
     }
 
     fn read(&self) -> Result<(Record, i64), StoreError> {
@@ -76,23 +88,23 @@ impl RegionControl {
             .ok_or(StoreError::Missing)
     }
 
-    pub fn record(&self) -> Result<Record> {
+    pub(super) fn record(&self) -> Result<Record> {
         Ok(self.read()?.0)
     }
 
     /// Applies an idempotent change to the record.
-    pub fn change(&self, change: impl Fn(&mut Record) -> Result<(), RecordError>) -> Result<Record> {
+    pub(super) fn change(&self, change: impl Fn(&mut Record) -> Result<(), RecordError>) -> Result<Record> {
         Ok(self.runtime.block_on(self.store.change(change))?)
     }
 
     /// The full region that is not `name`.
-    pub fn other_full_region(&self, name: &str) -> String {
+    fn other_full_region(&self, name: &str) -> String {
         let other = self.topology.full_regions().find(|region| region.name != name);
         other.expect("a valid topology has two full regions").name.clone()
     }
 
     /// Polls the record until `check` returns a value. A read that fails is repeated.
-    pub fn wait_for<T>(
+    pub(super) fn wait_for<T>(
         &self,
         goal: &str,
         timeout: Duration,
@@ -100,7 +112,7 @@ impl RegionControl {
     ) -> Result<T> {
         let started = Instant::now();
         let mut reported_at = started;
-        eprintln!("waiting for {goal}");
+        self.notify(Notice::Progress(format!("waiting for {goal}")));
         loop {
             if let Ok((record, revision)) = self.read()
                 && let Some(value) = check(record, revision)?
@@ -114,20 +126,86 @@ impl RegionControl {
             );
             if reported_at.elapsed().as_secs() >= 15 {
                 reported_at = Instant::now();
-                eprintln!("still waiting for {goal} after {seconds} s");
+                self.notify(Notice::Progress(format!(
+                    "still waiting for {goal} after {seconds} s"
+                )));
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the writer has seen the last change.
-    pub fn wait_for_renewal(&self) -> Result<()> {
+    fn wait_for_renewal(&self) -> Result<()> {
         let (_, changed) = self.read()?;
         self.wait_for(
             "the writer to apply the change",
             RENEWAL_TIMEOUT,
             |_, revision| Ok((revision > changed).then_some(())),
         )
+    }
+
+    /// Lets `region` ledgers write without the partner, or stops them again. Returns once the writer knows.
+    pub fn allow_degrading(&self, is_allowed: bool) -> Result<()> {
+        self.change(|record| record.allow_degrading(is_allowed))?;
+        self.wait_for_renewal()
+    }
+
+    /// Turns automatic failover off, or on again.
+    pub fn set_paused(&self, is_paused: bool) -> Result<()> {
+        self.change(|record| {
+            record.is_paused = is_paused;
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// Records what was done about a failover's lost writes. The first note stays.
+    pub fn close_gap(&self, generation: u64, note: &str) -> Result<()> {
+        let note = note.trim();
+        ensure!(
+            (1..=500).contains(&note.chars().count()),
+            "--note: must have 1 to 500 characters"
+        );
+        self.change(|record| {
+            record
+                .gap_mut(generation)?
+                .closed_because
+                .get_or_insert_with(|| note.to_owned());
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// Schedules regular drills from `at`, or removes the schedule.
+    pub fn schedule_drill(&self, at: Option<jiff::Timestamp>, every_days: u16) -> Result<()> {
+        let drill = |at: jiff::Timestamp| {
+            let days_ahead = at.duration_since(jiff::Timestamp::now()).as_secs_f64() / 86_400.0;
+            ensure!(
+                (0.0..=366.0).contains(&days_ahead),
+                "--at: {at} is not within the next 366 days"
+            );
+            Ok(Drill {
+                due_ns: at.as_nanosecond() as u64,
+                every_days,
+                started_in: None,
+                has_failed: false,
+            })
+        };
+        let drill = at.map(drill).transpose()?;
+        self.change(|record| {
+            record.drill = drill;
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// Switches over to the partner and back.
+    pub fn drill(&self) -> Result<[Move; 2]> {
+        let home = self.record()?.home;
+        Ok([
+            self.switch_over(&self.other_full_region(&home))?,
+            self.switch_over(&home)?,
+        ])
     }
 
     fn require_full(&self, name: &str) -> Result<()> {
@@ -221,6 +299,16 @@ impl RegionControl {
 }
 
 impl Move {
+    /// Whether the move passed its validation, within the time limit if there is one.
+    pub fn has_passed(&self, within_seconds: Option<u64>) -> bool {
+        let validation = self
+            .failover
+            .as_ref()
+            .and_then(|failover| failover.validation.as_ref());
+        validation.is_none_or(|it| it.has_passed())
+            && within_seconds.is_none_or(|limit| self.duration.as_secs() < limit)
+    }
+
     fn none(home: &str) -> Self {
         Self {
             failover: None,

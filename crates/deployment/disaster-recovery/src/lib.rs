@@ -1,0 +1,5 @@
+//! An operator's procedures for a whole cluster: moving its home region, and bringing a deposed region back.
+//!
+//! They print nothing: each returns a report, and sends its progress to a callback. No node may depend on this crate.
+
+pub mod region;

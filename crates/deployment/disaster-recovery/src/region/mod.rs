@@ -1,0 +1,8 @@
+//! The procedures of `shanraq region`. They work through the global etcd, so they need no running node.
+
+mod control;
+pub mod rejoin;
+pub mod salvage;
+pub mod status;
+
+pub use control::{Move, RegionControl};

@@ -1,0 +1,81 @@
+//! Lists the writes that a deposed region holds beyond the last block that survived.
+
+use anyhow::Result;
+use backup::copying::Cut;
+use backup::lost_history::{Governance, ListWriter, Loss, Tail, VisibleBlocks, salvage};
+use controls::recovery::GapCause;
+use journal::{BlockReader, ShardId};
+use journal_postgres::{ConnectOptions, PostgresReader};
+use ledger::Height;
+use node::MetadataCipher;
+use serde::{Deserialize, Serialize};
+use std::io::Write;
+use std::path::Path;
+use storage::{FileSystem, KeyRing};
+
+/// The PostgreSQL server on this host, and what to read from it.
+pub struct SalvageOptions<'a> {
+    /// The directory of PostgreSQL's Unix socket.
+    pub socket: &'a str,
+    pub port: u16,
+    pub key_file: &'a Path,
+    /// Called only if blocks were lost.
+    pub open_cipher: &'a dyn Fn(KeyRing) -> Result<MetadataCipher>,
+    /// The last block that survived.
+    pub after_height: u64,
+    /// The names of the restrictions not to carry over.
+    pub leave_out: &'a [String],
+}
+
+/// The last line of the output. The lines before it are in the format of `shanraq transfer replay`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Summary {
+    /// The epoch of the last block. Of several servers, the one with the greatest summary is the most complete.
+    pub epoch: u64,
+    pub blocks: u64,
+    pub transfers: u64,
+    /// The encrypted restrictions, for the writer. Empty if no block was lost.
+    #[serde(default)]
+    pub request: String,
+}
+
+/// Writes the replay list and its summary, which a rejoin reads from each of the region's servers.
+pub fn write_tail(options: &SalvageOptions<'_>, output: &mut impl Write) -> Result<()> {
+    let keys = KeyRing::read_file(&FileSystem, options.key_file)?;
+    let connect = ConnectOptions::new(options.socket, options.port, "postgres");
+    let blocks = VisibleBlocks::new(PostgresReader::open(connect, ShardId(0), keys.clone())?.into())?;
+    let mut summary = Summary::default();
+    let surviving = Height(options.after_height.max(1));
+    if blocks.head() > surviving {
+        let last = blocks.read(blocks.head())?;
+        let timeline = format!(
+            "{}/salvage-{}",
+            archive::ledger_name(&blocks)?,
+            storage::hex(&last.hash.0[..8])
+        );
+        let mut tail = Tail::new(timeline, 0, Governance::read(&blocks, surviving)?);
+        for block in blocks.scan(Height(surviving.0 + 1)) {
+            block?.entries.iter().for_each(|entry| tail.add(entry));
+        }
+        let loss = Loss {
+            cause: GapCause::Salvage,
+            tails: vec![tail],
+            leave_out: options.leave_out.to_vec(),
+            has_list: true,
+        };
+        let list = ListWriter {
+            loss: &loss,
+            plan: &loss.plan(loss.surviving(), &keys)?,
+            keys: &keys,
+            cipher: &(options.open_cipher)(keys.clone())?,
+        };
+        summary = Summary {
+            epoch: last.epoch,
+            blocks: last.height.0 - surviving.0,
+            transfers: list.write(&[(&blocks, Cut::after_block(&blocks.read(surviving)?))], output)?,
+            request: salvage::seal(&loss, &keys)?,
+        };
+    }
+    writeln!(output, "{}", serde_json::to_string(&summary)?)?;
+    Ok(output.flush()?)
+}

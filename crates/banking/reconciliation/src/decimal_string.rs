@@ -27,3 +27,10 @@ where
         .parse()
         .map_err(de::Error::custom)
 }
+
+/// For a field that is omitted instead of null, and so has `#[serde(default)]`.
+pub(crate) fn deserialize_optional<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<u64>, D::Error> {
+    deserialize(deserializer).map(Some)
+}

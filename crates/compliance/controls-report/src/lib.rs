@@ -89,7 +89,8 @@ pub enum Status {
     Fail,
     /// The control is not configured.
     Off,
-    /// The evidence is missing or stale.
+    /// The evidence is missing or stale. A status that a newer version has added reads as this one.
+    #[serde(other)]
     Unknown,
 }
 

@@ -16,18 +16,18 @@ mod rest;
 mod server;
 mod service;
 
+pub use api_types::values::Uint64;
 pub use error::{ApiError, ErrorLocation};
 pub use identity::local::RelyingParty;
 pub use operations::{actions, policy_actions};
 pub use server::{Listeners, serve, serve_embedded, serve_member, serve_router};
 pub use service::bounds::{LiveBounds, RequestBounds};
 pub use service::config::{ApiConfig, EmbeddedShards, ServerTls, ShardsConfig};
-pub use service::number::Uint64;
 pub use service::settings::{SettingsStatus, SharedSettingsStatus};
 pub use service::stages::stage_names;
 pub use service::trace::{RequestLogContext, TraceId};
 pub use service::webhooks::WebhookConfig;
-pub use service::{diagnostics, incident_views, monitoring, region_map, scaling_views};
+pub use service::{monitoring, region_map};
 pub use traces::TraceOptions;
 
 /// The OpenAPI 3.1 specification of the REST API, as served at `/openapi.json`.

@@ -68,7 +68,7 @@ pub struct Import {
 }
 
 /// The outcome of an import.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ReconciliationReport")]
 pub struct Report {
     /// The bank account whose statements were imported.
@@ -146,7 +146,7 @@ impl BreakKind {
 }
 
 /// What a break is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
     /// An entry of a statement.
@@ -158,7 +158,7 @@ pub enum Origin {
 }
 
 /// An open difference between the statements and the ledger.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ReconciliationBreak")]
 pub struct Break {
     /// The break's number, which never changes and is never reused.
@@ -197,8 +197,10 @@ pub struct Break {
     pub transfer_id: Option<String>,
     /// An open break on the other side that has the same reference.
     #[serde(
+        default,
         skip_serializing_if = "Option::is_none",
-        serialize_with = "decimal_string::serialize_optional"
+        serialize_with = "decimal_string::serialize_optional",
+        deserialize_with = "decimal_string::deserialize_optional"
     )]
     #[schemars(with = "Option<String>")]
     pub counterpart: Option<u64>,
@@ -209,7 +211,7 @@ pub struct Break {
 }
 
 /// The totals of a clearing account's reconciliation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ReconciliationSummary")]
 pub struct Summary {
     /// The bank account. Absent before the first import.
@@ -255,8 +257,10 @@ pub struct Summary {
     pub oldest_break_days: Option<u32>,
     /// When an import last changed the book, in nanoseconds since 1970.
     #[serde(
+        default,
         skip_serializing_if = "Option::is_none",
-        serialize_with = "decimal_string::serialize_optional"
+        serialize_with = "decimal_string::serialize_optional",
+        deserialize_with = "decimal_string::deserialize_optional"
     )]
     #[schemars(with = "Option<String>")]
     pub last_import: Option<u64>,

@@ -1,7 +1,7 @@
 //! Converts incident records to the JSON documents that commands print and that nodes pass on.
 
 use crate::log_reader::nanoseconds;
-use api::incident_views as view;
+use api_types::incidents as view;
 use incidents::{Action, BUDGET_PER_YEAR_S, Incident, Maintenance, Records, Response};
 use jiff::{SignedDuration, Timestamp};
 
@@ -55,8 +55,8 @@ pub(super) fn report(records: &Records, days: u32, now: Timestamp) -> view::Inci
     let responses = Response::ALL.into_iter().map(|(response, name, description)| {
         let last = records.last_response(response);
         view::AutomaticResponse {
-            name,
-            description,
+            name: name.to_owned(),
+            description: description.to_owned(),
             last_time: last.map(|entry| nanoseconds(entry.at)),
             last_occurrence: last.map(|entry| entry.text.clone()),
         }
@@ -77,7 +77,7 @@ pub(super) fn report(records: &Records, days: u32, now: Timestamp) -> view::Inci
         security_incidents: security
             .map(|((kind, severity), count)| view::SecurityIncidentCount {
                 kind,
-                severity: severity.as_str(),
+                severity: severity.as_str().to_owned(),
                 count,
             })
             .collect(),
@@ -103,9 +103,9 @@ pub(super) fn maintenance(window: &Maintenance) -> view::MaintenanceWindow {
 fn summary(incident: &Incident, now: Timestamp) -> view::Incident {
     view::Incident {
         id: incident.id.clone(),
-        category: incident.category.as_str(),
-        severity: incident.severity.as_str(),
-        status: incident.status(),
+        category: incident.category.as_str().to_owned(),
+        severity: incident.severity.as_str().to_owned(),
+        status: incident.status().to_owned(),
         title: incident.title.clone(),
         opened: nanoseconds(incident.opened),
         acknowledged_by: incident.acknowledged.as_ref().map(|(_, name)| name.clone()),
@@ -122,6 +122,6 @@ fn action(incident: &Incident, action: &Action, now: Timestamp) -> view::ReviewA
         text: action.text.clone(),
         owner: action.owner.clone(),
         due: action.due.to_string(),
-        status: action.status(now),
+        status: action.status(now).to_owned(),
     }
 }

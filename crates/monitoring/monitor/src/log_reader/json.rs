@@ -2,8 +2,8 @@
 
 use super::alerts::{AlertDetails, FiredAlert, is_request_report, request_duration_ms};
 use super::lines::CollectedLines;
-use api::Uint64;
-use api::diagnostics::{Alert, AlertContext, AlertList, ClusterEvent, LogLine, LogLines, RequestStage};
+use api_types::diagnostics::{Alert, AlertContext, AlertList, ClusterEvent, LogLine, LogLines, RequestStage};
+use api_types::values::Uint64;
 use jiff::Timestamp;
 use logs::{Record, escape_for_terminal};
 use serde_json::Value;
@@ -71,9 +71,12 @@ fn log_lines(collected: CollectedLines, skipped: usize) -> LogLines {
 }
 
 fn log_line(record: &Record) -> LogLine {
-    let stage = |name| {
+    let stage = |name: &str| {
         let ms = record.extra.get(&format!("shanraq.{name}_ms"))?.as_f64()?;
-        Some(RequestStage { name, ms })
+        Some(RequestStage {
+            name: name.to_owned(),
+            ms,
+        })
     };
     let took_ms = request_duration_ms(record).filter(|_| is_request_report(record));
     let stages = api::stage_names().filter(|_| took_ms.is_some()).filter_map(stage);
@@ -89,7 +92,7 @@ fn log_line(record: &Record) -> LogLine {
         time: nanoseconds(record.timestamp),
         host: record.host.clone(),
         service: record.service.clone(),
-        level: record.level.as_str(),
+        level: record.level.as_str().to_owned(),
         message: escape_for_terminal(
             &record
                 .message

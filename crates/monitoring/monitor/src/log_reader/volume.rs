@@ -4,7 +4,7 @@ use super::lines::{LogQuery, LogReaders, ValidLogQuery};
 use super::nanoseconds;
 use crate::log_view::{LocalLogs, MergeEvent, merge};
 use anyhow::Result;
-use api::diagnostics::{LogVolume, LogVolumeSeries};
+use api_types::diagnostics::{LogVolume, LogVolumeSeries};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 

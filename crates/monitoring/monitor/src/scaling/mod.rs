@@ -161,7 +161,7 @@ impl Scaling {
 
 async fn status(State(scaling): State<Arc<Scaling>>, Query(params): Query<StatusParams>) -> Response {
     let json = tokio::task::spawn_blocking(move || match &*scaling {
-        Scaling::Off => Ok(serde_json::to_vec(&api::scaling_views::Autoscaling::default())?),
+        Scaling::Off => Ok(serde_json::to_vec(&api_types::scaling::Autoscaling::default())?),
         Scaling::Remote(planner) => {
             let path = format!("/api/autoscale?entries={}", params.entries);
             planner

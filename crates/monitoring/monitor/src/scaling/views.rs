@@ -2,7 +2,7 @@
 
 use super::journal::{Entry, Slot};
 use crate::log_reader::nanoseconds;
-use api::scaling_views as view;
+use api_types::scaling as view;
 use autoscale::{Decision, ForecastPoint, Mode, Policy};
 use std::sync::Arc;
 
@@ -39,13 +39,17 @@ impl Snapshot {
                 (Mode::Observe, _) => "observe",
                 (Mode::Act, true) => "hook",
                 (Mode::Act, false) => "keda",
-            },
+            }
+            .to_owned(),
             decision: decision_view(decision),
             capacity: f64::from(nodes) * self.policy.reads_per_node,
             readers: readers
-                .map(|(name, state)| view::ReaderState { name, state })
+                .map(|(name, state)| view::ReaderState {
+                    name,
+                    state: state.to_owned(),
+                })
                 .collect(),
-            forecast_status: decision.forecast_status.as_str(),
+            forecast_status: decision.forecast_status.as_str().to_owned(),
             month_cost: cost.spent_this_month,
             projected_month_cost: cost.projected_this_month,
             monthly_budget: cost.monthly_budget,
@@ -81,9 +85,13 @@ fn decision_view(decision: &Decision) -> view::ScalingEntry {
             forecast_readers: decision.forecast_readers,
             latency_readers: decision.latency_readers,
             desired_readers: decision.desired_readers,
-            rule: decision.rule.as_str(),
+            rule: decision.rule.as_str().to_owned(),
             hourly_cost: decision.cost.hourly,
-            flags: decision.flags.iter().map(|flag| flag.as_str()).collect(),
+            flags: decision
+                .flags
+                .iter()
+                .map(|flag| flag.as_str().to_owned())
+                .collect(),
         }),
     }
 }

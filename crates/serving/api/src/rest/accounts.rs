@@ -1,70 +1,31 @@
 //! Handlers that make accounts usable by people: labels, search, balance series and open holds.
-//!
-//! The names and doc comments of the body types are published in the OpenAPI specification.
 
 use super::body::Path as BodyPath;
 use super::deserializer::from_body_with_nulls;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
-use super::values::{AccountName, Alias, Id, List, ShortText};
-use super::views::{self, Decimal, NetBalance, decimal64};
+use super::views::{self, decimal64, net_balance};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::state::ApiState;
+use api_types::accounts::{
+    ALIASES_MAX, AccountsDescribed, BalancePoint, BalanceSeries, DescribeAccount, DescribeAccounts,
+    SearchAccounts,
+};
+use api_types::values::{AccountName, Alias, Decimal, List};
 use auth::{AccountLabel, AccountQuery, PageToken};
 use axum::extract::{Path, RawQuery, Request, State};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::SystemClock;
 use payments::{AccountKind, AccountRef};
 use records::DOCUMENTS_PER_COMMAND_MAX;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-const ALIASES_MAX: usize = 8;
 const SEARCH_LIMIT_DEFAULT: u32 = 20;
 const SEARCH_LIMIT_MAX: u32 = 200;
 const SERIES_POINTS_DEFAULT: u32 = 31;
 const SERIES_POINTS_MAX: u32 = 200;
 const SERIES_SPAN_DEFAULT_NS: u64 = 30 * 86_400 * 1_000_000_000;
-
-/// An account's new name and aliases. They replace the old ones, so an omitted field is cleared.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct DescribeAccount {
-    /// At most 140 characters. Stored encrypted.
-    name: Option<AccountName>,
-    /// At most 8 further search terms of up to 70 characters, such as an IBAN or a customer number. They need
-    /// not be unique, and never route a payment.
-    aliases: Option<List<Alias, ALIASES_MAX>>,
-}
-
-/// The new names and aliases of several accounts. Either all are stored, or none.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct DescribeAccounts {
-    /// From 1 to 1,000 accounts.
-    accounts: Vec<AccountDescription>,
-}
-
-/// One account's new name and aliases. They replace the old ones, so an omitted field is cleared.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct AccountDescription {
-    /// The account's id.
-    id: Id,
-    /// At most 140 characters. Stored encrypted.
-    name: Option<AccountName>,
-    /// At most 8 further search terms of up to 70 characters.
-    aliases: Option<List<Alias, ALIASES_MAX>>,
-}
-
-/// The names and aliases were stored.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct AccountsDescribed {
-    /// The number of accounts.
-    described: u32,
-}
 
 fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIASES_MAX>>) -> AccountLabel {
     let aliases: Vec<String> = aliases.map(List::collect).unwrap_or_default();
@@ -123,19 +84,6 @@ async fn set_labels(
     })
 }
 
-/// What to search for. It is sent in a body, so that customers' names stay out of access logs.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SearchAccounts {
-    /// An id, the IBAN or number under which a file opened the account, or words that all occur in its name or
-    /// aliases. Case, accents and punctuation are ignored.
-    query: ShortText,
-    /// Only accounts of this ledger.
-    ledger: Option<u32>,
-    /// The maximum number of results, from 1 to 200. Default: 20.
-    limit: Option<u32>,
-}
-
 pub(super) async fn search_accounts(
     State(state): State<ApiState>,
     call: Call,
@@ -167,24 +115,6 @@ pub(super) async fn search_accounts(
     let mut page = views::account_page(results.accounts)?;
     page.has_more = Some(results.has_more);
     json_response(&page)
-}
-
-/// An account's balance at evenly spaced times.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct BalanceSeries {
-    /// The account.
-    account_id: Decimal,
-    /// Oldest first. The first is at `from`, and the last at `to`.
-    points: Vec<BalancePoint>,
-}
-
-/// An account's balance at one time.
-#[derive(Serialize, JsonSchema)]
-struct BalancePoint {
-    /// The time, in nanoseconds since 1970.
-    at: Decimal,
-    #[serde(flatten)]
-    net: NetBalance,
 }
 
 /// Parses a count from `min` to `max`.
@@ -234,7 +164,7 @@ pub(super) async fn balance_series(
         .zip(balances.iter())
         .map(|(at, balance)| BalancePoint {
             at: decimal64(at.0),
-            net: NetBalance::new(&balance.balances, balance.flags),
+            net: net_balance(&balance.balances, balance.flags),
         });
     json_response(&BalanceSeries {
         account_id: Decimal(id),

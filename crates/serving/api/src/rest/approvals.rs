@@ -1,107 +1,55 @@
 //! Handlers for the approval rules and for proposals.
-//!
-//! The names and doc comments of the body types are published in the OpenAPI specification.
 
 pub(super) mod views;
 
 use super::deserializer::from_body;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
-use super::values::{MinorUnits, Note, ShortText};
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::approvals::{
+    ApprovalRulesInForce, ApproveProposal, ChangeSubject, ProposeChange, RejectProposal, SetApprovalRules,
+    StoredAmountRule,
+};
+use api_types::values::Decimal;
 use axum::extract::{Path, RawQuery, Request, State};
 use controls::{AmountRule, ApprovalRules, ExternalSubject, Setting};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use views::{ProposalList, StoredProposal};
+use views::{proposal_list, proposal_with_content};
 
 pub(super) const OFFSET_MAX: u32 = 1_000_000;
 
-/// The new approval rules.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SetApprovalRules {
-    /// Whether approval is on. Changes to access, keys and settings then always need it.
-    enabled: bool,
-    /// The limits for transfers, at most one per ledger. Default: none.
-    rules: Option<Vec<NewAmountRule>>,
-}
-
-/// The limits in one ledger, in minor units. At least one is required.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct NewAmountRule {
-    /// The ledger's number.
-    ledger: u32,
-    /// A transfer of more than this needs approval.
-    amount_max: Option<MinorUnits>,
-    /// A transfer needs approval if it would take its maker's total for the UTC day above this.
-    daily_total_max: Option<MinorUnits>,
-    /// The names of service accounts to which the rule does not apply.
-    exempt: Option<Vec<ShortText>>,
-}
-
-/// The approval rules.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ApprovalRulesInForce {
-    /// Whether approval is on.
-    enabled: bool,
-    /// The limits for transfers, by ledger.
-    rules: Vec<StoredAmountRule>,
-    /// The names of the enabled people with the role approver.
-    approvers: std::collections::BTreeSet<String>,
-}
-
-/// The limits in one ledger, in minor units.
-#[derive(Serialize, JsonSchema)]
-struct StoredAmountRule {
-    /// The ledger's number.
-    ledger: u32,
-    /// A transfer of more than this needs approval.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    amount_max: Option<String>,
-    /// A transfer needs approval if it would take its maker's total for the UTC day above this.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    daily_total_max: Option<String>,
-    /// The names of service accounts to which the rule does not apply.
-    exempt: Vec<String>,
-}
-
-impl SetApprovalRules {
-    fn into_rules(self, access: &access::Access) -> Result<Option<ApprovalRules>, ApiError> {
-        let mut rules = ApprovalRules::default();
-        for (index, new) in self.rules.into_iter().flatten().enumerate() {
-            let rule = AmountRule {
-                amount_max: new.amount_max.map(|amount| amount.0),
-                daily_total_max: new.daily_total_max.map(|amount| amount.0),
-                exempt: new.exempt.into_iter().flatten().map(String::from).collect(),
-            };
-            let is_service_account = |name: &String| {
-                access
-                    .actor_by_name(name)
-                    .is_some_and(|it| it.kind == access::ActorKind::Program)
-            };
-            let (field, problem) = match () {
-                () if !self.enabled => ("", "must be left out while approval is off"),
-                () if new.ledger == 0 => ("/ledger", "must not be 0"),
-                () if rule.amount_max.or(rule.daily_total_max).is_none() => {
-                    ("", "needs amount_max or daily_total_max")
-                }
-                () if !rule.exempt.iter().all(is_service_account) => {
-                    ("/exempt", "must name only existing service accounts")
-                }
-                () if rules.amounts.insert(new.ledger, rule).is_some() => ("/ledger", "already has a rule"),
-                () => continue,
-            };
-            return Err(ApiError::invalid_field(
-                ErrorLocation::Pointer(format!("/rules/{index}{field}")),
-                problem,
-            ));
-        }
-        Ok(self.enabled.then_some(rules))
+fn parse_rules(body: SetApprovalRules, access: &access::Access) -> Result<Option<ApprovalRules>, ApiError> {
+    let mut rules = ApprovalRules::default();
+    for (index, new) in body.rules.into_iter().flatten().enumerate() {
+        let rule = AmountRule {
+            amount_max: new.amount_max.map(|amount| amount.0),
+            daily_total_max: new.daily_total_max.map(|amount| amount.0),
+            exempt: new.exempt.into_iter().flatten().map(String::from).collect(),
+        };
+        let is_service_account = |name: &String| {
+            access
+                .actor_by_name(name)
+                .is_some_and(|it| it.kind == access::ActorKind::Program)
+        };
+        let (field, problem) = match () {
+            () if !body.enabled => ("", "must be left out while approval is off"),
+            () if new.ledger == 0 => ("/ledger", "must not be 0"),
+            () if rule.amount_max.or(rule.daily_total_max).is_none() => {
+                ("", "needs amount_max or daily_total_max")
+            }
+            () if !rule.exempt.iter().all(is_service_account) => {
+                ("/exempt", "must name only existing service accounts")
+            }
+            () if rules.amounts.insert(new.ledger, rule).is_some() => ("/ledger", "already has a rule"),
+            () => continue,
+        };
+        return Err(ApiError::invalid_field(
+            ErrorLocation::Pointer(format!("/rules/{index}{field}")),
+            problem,
+        ));
     }
+    Ok(body.enabled.then_some(rules))
 }
 
 fn rules_response(state: &ApiState, call: &Call) -> RestResult {
@@ -111,8 +59,8 @@ fn rules_response(state: &ApiState, call: &Call) -> RestResult {
     );
     let stored = |(ledger, rule): (&u32, &AmountRule)| StoredAmountRule {
         ledger: *ledger,
-        amount_max: rule.amount_max.map(|amount| amount.to_string()),
-        daily_total_max: rule.daily_total_max.map(|amount| amount.to_string()),
+        amount_max: rule.amount_max.map(Decimal),
+        daily_total_max: rule.daily_total_max.map(Decimal),
         exempt: rule.exempt.iter().cloned().collect(),
     };
     json_response(&ApprovalRulesInForce {
@@ -142,7 +90,7 @@ pub(super) async fn get_rules(
 
 pub(super) async fn set_rules(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
-    let rules = from_body::<SetApprovalRules>(&input.body)?.into_rules(&state.gateway.access())?;
+    let rules = parse_rules(from_body(&input.body)?, &state.gateway.access())?;
     state
         .gateway
         .set_control(call.auth_request(), Setting::Approval(rules))
@@ -157,7 +105,7 @@ pub(super) async fn list(State(state): State<ApiState>, RawQuery(query): RawQuer
         .gateway
         .proposals(call.auth_request(), params::flag("pending", pending.as_deref())?)
         .await?;
-    json_response(&ProposalList::new(&state, &proposals))
+    json_response(&proposal_list(&state, &proposals))
 }
 
 pub(super) async fn get(
@@ -172,16 +120,7 @@ pub(super) async fn get(
         .gateway
         .proposal(call.auth_request(), params::uint64("id", Some(&id))?)
         .await?;
-    json_response(&StoredProposal::with_content(&state, &proposal, offset as usize)?)
-}
-
-/// Something outside the ledger that waits for approval.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ProposeChange {
-    /// `live_settings`: the version in etcd that the nodes do not apply yet. `data_key`: the staged key.
-    #[schemars(with = "String", extend("enum" = [ExternalSubject::LiveSettings, ExternalSubject::DataKey]))]
-    subject: ExternalSubject,
+    json_response(&proposal_with_content(&state, &proposal, offset as usize)?)
 }
 
 pub(super) async fn propose_change(
@@ -190,7 +129,10 @@ pub(super) async fn propose_change(
     request: Request,
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
-    let subject = from_body::<ProposeChange>(&input.body)?.subject;
+    let subject = match from_body::<ProposeChange>(&input.body)?.subject {
+        ChangeSubject::LiveSettings => ExternalSubject::LiveSettings,
+        ChangeSubject::DataKey => ExternalSubject::DataKey,
+    };
     let waiting = match subject {
         ExternalSubject::LiveSettings => {
             let waiting = state.config.settings.approval().waiting.clone();
@@ -207,15 +149,7 @@ pub(super) async fn propose_change(
         .gateway
         .propose_external(call.auth_request(), subject, value)
         .await?;
-    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
-}
-
-/// An approval.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ApproveProposal {
-    /// The `hash` of the proposal that you reviewed.
-    hash: ShortText,
+    json_response(&proposal_with_content(&state, &proposal, 0)?)
 }
 
 pub(super) async fn approve(
@@ -230,15 +164,7 @@ pub(super) async fn approve(
         from_body::<ApproveProposal>(&input.body)?.hash.0,
     );
     let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
-    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
-}
-
-/// A rejection or a withdrawal.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RejectProposal {
-    /// Why, in at most 1,000 characters. It stays in the journal, so leave out personal data.
-    reason: Note,
+    json_response(&proposal_with_content(&state, &proposal, 0)?)
 }
 
 pub(super) async fn reject(
@@ -253,5 +179,5 @@ pub(super) async fn reject(
         from_body::<RejectProposal>(&input.body)?.reason.0,
     );
     let proposal = state.gateway.reject(call.auth_request(), id, reason).await?;
-    json_response(&StoredProposal::with_content(&state, &proposal, 0)?)
+    json_response(&proposal_with_content(&state, &proposal, 0)?)
 }

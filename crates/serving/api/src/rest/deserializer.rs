@@ -9,8 +9,9 @@
 
 use super::body::{Path, Value, parse, without_nulls};
 use crate::error::ApiError;
+use api_types::values::RawJson;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
-use serde::{Deserialize, forward_to_deserialize_any};
+use serde::forward_to_deserialize_any;
 use std::borrow::Cow;
 use std::marker::PhantomData;
 
@@ -24,15 +25,9 @@ pub(super) fn from_body_with_nulls<T: DeserializeOwned>(body: &[u8]) -> Result<T
     from_body(&without_nulls(body)?)
 }
 
-/// The text of any JSON value, exactly as it was sent.
-#[derive(Deserialize)]
-pub(super) struct RawJson(pub String);
-
-impl RawJson {
-    /// Parses the value, which was found at `path`.
-    pub(super) fn parse<T: DeserializeOwned>(&self, path: Path<'_>) -> Result<T, ApiError> {
-        deserialize_value(PhantomData, Some(parse(self.0.as_bytes())?), path)
-    }
+/// Parses a value that was found at `path`.
+pub(super) fn from_raw<T: DeserializeOwned>(json: &RawJson, path: Path<'_>) -> Result<T, ApiError> {
+    deserialize_value(PhantomData, Some(parse(json.0.as_bytes())?), path)
 }
 
 fn deserialize_value<'de, S: DeserializeSeed<'de>>(
@@ -78,6 +73,19 @@ impl<'de> ValueDeserializer<'de, '_> {
     fn required_value(&self) -> Result<Value<'de>, ApiError> {
         self.value.ok_or_else(|| self.path.invalid("is missing"))
     }
+
+    /// Parses the value like the field of the same kind in a batch, if the named type of `api_types::values`
+    /// expects that.
+    fn field_text(&self, type_name: &str) -> Result<Option<String>, ApiError> {
+        Ok(Some(match type_name {
+            "Id" => self.required_value()?.id(&self.path)?.to_string(),
+            "MinorUnits" => self.required_value()?.amount(&self.path)?.to_string(),
+            "Uint64" => self.required_value()?.nanoseconds(&self.path)?.to_string(),
+            "Metadata" => self.required_value()?.metadata(&self.path)?,
+            "RawJson" => self.required_value()?.text().to_owned(),
+            _ => return Ok(None),
+        }))
+    }
 }
 
 impl<'de> de::Deserializer<'de> for ValueDeserializer<'de, '_> {
@@ -117,9 +125,9 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'de, '_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
-        match name {
-            "RawJson" => visitor.visit_newtype_struct(self.required_value()?.text().into_deserializer()),
-            _ => visitor.visit_newtype_struct(self),
+        match self.field_text(name)? {
+            Some(text) => visitor.visit_newtype_struct(text.into_deserializer()),
+            None => visitor.visit_newtype_struct(self),
         }
     }
 

@@ -4,8 +4,8 @@ use super::handlers::{RestResult, with_content_type};
 use super::params::{self, flag};
 use crate::error::ApiError;
 use crate::service::call::Call;
-use crate::service::diagnostics::LOG_LEVELS;
 use crate::service::state::ApiState;
+use api_types::diagnostics::LOG_LEVELS;
 use axum::extract::{Path, RawQuery, State};
 use jiff::{SignedDuration, Timestamp};
 

@@ -10,6 +10,8 @@ use crate::service::readiness::{ReadinessRole, failed_health_checks, is_ready};
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
 use ::metrics::{Collector, Exposition};
+use api_types::ledgers::{DescribeLedgerResult, LedgerList};
+use api_types::values::Decimal;
 use auth::RequestKey;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
@@ -208,7 +210,7 @@ pub(crate) async fn create_transaction(
     let legs = reply.results.iter().zip(ids);
     json_response(&views::TransactionResult {
         result,
-        id: views::Decimal(parsed.head.id),
+        id: Decimal(parsed.head.id),
         failed_transfer,
         transfers: legs
             .map(|(reply, id)| views::transfer_result(reply, Some(id.0)))
@@ -244,7 +246,7 @@ pub(crate) async fn lookup_transfers(
     let missing_ids: Vec<TransferId> = ids.into_iter().filter(|id| !applied_ids.contains(id)).collect();
     let scheduled = state.gateway.due_times(call.auth_request(), &missing_ids).await?;
     let mut page = views::transfer_page(found)?;
-    page.scheduled = scheduled.iter().map(|(id, _)| views::Decimal(id.0)).collect();
+    page.scheduled = scheduled.iter().map(|(id, _)| Decimal(id.0)).collect();
     json_response(&page)
 }
 
@@ -346,8 +348,8 @@ pub(crate) async fn list_ledgers(
 ) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
     let ledgers = state.gateway.ledgers(call.auth_request()).await?;
-    json_response(&views::LedgerList {
-        ledgers: ledgers.into_inner().into_iter().map(Into::into).collect(),
+    json_response(&LedgerList {
+        ledgers: ledgers.into_inner().into_iter().map(views::ledger).collect(),
     })
 }
 
@@ -375,8 +377,8 @@ pub(crate) async fn describe_ledger(
         .gateway
         .describe_ledger(call.auth_request(), description)
         .await?;
-    json_response(&views::DescribeLedgerResult {
-        result: result.name(),
+    json_response(&DescribeLedgerResult {
+        result: result.name().to_owned(),
     })
 }
 
@@ -389,7 +391,7 @@ pub(crate) async fn trial_balance(
     let ledger = LedgerId(params::small_integer("ledger", &ledger, u32::MAX)?);
     params::parse_query(query.as_deref(), &[])?;
     let trial_balance = state.gateway.trial_balance(call.auth_request(), ledger).await?;
-    json_response(&views::TrialBalanceView::from(trial_balance))
+    json_response(&views::trial_balance(trial_balance))
 }
 
 pub(crate) async fn openapi() -> Response {

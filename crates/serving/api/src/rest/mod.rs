@@ -1,6 +1,6 @@
 //! The REST API: paths, headers and parameters. For ledger operations, `requests` parses the JSON bodies by
-//! hand and `views` renders the responses. The bodies of `access` and `login` are types that derive their
-//! parser and their schema.
+//! hand and `views` renders the responses. The other bodies derive their parser and their schema, and most
+//! of their types are in `api_types`.
 
 pub(crate) mod access;
 mod accounts;
@@ -28,7 +28,6 @@ pub(crate) mod schedule;
 mod shards;
 mod statements;
 mod transfers;
-mod values;
 mod views;
 pub(crate) mod webhooks;
 

@@ -2,10 +2,10 @@
 
 use super::handlers::{RestResult, json_response};
 use super::params;
-use super::values::Uint64;
 use crate::service::call::Call;
 use crate::service::monitoring::{ClusterMap, MapNode};
 use crate::service::state::ApiState;
+use api_types::values::Uint64;
 use axum::extract::{RawQuery, State};
 
 pub(super) async fn activity(

@@ -342,7 +342,7 @@ fn diagnostics_parameters() -> Value {
         "ServiceFilter": query("service", name("Only this service, such as `node` or `postgres`. Default: all services.")),
         "LogsSince": query("since", timestamp("The start of the period, which lasts at most 24 hours. Default: one hour before `until`.")),
         "LogsUntil": query("until", timestamp("The end of the period. Default: now.")),
-        "LogLevel": query("level", string_enum(&crate::diagnostics::LOG_LEVELS, "The lowest severity. Default: `info`.")),
+        "LogLevel": query("level", string_enum(&api_types::diagnostics::LOG_LEVELS, "The lowest severity. Default: `info`.")),
         "TraceFilter": query("trace_id", fields::string_matching(TRACE_ID_PATTERN, "Only the lines of this request.")),
         "OnlyOpenIncidents": flag("open", "Whether to list only the incidents that are open."),
         "IncidentsBefore": query("before", timestamp("List only the incidents that opened before this time.")),

@@ -4,109 +4,32 @@ use crate::error::ApiError;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{Id, Uint64};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::recovery::{
+    BeginReplay, EndReplay, HistoryGap, RecoveryStatus, ReplayBatch, ReplayResult, ReplayResults,
+};
+use api_types::values::Uint64;
 use axum::extract::{RawQuery, Request, State};
 use controls::Setting;
 use controls::recovery::Gap;
 use node::replay::{BATCH_PROOFS_MAX, StepResult};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-/// Lost history, and its replay.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct RecoveryStatus {
-    /// Oldest first.
-    gaps: Vec<HistoryGap>,
-    /// The number of holds and scheduled transfers that wait until a replay ends or is waived.
-    waiting: Uint64,
-    /// Whether a replay has begun and not ended.
-    replaying: bool,
-}
-
-/// A period whose history is lost. Times are in nanoseconds since 1970.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct HistoryGap {
-    /// `restore`, `forced_failover`, `shortened_journal` or `salvage`.
-    cause: &'static str,
-    /// The time of the last entry that survived.
-    after: Uint64,
-    /// The time of the last lost entry that any copy held.
-    known_until: Uint64,
-    /// When the ledger recorded the gap.
-    recorded: Uint64,
-    /// The timelines whose replay lists the ledger accepts.
-    timelines: Vec<String>,
-}
-
-impl HistoryGap {
-    pub(super) fn new(recorded_at: u64, gap: &Gap) -> Self {
-        Self {
-            cause: gap.cause.name(),
-            after: Uint64(gap.after),
-            known_until: Uint64(gap.known_until),
-            recorded: Uint64(recorded_at),
-            timelines: gap.timelines.iter().cloned().collect(),
-        }
+pub(super) fn history_gap(recorded_at: u64, gap: &Gap) -> HistoryGap {
+    HistoryGap {
+        cause: gap.cause.name().to_owned(),
+        after: Uint64(gap.after),
+        known_until: Uint64(gap.known_until),
+        recorded: Uint64(recorded_at),
+        timelines: gap.timelines.iter().cloned().collect(),
     }
-}
-
-/// The list to replay.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct BeginReplay {
-    /// For each batch, SHA-256 in hexadecimal over its proofs, each preceded by its length in 8 little-endian bytes.
-    batches: Vec<String>,
-    /// The timelines that the proofs name. Ending the replay ends the wait for them.
-    timelines: Vec<String>,
-}
-
-/// A batch of the list.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ReplayBatch {
-    /// At most 1,000 proofs, as the list has them.
-    proofs: Vec<String>,
-    /// The number of them that have a result already.
-    first: u32,
-    /// The position before which to stop. Default: the end.
-    end: Option<u32>,
-}
-
-/// The results of the next proofs of a batch. Send the batch again for the rest.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ReplayResults {
-    /// In order.
-    results: Vec<ReplayResult>,
-}
-
-/// What became of one proof.
-#[derive(Serialize, JsonSchema)]
-struct ReplayResult {
-    /// `done`, `exists`, `skipped`, `refused`, `differs` or `not_authentic`.
-    result: &'static str,
-    /// Why it was refused, or what differs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    detail: Option<String>,
-}
-
-/// What to end.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct EndReplay {
-    /// If given, only these holds and scheduled transfers stop waiting, and the replay continues.
-    ids: Option<Vec<Id>>,
 }
 
 fn status(state: &ApiState, call: &Call) -> RestResult {
     let controls = state.gateway.controls(call.auth_request())?;
     let recovery = controls.recovery();
     json_response(&RecoveryStatus {
-        gaps: recovery
-            .gaps()
-            .map(|(at, gap)| HistoryGap::new(*at, gap))
-            .collect(),
+        gaps: recovery.gaps().map(|(at, gap)| history_gap(*at, gap)).collect(),
         waiting: Uint64(recovery.waiting().len() as u64),
         replaying: recovery.is_replaying(),
     })
@@ -159,7 +82,10 @@ pub(super) async fn replay(State(state): State<ApiState>, call: Call, request: R
             Some(StepResult::Refused(reason)) => ("refused", Some(reason)),
             Some(StepResult::Differs(what)) => ("differs", Some(what)),
         };
-        ReplayResult { result, detail }
+        ReplayResult {
+            result: result.to_owned(),
+            detail,
+        }
     });
     json_response(&ReplayResults {
         results: results.collect(),

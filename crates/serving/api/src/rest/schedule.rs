@@ -4,15 +4,17 @@ use super::handlers;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
 use super::requests;
-use super::views::{Decimal, FlagNames, decimal64, raw_metadata};
+use super::views::{FlagNames, decimal64, raw_metadata};
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
 use crate::service::page;
 use crate::service::state::{ApiState, check_count};
+use api_types::schedule::{CancelResult, CancelResults, TransferState, TransferStates};
+use api_types::values::Decimal;
 use auth::VisibleScheduledTransfer;
 use axum::extract::{RawQuery, Request, State};
 use ledger::{AccountId, TransferId};
-use node::{ScheduledQuery, TransferState};
+use node::ScheduledQuery;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use wire::flags;
@@ -32,15 +34,6 @@ pub(crate) async fn cancel_transfers(
     call: Call,
     request: Request,
 ) -> RestResult {
-    #[derive(Serialize)]
-    struct CancelResult {
-        id: Decimal,
-        result: &'static str,
-    }
-    #[derive(Serialize)]
-    struct Results {
-        results: Vec<CancelResult>,
-    }
     let ids = read_transfer_ids(&state, &call, request).await?;
     let results = state
         .gateway
@@ -49,9 +42,9 @@ pub(crate) async fn cancel_transfers(
         .into_inner();
     let results = ids.into_iter().zip(results).map(|(id, result)| CancelResult {
         id: Decimal(id.0),
-        result: result.name(),
+        result: result.name().to_owned(),
     });
-    json_response(&Results {
+    json_response(&CancelResults {
         results: results.collect(),
     })
 }
@@ -61,23 +54,6 @@ pub(crate) async fn transfer_states(
     call: Call,
     request: Request,
 ) -> RestResult {
-    #[derive(Serialize)]
-    struct StateView {
-        id: Decimal,
-        state: &'static str,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        reason: Option<&'static str>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        refused_by: Option<&'static str>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        not_before: Option<Decimal>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        timestamp: Option<Decimal>,
-    }
-    #[derive(Serialize)]
-    struct States {
-        states: Vec<StateView>,
-    }
     let ids = read_transfer_ids(&state, &call, request).await?;
     let states = state
         .gateway
@@ -85,32 +61,32 @@ pub(crate) async fn transfer_states(
         .await?
         .into_inner();
     let states = ids.into_iter().zip(states).map(|(id, state)| {
-        let with_state = |state| StateView {
+        let with_state = |state: &str| TransferState {
             id: Decimal(id.0),
-            state,
+            state: state.to_owned(),
             reason: None,
             refused_by: None,
             not_before: None,
             timestamp: None,
         };
         match state {
-            TransferState::Unused => with_state("unused"),
-            TransferState::Scheduled { not_before } => StateView {
+            node::TransferState::Unused => with_state("unused"),
+            node::TransferState::Scheduled { not_before } => TransferState {
                 not_before: Some(decimal64(not_before.0)),
                 ..with_state("scheduled")
             },
-            TransferState::Applied { timestamp } => StateView {
+            node::TransferState::Applied { timestamp } => TransferState {
                 timestamp: Some(decimal64(timestamp.0)),
                 ..with_state("applied")
             },
-            TransferState::Failed { reason, refused_by } => StateView {
-                refused_by: refused_by.map(ledger::Control::name),
-                reason: reason.map(|reason| reason.name()),
+            node::TransferState::Failed { reason, refused_by } => TransferState {
+                refused_by: refused_by.map(|control| control.name().to_owned()),
+                reason: reason.map(|reason| reason.name().to_owned()),
                 ..with_state("failed")
             },
         }
     });
-    json_response(&States {
+    json_response(&TransferStates {
         states: states.collect(),
     })
 }

@@ -3,12 +3,10 @@
 use super::deserializer::from_body;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
-use super::values::Id;
-use super::views::Decimal;
 use crate::error::ApiError;
 use crate::service::call::Call;
-use crate::service::number::Uint64;
 use crate::service::state::ApiState;
+use api_types::values::{Decimal, Id, Uint64};
 use axum::extract::{Path, RawQuery, Request, State};
 use futures::future::try_join_all;
 use node::{ShardId, ShardStatus};

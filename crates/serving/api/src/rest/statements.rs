@@ -9,6 +9,7 @@ use crate::operations;
 use crate::service::call::Call;
 use crate::service::gateway_port::GatewayPort;
 use crate::service::state::ApiState;
+use api_types::statements::IssuedStatement;
 use auth::LabeledAccount;
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
@@ -64,17 +65,6 @@ pub(super) async fn get_statement(
         .headers_mut()
         .insert(header::CONTENT_DISPOSITION, disposition);
     Ok(response)
-}
-
-/// A statement and its receipt.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-pub(super) struct IssuedStatement {
-    /// A name for the statement's file.
-    file_name: String,
-    /// The statement. The receipt covers exactly these characters, in UTF-8.
-    statement: String,
-    /// A C2SP tlog-proof file for `shanraq-verify`.
-    receipt: String,
 }
 
 pub(super) async fn issue_statement(

@@ -1,17 +1,18 @@
 //! Handlers for one transfer at a time: booking, preview, refund, reversal and details. Unlike in a batch, the
 //! HTTP status says whether money moved.
-//!
-//! The names and doc comments of the body types are published in the OpenAPI specification.
 
 use super::body::{Path as BodyPath, without_nulls};
 use super::deserializer::from_body_with_nulls;
 use super::handlers::{BufferedRequest, RestResult, json_response};
-use super::values::{Id, Metadata, MinorUnits};
-use super::views::{self, Decimal, NetBalance, decimal64};
+use super::views::{self, decimal64, net_balance};
 use super::{params, requests};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::state::{ApiState, split_transaction};
+use api_types::transfers::{
+    Booking, CreateRefund, CreateReversal, HoldStatus, Preview, PreviewedAccount, RefundStatus,
+};
+use api_types::values::{Decimal, Id};
 use auth::action::{CREATE_TRANSACTION, PUT_TRANSFER};
 use auth::{Action, HoldState, Reversal, TransferDetails};
 use axum::extract::{Path, RawQuery, Request, State};
@@ -19,41 +20,18 @@ use axum::http::StatusCode;
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// A transfer that the ledger has accepted.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Booking {
-    /// The id of the transfer, or of the transaction that reverses another.
-    id: Decimal,
-    /// What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided
-    /// hold.
-    #[schemars(extend("enum" = ["booked", "held", "released", "scheduled"]))]
-    status: &'static str,
-    /// When the transfer was applied or scheduled, in nanoseconds since 1970.
-    timestamp: Decimal,
-    /// Whether an earlier request had already done this.
-    repeated: bool,
-    /// For a refund or the reversal of a transfer: the amount refunded, in minor units.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    amount: Option<Decimal>,
-}
-
-impl Booking {
-    fn into_response(self) -> RestResult {
-        let mut response = json_response(&self)?;
-        *response.status_mut() = match self {
-            Self { repeated: true, .. } => StatusCode::OK,
-            Self {
-                status: "scheduled", ..
-            } => StatusCode::ACCEPTED,
-            _ => StatusCode::CREATED,
-        };
-        Ok(response)
-    }
+fn booking_response(booking: &Booking) -> RestResult {
+    let mut response = json_response(booking)?;
+    *response.status_mut() = match booking.status.as_str() {
+        _ if booking.repeated => StatusCode::OK,
+        "scheduled" => StatusCode::ACCEPTED,
+        _ => StatusCode::CREATED,
+    };
+    Ok(response)
 }
 
 /// The error for a result other than `created` and `exists`. A repeat gets the reason of the first attempt.
@@ -112,36 +90,13 @@ pub(super) async fn put_transfer(
         flags if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) => "released",
         _ => "booked",
     };
-    Booking {
+    booking_response(&Booking {
         id: Decimal(id.0),
-        status,
+        status: status.to_owned(),
         timestamp: decimal64(reply.timestamp.0),
         repeated,
         amount: None,
-    }
-    .into_response()
-}
-
-/// A partial or full refund.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct CreateRefund {
-    /// The id of the refund, chosen by the client. A retry with the same id books nothing more.
-    id: Id,
-    /// In minor units. Together, a transfer's refunds never exceed the amount that it posted.
-    amount: MinorUnits,
-    /// Any JSON object of at most 4096 bytes. Stored encrypted.
-    metadata: Option<Metadata>,
-}
-
-/// A refund of all that has not been refunded yet.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct CreateReversal {
-    /// The id of the reversal, chosen by the client. A retry with the same id books nothing more.
-    id: Id,
-    /// Any JSON object of at most 4096 bytes. Stored encrypted.
-    metadata: Option<Metadata>,
+    })
 }
 
 fn refund_id(Id(id): Id) -> Result<u128, ApiError> {
@@ -158,14 +113,13 @@ fn refund_response(id: u128, reversal: &Reversal) -> RestResult {
         return Err(rejection(result, reply_at(index)?));
     }
     let own_transfer = reversal.transfers.iter().find(|transfer| transfer.id.0 == id);
-    Booking {
+    booking_response(&Booking {
         id: Decimal(id),
-        status: "booked",
+        status: "booked".to_owned(),
         timestamp: decimal64(reply_at(0)?.0.timestamp.0),
         repeated: reversal.outcome == TransactionOutcome::AlreadyCommitted,
         amount: own_transfer.map(|transfer| Decimal(transfer.amount.0)),
-    }
-    .into_response()
+    })
 }
 
 pub(super) async fn refund_transfer(
@@ -225,33 +179,6 @@ pub(super) async fn reverse_transaction(
     refund_response(id, &reversal.await?)
 }
 
-/// What the ledger would answer now. Nothing was booked or reserved, so a later request may get another
-/// result.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Preview {
-    /// Whether the request would be accepted, or already was.
-    accepted: bool,
-    /// The result code, as in a batch: `created`, `exists`, or the reason for the refusal.
-    result: &'static str,
-    /// With `id_already_failed`: `limit` or `compliance`, if such a control would refuse it. Names are not screened.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    refused_by: Option<&'static str>,
-    /// For a refused transaction: the position of the transfer that would fail, from 0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failed_transfer: Option<u32>,
-    /// If the result is `created`: each account's balance afterwards. A scheduled transfer changes none.
-    accounts: Vec<PreviewedAccount>,
-}
-
-/// An account's balance after a previewed request.
-#[derive(Serialize, JsonSchema)]
-struct PreviewedAccount {
-    /// The account.
-    account_id: Decimal,
-    #[serde(flatten)]
-    net: NetBalance,
-}
-
 /// An id that no transfer has, for a preview that names none.
 fn unused_id() -> u128 {
     rand::random_range(1 << 64..u128::MAX)
@@ -304,71 +231,36 @@ async fn preview(
     let (index, reply) = preview.deciding_reply;
     let accounts = preview.accounts.iter().map(|account| PreviewedAccount {
         account_id: Decimal(account.id.0),
-        net: NetBalance::new(&account.balances, account.flags),
+        net: net_balance(&account.balances, account.flags),
     });
     Ok(Preview {
         accepted: is_accepted(&reply),
-        result: reply.result.name(),
-        refused_by: preview.refused_by.map(ledger::Control::name),
+        result: reply.result.name().to_owned(),
+        refused_by: preview.refused_by.map(|control| control.name().to_owned()),
         failed_transfer: (!is_accepted(&reply)).then_some(index as u32),
         accounts: accounts.collect(),
     })
 }
 
-/// What became of a hold.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct HoldStatus {
-    /// `open` while the amount is reserved.
-    #[schemars(extend("enum" = ["open", "posted", "voided", "expired"]))]
-    state: &'static str,
-    /// When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_at: Option<Decimal>,
-    /// When the hold was posted, voided or expired, in nanoseconds since 1970.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    resolved_at: Option<Decimal>,
-    /// The id of the transfer that posted or voided the hold.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    resolved_by: Option<Decimal>,
-    /// The part of the hold that was posted, in minor units. The rest was released.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    posted_amount: Option<Decimal>,
-}
-
-impl HoldStatus {
-    fn new(hold: &Transfer, state: &HoldState) -> Self {
-        let (state, resolution) = match state {
-            HoldState::Open => ("open", None),
-            HoldState::Resolved(row) if row.is_expiry => ("expired", Some(row.transfer)),
-            HoldState::Resolved(row) if records::is_refundable(&row.transfer) => {
-                ("posted", Some(row.transfer))
-            }
-            HoldState::Resolved(row) => ("voided", Some(row.transfer)),
-        };
-        let timeout_ns = u64::from(hold.timeout) * SECOND_NS;
-        Self {
-            state,
-            expires_at: (timeout_ns > 0).then(|| decimal64(hold.timestamp.0 + timeout_ns)),
-            resolved_at: resolution.map(|row| decimal64(row.timestamp.0)),
-            resolved_by: resolution
-                .filter(|_| state != "expired")
-                .map(|row| Decimal(row.id.0)),
-            posted_amount: resolution
-                .filter(|_| state == "posted")
-                .map(|row| Decimal(row.amount.0)),
-        }
+fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
+    let (state, resolution) = match state {
+        HoldState::Open => ("open", None),
+        HoldState::Resolved(row) if row.is_expiry => ("expired", Some(row.transfer)),
+        HoldState::Resolved(row) if records::is_refundable(&row.transfer) => ("posted", Some(row.transfer)),
+        HoldState::Resolved(row) => ("voided", Some(row.transfer)),
+    };
+    let timeout_ns = u64::from(hold.timeout) * SECOND_NS;
+    HoldStatus {
+        state: state.to_owned(),
+        expires_at: (timeout_ns > 0).then(|| decimal64(hold.timestamp.0 + timeout_ns)),
+        resolved_at: resolution.map(|row| decimal64(row.timestamp.0)),
+        resolved_by: resolution
+            .filter(|_| state != "expired")
+            .map(|row| Decimal(row.id.0)),
+        posted_amount: resolution
+            .filter(|_| state == "posted")
+            .map(|row| Decimal(row.amount.0)),
     }
-}
-
-/// The refunds of a transfer, as far as you may read them.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct RefundStatus {
-    /// The sum of the refunds, in minor units.
-    refunded: Decimal,
-    /// How much more can be refunded, in minor units.
-    refundable: Decimal,
-    /// The ids of up to 1,000 refunds, oldest first.
-    ids: Vec<Decimal>,
 }
 
 pub(super) async fn get_transfer(
@@ -406,7 +298,7 @@ pub(super) async fn get_transfer(
     let transfer = visible.transfer;
     json_response(&Details {
         transfer: views::transfer(visible)?,
-        hold: hold.map(|state| HoldStatus::new(&transfer, &state)),
+        hold: hold.map(|state| hold_status(&transfer, &state)),
         refunds: refunds.map(|refunds| RefundStatus {
             refunded: Decimal(refunds.total.0),
             refundable: Decimal(transfer.amount.0 - refunds.total.0),

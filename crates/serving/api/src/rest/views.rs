@@ -1,63 +1,37 @@
-//! The JSON response types. 64-bit and 128-bit numbers are serialized as decimal strings, and flags as names.
+//! Renders ledger data as JSON. Batch results and rows with metadata have their own types here, which allocate
+//! no names and pass metadata on verbatim. Clients read them with the owned types of `api_types`.
 
 use crate::error::ApiError;
 use crate::service::page::{self, Kind};
 use crate::service::settings::SettingsStatus;
+use api_types::accounts::{Balance, NetBalance, Side, Totals};
+use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
+use api_types::transactions::Posting;
+use api_types::values::{Decimal, SignedDecimal};
 use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
-use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, Side, SignedAmount, TransferReply};
+use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
 use node::Withheld;
-use node::{BalanceAt, NodeStatus, TrialBalanceLine, WriterLocation};
-use schemars::JsonSchema;
+use node::{BalanceAt, NodeStatus, WriterLocation};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 use std::collections::HashMap;
 use wire::flags;
 
-/// A number as a decimal string.
-pub(crate) struct Decimal(pub u128);
-
-impl Serialize for Decimal {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&self.0)
-    }
-}
-
 pub(super) fn decimal64(number: u64) -> Decimal {
     Decimal(u128::from(number))
 }
 
-/// A number that may be negative, as a decimal string.
-pub(crate) struct SignedDecimal(SignedAmount);
-
-impl Serialize for SignedDecimal {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&self.0)
-    }
-}
-
-/// What the four totals of an account amount to.
-#[derive(serde::Serialize, JsonSchema)]
-pub(crate) struct NetBalance {
-    /// The posted total of the account's normal side minus that of the other side, in minor units. It can be
-    /// negative.
-    balance: SignedDecimal,
-    /// The balance minus the holds that would reduce it.
-    available: SignedDecimal,
-}
-
-fn normal_side(flags: AccountFlags) -> &'static str {
+fn normal_side(flags: AccountFlags) -> Side {
     match flags.normal_side() {
-        Side::Debit => "debit",
-        Side::Credit => "credit",
+        ledger::Side::Debit => Side::Debit,
+        ledger::Side::Credit => Side::Credit,
     }
 }
 
-impl NetBalance {
-    pub(super) fn new(totals: &Balances, flags: AccountFlags) -> Self {
-        Self {
-            balance: SignedDecimal(totals.balance(flags.normal_side())),
-            available: SignedDecimal(totals.available(flags.normal_side())),
-        }
+pub(super) fn net_balance(totals: &Balances, flags: AccountFlags) -> NetBalance {
+    NetBalance {
+        balance: SignedDecimal(totals.balance(flags.normal_side())),
+        available: SignedDecimal(totals.available(flags.normal_side())),
     }
 }
 
@@ -73,23 +47,12 @@ impl<I: Iterator<Item = &'static str> + Clone> Serialize for FlagNames<I> {
     }
 }
 
-/// The four totals of an account.
-#[derive(serde::Serialize)]
-pub(crate) struct Totals {
-    debits_pending: Decimal,
-    debits_posted: Decimal,
-    credits_pending: Decimal,
-    credits_posted: Decimal,
-}
-
-impl From<&Balances> for Totals {
-    fn from(balances: &Balances) -> Self {
-        Self {
-            debits_pending: Decimal(balances.debits_pending.0),
-            debits_posted: Decimal(balances.debits_posted.0),
-            credits_pending: Decimal(balances.credits_pending.0),
-            credits_posted: Decimal(balances.credits_posted.0),
-        }
+fn totals(balances: &Balances) -> Totals {
+    Totals {
+        debits_pending: Decimal(balances.debits_pending.0),
+        debits_posted: Decimal(balances.debits_posted.0),
+        credits_pending: Decimal(balances.credits_pending.0),
+        credits_posted: Decimal(balances.credits_posted.0),
     }
 }
 
@@ -140,8 +103,8 @@ pub(crate) fn transfer_result(
         id: id.map(Decimal),
         result: reply.result.name(),
         timestamp: decimal64(reply.timestamp.0),
-        debit_account: (is_applied && !notes.hides_debit).then(|| Totals::from(&reply.debit)),
-        credit_account: (is_applied && !notes.hides_credit).then(|| Totals::from(&reply.credit)),
+        debit_account: (is_applied && !notes.hides_debit).then(|| totals(&reply.debit)),
+        credit_account: (is_applied && !notes.hides_credit).then(|| totals(&reply.credit)),
         reason: reply.reason.map(|reason| reason.name()),
         refused_by: notes.refused_by.map(ledger::Control::name),
     }
@@ -155,12 +118,6 @@ pub(crate) struct TransactionResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_transfer: Option<usize>,
     pub transfers: Vec<EventResult>,
-}
-
-/// The result of describing a ledger.
-#[derive(serde::Serialize)]
-pub(crate) struct DescribeLedgerResult {
-    pub result: &'static str,
 }
 
 /// Stored metadata as raw JSON.
@@ -184,7 +141,7 @@ pub(crate) fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<
         totals: Totals,
         #[serde(flatten)]
         net: NetBalance,
-        normal_side: &'static str,
+        normal_side: Side,
         #[serde(flatten)]
         label: auth::AccountLabel,
         user_data_128: Decimal,
@@ -202,8 +159,8 @@ pub(crate) fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<
     let account = &view.account;
     Ok(Account {
         id: Decimal(account.id.0),
-        totals: Totals::from(&account.balances),
-        net: NetBalance::new(&account.balances, account.flags),
+        totals: totals(&account.balances),
+        net: net_balance(&account.balances, account.flags),
         normal_side: normal_side(account.flags),
         label,
         user_data_128: Decimal(account.user_data_128),
@@ -261,20 +218,11 @@ pub(crate) fn transfer(view: VisibleTransfer) -> Result<impl Serialize, ApiError
         code: transfer.code.0,
         flags: FlagNames(flags::names_of(transfer.flags.bits(), flags::transfer_names())),
         timestamp: decimal64(transfer.timestamp.0),
-        debit_account: view.debit_balances.as_ref().map(Totals::from),
-        credit_account: view.credit_balances.as_ref().map(Totals::from),
+        debit_account: view.debit_balances.as_ref().map(totals),
+        credit_account: view.credit_balances.as_ref().map(totals),
         metadata: raw_metadata(view.metadata)?,
         metadata_withheld: view.withheld.map(Withheld::name),
     })
-}
-
-/// One debit or credit of a transaction.
-#[derive(serde::Serialize)]
-struct Posting {
-    account_id: Decimal,
-    ledger: u32,
-    side: &'static str,
-    amount: Decimal,
 }
 
 /// Sums the transfers' debits and credits by account and side, in order of first appearance.
@@ -283,8 +231,8 @@ fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     let mut postings: Vec<Posting> = Vec::new();
     for transfer in legs.iter().map(|leg| &leg.transfer) {
         let sides = [
-            ("debit", transfer.debit_account_id),
-            ("credit", transfer.credit_account_id),
+            (Side::Debit, transfer.debit_account_id),
+            (Side::Credit, transfer.credit_account_id),
         ];
         for (side, account) in sides {
             let index = *posting_indexes.entry((side, account)).or_insert_with(|| {
@@ -389,96 +337,43 @@ pub(crate) fn transfer_page(
     })
 }
 
-/// An account's totals at a point in time.
-#[derive(serde::Serialize)]
-pub(crate) struct Balance {
-    account_id: Decimal,
-    timestamp: Decimal,
-    #[serde(flatten)]
-    totals: Totals,
-    #[serde(flatten)]
-    net: NetBalance,
-    normal_side: &'static str,
-}
-
 pub(crate) fn balance(account_id: u128, balance_at: &Filtered<BalanceAt>) -> Balance {
     Balance {
         account_id: Decimal(account_id),
         timestamp: decimal64(balance_at.timestamp.0),
-        totals: Totals::from(&balance_at.balances),
-        net: NetBalance::new(&balance_at.balances, balance_at.flags),
+        totals: totals(&balance_at.balances),
+        net: net_balance(&balance_at.balances, balance_at.flags),
         normal_side: normal_side(balance_at.flags),
     }
 }
 
-/// A ledger and its description.
-#[derive(serde::Serialize)]
-pub(crate) struct Ledger {
-    ledger: u32,
-    name: String,
-    currency: String,
-    scale: u8,
-}
-
-impl From<LedgerDescription> for Ledger {
-    fn from(description: LedgerDescription) -> Self {
-        Self {
-            ledger: description.ledger.0,
-            name: description.name,
-            currency: description.currency,
-            scale: description.scale,
-        }
+pub(crate) fn ledger(description: LedgerDescription) -> Ledger {
+    Ledger {
+        ledger: description.ledger.0,
+        name: description.name,
+        currency: description.currency,
+        scale: description.scale,
     }
 }
 
-/// `{"ledgers": […]}`
-#[derive(serde::Serialize)]
-pub(crate) struct LedgerList {
-    pub ledgers: Vec<Ledger>,
-}
-
-/// A ledger's totals at one height.
-#[derive(serde::Serialize)]
-pub(crate) struct TrialBalanceView {
-    #[serde(flatten)]
-    ledger: Ledger,
-    height: Decimal,
-    timestamp: Decimal,
-    accounts: Decimal,
-    totals: Totals,
-    by_code: Vec<TrialBalanceLineView>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    restricted: bool,
-}
-
-#[derive(serde::Serialize)]
-struct TrialBalanceLineView {
-    code: u16,
-    accounts: Decimal,
-    #[serde(flatten)]
-    totals: Totals,
-}
-
-impl From<Filtered<VisibleTrialBalance>> for TrialBalanceView {
-    fn from(visible: Filtered<VisibleTrialBalance>) -> Self {
-        let VisibleTrialBalance {
-            trial_balance: trial,
-            is_restricted,
-        } = visible.into_inner();
-        let line_view = |line_view: &TrialBalanceLine| TrialBalanceLineView {
-            code: line_view.code.0,
-            accounts: decimal64(line_view.account_count),
-            totals: Totals::from(&line_view.balances),
-        };
-        Self {
-            height: decimal64(trial.height.0),
-            timestamp: decimal64(trial.timestamp.0),
-            accounts: decimal64(trial.account_count),
-            totals: Totals::from(&trial.totals),
-            by_code: trial.by_code.iter().map(line_view).collect(),
-            ledger: trial.description.into(),
-            restricted: is_restricted,
-        }
+pub(crate) fn trial_balance(visible: Filtered<VisibleTrialBalance>) -> TrialBalance {
+    let VisibleTrialBalance {
+        trial_balance: trial,
+        is_restricted,
+    } = visible.into_inner();
+    let line_view = |line_view: &node::TrialBalanceLine| TrialBalanceLine {
+        code: line_view.code.0,
+        accounts: decimal64(line_view.account_count),
+        totals: totals(&line_view.balances),
+    };
+    TrialBalance {
+        height: decimal64(trial.height.0),
+        timestamp: decimal64(trial.timestamp.0),
+        accounts: decimal64(trial.account_count),
+        totals: totals(&trial.totals),
+        by_code: trial.by_code.iter().map(line_view).collect(),
+        ledger: ledger(trial.description),
+        restricted: is_restricted,
     }
 }
 

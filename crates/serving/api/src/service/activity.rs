@@ -3,8 +3,8 @@
 //! A timer copies counters that requests update anyway, so this module adds nothing to a request's path.
 
 use crate::service::metrics::{LATENCY_BOUNDS_US, LatencyCounts};
-use crate::service::number::Uint64;
 use crate::service::state::ApiState;
+use api_types::values::Uint64;
 use node::SystemClock;
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -4,8 +4,8 @@
 //! The names and doc comments of the response types are published in the OpenAPI specification.
 
 use crate::error::ApiError;
-use crate::service::number::Uint64;
 use crate::service::region_map::RegionMap;
+use api_types::values::Uint64;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeMap;

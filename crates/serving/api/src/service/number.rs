@@ -1,16 +1,4 @@
-//! Writes and parses decimal numbers strictly, so that each number has exactly one spelling.
-
-use serde::{Deserialize, Serialize, Serializer};
-
-/// A 64-bit number. Responses have it as a decimal string; requests may also have it as an integer.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Uint64(pub u64);
-
-impl Serialize for Uint64 {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&self.0)
-    }
-}
+//! Parses decimal numbers strictly, so that each number has exactly one spelling.
 
 /// Parses an id: a decimal number, or a UUID interpreted as 128 bits.
 pub(crate) fn parse_id(text: &str) -> Result<u128, String> {

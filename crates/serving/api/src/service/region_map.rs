@@ -1,6 +1,6 @@
 //! What the API reports about the regions. The names and doc comments are published in the OpenAPI specification.
 
-use crate::service::number::Uint64;
+use api_types::values::Uint64;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! The settings of webhooks, and what the writer remembers of their deliveries. That log is lost with the process.
 
-use crate::service::number::Uint64;
+use api_types::values::Uint64;
 use metrics::Exposition;
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -4,9 +4,9 @@
 use crate::error::{ApiError, ErrorLocation};
 use crate::rest::deserializer::from_body_with_nulls;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
-use crate::rest::values::{Id, List, MinorUnits, ShortText, Timestamp};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::values::{Id, List, MinorUnits, ShortText, Timestamp};
 use auth::{TrialAccount, TrialRequest};
 use axum::extract::{Request, State};
 use policy::Flags;

@@ -1,8 +1,8 @@
 //! The request bodies of access control operations. Type names and doc comments are published in the OpenAPI
 //! specification.
 
-use crate::rest::values::{List, Map, Name, ShortText, Subject, Timestamp, Uint64};
 use access::ActorKind;
+use api_types::values::{List, Map, Name, ShortText, Subject, Timestamp, Uint64};
 use auth::{Bootstrap, NewKey, NewUser, Recovery, UserChange};
 use ledger::TimestampNs;
 use schemars::JsonSchema;

@@ -3,10 +3,10 @@
 use crate::rest::handlers::{RestResult, json_response};
 use crate::rest::params;
 use crate::service::call::Call;
-use crate::service::number::Uint64;
 use crate::service::role_conflicts::role_conflicts;
 use crate::service::state::ApiState;
 use access::{ADMINISTRATOR, Access, Actor, ActorKind};
+use api_types::values::Uint64;
 use auth::login::factor_type;
 use axum::extract::{RawQuery, State};
 use controls::Controls;

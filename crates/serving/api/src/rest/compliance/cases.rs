@@ -1,116 +1,31 @@
 //! Handlers for the cases of the compliance staff.
 
 use super::invalid_field;
-use super::screening::{ListEdition, SanctionsHit};
+use super::screening::{list_edition, sanctions_hit};
 use crate::error::ApiError;
 use crate::operations::action_named;
 use crate::rest::accounts::count_parameter;
 use crate::rest::cases::user_name;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
-use crate::rest::values::{CaseNote, ShortText, Uint64};
-use crate::rest::views::Decimal;
 use crate::rest::{params, views};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use access::Access;
+use api_types::compliance::cases::{
+    CaseDetails, CaseHistoryItem, CaseObservation, CaseStatus as ApiStatus, CaseSummary, ComplianceCaseList,
+    TakeCaseStep,
+};
+use api_types::values::{CaseNote, Decimal, ShortText, Uint64};
 use axum::extract::{Path, RawQuery, Request, State};
 use compliance::{Evidence, Service};
 use controls::compliance::{CaseEvent, CaseStatus, CaseStep, ComplianceAction, ComplianceCase};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The smallest, default and largest size of a page.
 const PAGE_LIMITS: [u32; 3] = [1, 100, 1_000];
-
-/// Compliance cases.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct ComplianceCaseList {
-    /// Newest first.
-    cases: Vec<CaseSummary>,
-    /// The `before` of the next page, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_before: Option<Uint64>,
-}
-
-/// A sanctions hit or a suspicious pattern.
-#[derive(Serialize, JsonSchema)]
-struct CaseSummary {
-    /// The case's number.
-    id: Uint64,
-    /// `sanctions_hit`, or a monitoring rule such as `fan_in`.
-    kind: String,
-    /// How far the case has come.
-    #[schemars(with = "String", extend("enum" = ["open", "escalated", "cleared", "confirmed"]))]
-    status: CaseStatus,
-    /// In nanoseconds since 1970.
-    opened: Uint64,
-    /// The user who works on it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    assignee: Option<String>,
-    /// For a sanctions hit: the name as it was submitted.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
-    /// What happened first.
-    detail: String,
-    /// How often it happened.
-    observation_count: Uint64,
-}
-
-/// A compliance case with its evidence and history.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct CaseDetails {
-    #[serde(flatten)]
-    summary: CaseSummary,
-    /// For a sanctions hit: the metadata field that held the name.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    field: Option<String>,
-    /// For a sanctions hit: the JSON text of the metadata in which the name first appeared.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    metadata: Option<String>,
-    /// The list entries that matched, best first.
-    hits: Vec<SanctionsHit>,
-    /// The lists that were in force when the case was opened.
-    lists: Vec<ListEdition>,
-    /// The first 100 occurrences, oldest first.
-    observations: Vec<CaseObservation>,
-    /// What people did, oldest first.
-    history: Vec<CaseHistoryItem>,
-}
-
-/// One occurrence of what a case is about.
-#[derive(Serialize, JsonSchema)]
-struct CaseObservation {
-    /// In nanoseconds since 1970.
-    timestamp: Uint64,
-    /// What happened.
-    detail: String,
-    /// The accounts involved.
-    account_ids: Vec<Decimal>,
-    /// The transfers involved.
-    transfer_ids: Vec<Decimal>,
-}
-
-/// A step that somebody took in a case.
-#[derive(Serialize, JsonSchema)]
-struct CaseHistoryItem {
-    /// In nanoseconds since 1970.
-    timestamp: Uint64,
-    /// `assign`, `comment`, `escalate`, `clear` or `confirm`.
-    step: &'static str,
-    /// Who took it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<String>,
-    /// Who was given the case.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    assignee: Option<String>,
-    /// The comment or the reason.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    note: Option<String>,
-}
 
 fn evidence(service: &Service, case: &ComplianceCase) -> Result<Option<Evidence>, ApiError> {
     let json = case
@@ -123,22 +38,25 @@ fn evidence(service: &Service, case: &ComplianceCase) -> Result<Option<Evidence>
         .transpose()
 }
 
-impl CaseSummary {
-    fn new(access: &Access, case: &ComplianceCase, evidence: Option<&Evidence>) -> Self {
-        Self {
-            id: Uint64(case.id),
-            kind: case.kind.clone(),
-            status: case.status,
-            opened: Uint64(case.opened_at),
-            assignee: case.assignee.and_then(|number| user_name(access, number)),
-            name: evidence.map(|it| it.name.clone()),
-            detail: case
-                .observations
-                .first()
-                .map(|it| it.detail.clone())
-                .unwrap_or_default(),
-            observation_count: Uint64(case.observation_count),
-        }
+fn case_summary(access: &Access, case: &ComplianceCase, evidence: Option<&Evidence>) -> CaseSummary {
+    CaseSummary {
+        id: Uint64(case.id),
+        kind: case.kind.clone(),
+        status: match case.status {
+            CaseStatus::Open => ApiStatus::Open,
+            CaseStatus::Escalated => ApiStatus::Escalated,
+            CaseStatus::Cleared => ApiStatus::Cleared,
+            CaseStatus::Confirmed => ApiStatus::Confirmed,
+        },
+        opened: Uint64(case.opened_at),
+        assignee: case.assignee.and_then(|number| user_name(access, number)),
+        name: evidence.map(|it| it.name.clone()),
+        detail: case
+            .observations
+            .first()
+            .map(|it| it.detail.clone())
+            .unwrap_or_default(),
+        observation_count: Uint64(case.observation_count),
     }
 }
 
@@ -163,7 +81,7 @@ fn history_item(
         .flatten();
     Ok(CaseHistoryItem {
         timestamp: Uint64(event.stamp.at),
-        step,
+        step: step.to_owned(),
         user: user_name(access, event.stamp.by),
         assignee,
         note: note.map(|note| String::from_utf8_lossy(&note).into_owned()),
@@ -190,18 +108,18 @@ fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiErr
         .iter()
         .map(|event| history_item(service, &access, case, event));
     Ok(CaseDetails {
-        summary: CaseSummary::new(&access, case, evidence.as_ref()),
+        summary: case_summary(&access, case, evidence.as_ref()),
         field: evidence.as_ref().map(|it| it.field.clone()),
         metadata: evidence.as_ref().map(|it| it.metadata.clone()),
         hits: evidence
             .iter()
             .flat_map(|it| &it.hits)
-            .map(|hit| SanctionsHit::new(hit.clone(), None))
+            .map(|hit| sanctions_hit(hit.clone(), None))
             .collect(),
         lists: evidence
             .into_iter()
             .flat_map(|it| it.lists)
-            .map(Into::into)
+            .map(list_edition)
             .collect(),
         observations: observations.collect(),
         history: history.collect::<Result<_, _>>()?,
@@ -235,7 +153,7 @@ pub(in crate::rest) async fn list(
     let mut matching = controls.compliance().cases_before(before).filter(|case| {
         !(only_open && case.status.is_closed()) && (assignee.is_none() || case.assignee == assignee)
     });
-    let summary = |case| Ok(CaseSummary::new(&access, case, evidence(service, case)?.as_ref()));
+    let summary = |case| Ok(case_summary(&access, case, evidence(service, case)?.as_ref()));
     let cases: Vec<CaseSummary> = matching
         .by_ref()
         .take(limit)
@@ -253,19 +171,6 @@ pub(in crate::rest) async fn get(
 ) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
     json_response(&details(&state, &call, params::uint64("id", Some(&id))?)?)
-}
-
-/// A step in the work on a case.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct TakeCaseStep {
-    /// `clear` closes the case as a false alarm and ends its freezes. `confirm` closes an escalated case and keeps them.
-    #[schemars(extend("enum" = ["assign", "comment", "escalate", "clear", "confirm"]))]
-    step: String,
-    /// For `assign`: the user who will work on the case.
-    assignee: Option<ShortText>,
-    /// The comment or the reason, in at most 4,000 characters. Every step but `assign` needs it. Stored encrypted.
-    note: Option<CaseNote>,
 }
 
 pub(in crate::rest) async fn step(

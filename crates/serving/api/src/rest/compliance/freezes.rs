@@ -5,62 +5,28 @@ use crate::rest::cases::user_name;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{Note, Uint64};
-use crate::rest::views::Decimal;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use access::Access;
+use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
+use api_types::values::{Decimal, Uint64};
 use axum::extract::{Path, RawQuery, Request, State};
 use controls::compliance::{ComplianceAction, ComplianceSetting, Freeze};
 use ledger::AccountId;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-/// Frozen accounts.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct FreezeList {
-    /// Ordered by account id.
-    freezes: Vec<AccountFreeze>,
-    /// The `offset` of the next page, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_offset: Option<u32>,
-}
-
-/// Whether an account is frozen, and why.
-#[derive(Serialize, JsonSchema)]
-struct AccountFreeze {
-    /// The account.
-    account_id: Decimal,
-    /// Whether all transfers from and to it are refused.
-    frozen: bool,
-    /// When the freeze began, in nanoseconds since 1970.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    since: Option<Uint64>,
-    /// The user who ordered the freeze.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ordered_by: Option<String>,
-    /// Their reason.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    /// The cases in which the account's holder is a sanctions hit.
-    cases: Vec<Uint64>,
-}
-
-impl AccountFreeze {
-    fn new(access: &Access, account: u128, freeze: Option<&Freeze>) -> Self {
-        let order = freeze.and_then(|it| it.order.as_ref());
-        Self {
-            account_id: Decimal(account),
-            frozen: freeze.is_some(),
-            since: freeze.map(|it| Uint64(it.since)),
-            ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
-            reason: order.map(|(_, reason)| reason.clone()),
-            cases: freeze
-                .iter()
-                .flat_map(|it| &it.cases)
-                .map(|id| Uint64(*id))
-                .collect(),
-        }
+fn account_freeze(access: &Access, account: u128, freeze: Option<&Freeze>) -> AccountFreeze {
+    let order = freeze.and_then(|it| it.order.as_ref());
+    AccountFreeze {
+        account_id: Decimal(account),
+        frozen: freeze.is_some(),
+        since: freeze.map(|it| Uint64(it.since)),
+        ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
+        reason: order.map(|(_, reason)| reason.clone()),
+        cases: freeze
+            .iter()
+            .flat_map(|it| &it.cases)
+            .map(|id| Uint64(*id))
+            .collect(),
     }
 }
 
@@ -78,19 +44,11 @@ pub(in crate::rest) async fn list(
     let (freezes, next_offset) = page(controls.compliance().freezes(), offset.as_deref())?;
     let freezes = freezes
         .into_iter()
-        .map(|(id, it)| AccountFreeze::new(&access, *id, Some(it)));
+        .map(|(id, it)| account_freeze(&access, *id, Some(it)));
     json_response(&FreezeList {
         freezes: freezes.collect(),
         next_offset,
     })
-}
-
-/// The reason for freezing or unfreezing an account.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct ChangeFreeze {
-    /// At most 1,000 characters. It stays in the journal, so leave out personal data.
-    reason: Note,
 }
 
 /// Serves both `freezeAccount` and `unfreezeAccount`.
@@ -117,7 +75,7 @@ pub(in crate::rest) async fn change(
             .await?;
     }
     let controls = gateway.controls(request)?;
-    json_response(&AccountFreeze::new(
+    json_response(&account_freeze(
         &gateway.access(),
         account,
         controls.compliance().freeze(account),

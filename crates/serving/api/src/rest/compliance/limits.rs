@@ -6,94 +6,13 @@ use crate::rest::cases::user_name;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{Id, MinorUnits, ShortText};
-use crate::rest::views::Decimal;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
+use api_types::values::{Decimal, Id, ShortText};
 use axum::extract::{RawQuery, Request, State};
 use controls::compliance::{Caps, ComplianceSetting, LimitSubject};
 use ledger::AccountId;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
-/// Whose limit it is. Give exactly one of `account_id`, `user` and `every`.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct LimitOwner {
-    /// The ledger. It is required unless an account is named.
-    ledger: Option<u32>,
-    /// The account whose debits count.
-    account_id: Option<Id>,
-    /// The user or service account whose transfers count.
-    user: Option<ShortText>,
-    /// `account` or `user`: the limit applies to each one separately, unless it has its own.
-    #[schemars(extend("enum" = ["account", "user"]))]
-    every: Option<String>,
-}
-
-/// A new limit. An omitted cap is unlimited, so a limit without caps exempts its owner.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct SetLimit {
-    /// Whose limit it is.
-    owner: LimitOwner,
-    /// The most transfers in one UTC hour.
-    hourly_count: Option<u32>,
-    /// The largest sum in one UTC hour, in minor units.
-    hourly_amount: Option<MinorUnits>,
-    /// The most transfers in one UTC day.
-    daily_count: Option<u32>,
-    /// The largest sum in one UTC day, in minor units.
-    daily_amount: Option<MinorUnits>,
-}
-
-/// Limits.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct LimitList {
-    /// Ordered by ledger.
-    limits: Vec<LimitInForce>,
-    /// The `offset` of the next page, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_offset: Option<u32>,
-}
-
-/// A limit.
-#[derive(Serialize, JsonSchema)]
-struct LimitInForce {
-    /// The ledger.
-    ledger: u32,
-    /// The account whose debits count.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    account_id: Option<Decimal>,
-    /// The user whose transfers count.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<String>,
-    /// `account` or `user`, if the limit is the one for everybody in the ledger.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    every: Option<&'static str>,
-    /// The caps. An absent one is unlimited.
-    caps: LimitFigures,
-    /// What the account or the user has used in the current hour and day.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    used: Option<LimitFigures>,
-}
-
-/// Counts and sums per UTC hour and day.
-#[derive(Serialize, JsonSchema)]
-struct LimitFigures {
-    /// Transfers in an hour.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hourly_count: Option<u32>,
-    /// Minor units in an hour.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hourly_amount: Option<Decimal>,
-    /// Transfers in a day.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    daily_count: Option<u32>,
-    /// Minor units in a day.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    daily_amount: Option<Decimal>,
-}
 
 /// A ledger, the account or user that is shown, and the limit that applies to them.
 type Row = (u32, LimitSubject, (LimitSubject, Caps));
@@ -103,46 +22,44 @@ fn user_subject(state: &ApiState, name: &str) -> Result<LimitSubject, ApiError> 
     user.map(LimitSubject::User).ok_or(ApiError::NotFound("user"))
 }
 
-impl LimitOwner {
-    /// `prefix` is the path of this object in the body.
-    async fn resolve(
-        self,
-        state: &ApiState,
-        call: &Call,
-        prefix: &str,
-    ) -> Result<(u32, LimitSubject), ApiError> {
-        state.gateway.compliance_service(call.auth_request())?;
-        let invalid = |name: &str, detail: &str| invalid_field(&format!("{prefix}{name}"), detail);
-        let subject = match (self.account_id, self.user, self.every.as_deref()) {
-            (Some(Id(id)), None, None) => {
-                let ledger = state
-                    .gateway
-                    .compliance_account(call.auth_request(), AccountId(id))
-                    .await?
-                    .ledger
-                    .0;
-                return match self.ledger.is_none_or(|given| given == ledger) {
-                    true => Ok((ledger, LimitSubject::Account(id))),
-                    false => Err(invalid("ledger", "is not the account's ledger")),
-                };
-            }
-            (None, Some(ShortText(name)), None) => user_subject(state, &name)?,
-            (None, None, Some("account")) => LimitSubject::EveryAccount,
-            (None, None, Some("user")) => LimitSubject::EveryUser,
-            (None, None, Some(_)) => return Err(invalid("every", "must be account or user")),
-            _ => {
-                return Err(invalid(
-                    "account_id",
-                    "exactly one of account_id, user and every is required",
-                ));
-            }
-        };
-        let ledger = self.ledger.filter(|ledger| *ledger != 0);
-        Ok((
-            ledger.ok_or_else(|| invalid("ledger", "is required, and must be at least 1"))?,
-            subject,
-        ))
-    }
+/// `prefix` is the path of the owner in the body.
+async fn resolve_owner(
+    owner: LimitOwner,
+    state: &ApiState,
+    call: &Call,
+    prefix: &str,
+) -> Result<(u32, LimitSubject), ApiError> {
+    state.gateway.compliance_service(call.auth_request())?;
+    let invalid = |name: &str, detail: &str| invalid_field(&format!("{prefix}{name}"), detail);
+    let subject = match (owner.account_id, owner.user, owner.every.as_deref()) {
+        (Some(Id(id)), None, None) => {
+            let ledger = state
+                .gateway
+                .compliance_account(call.auth_request(), AccountId(id))
+                .await?
+                .ledger
+                .0;
+            return match owner.ledger.is_none_or(|given| given == ledger) {
+                true => Ok((ledger, LimitSubject::Account(id))),
+                false => Err(invalid("ledger", "is not the account's ledger")),
+            };
+        }
+        (None, Some(ShortText(name)), None) => user_subject(state, &name)?,
+        (None, None, Some("account")) => LimitSubject::EveryAccount,
+        (None, None, Some("user")) => LimitSubject::EveryUser,
+        (None, None, Some(_)) => return Err(invalid("every", "must be account or user")),
+        _ => {
+            return Err(invalid(
+                "account_id",
+                "exactly one of account_id, user and every is required",
+            ));
+        }
+    };
+    let ledger = owner.ledger.filter(|ledger| *ledger != 0);
+    Ok((
+        ledger.ok_or_else(|| invalid("ledger", "is required, and must be at least 1"))?,
+        subject,
+    ))
 }
 
 async fn respond(state: &ApiState, call: &Call, rows: Vec<Row>, next_offset: Option<u32>) -> RestResult {
@@ -165,8 +82,8 @@ async fn respond(state: &ApiState, call: &Call, rows: Vec<Row>, next_offset: Opt
                 _ => None,
             },
             every: match owner {
-                LimitSubject::EveryAccount => Some("account"),
-                LimitSubject::EveryUser => Some("user"),
+                LimitSubject::EveryAccount => Some("account".to_owned()),
+                LimitSubject::EveryUser => Some("user".to_owned()),
                 _ => None,
             },
             caps: LimitFigures {
@@ -254,7 +171,7 @@ pub(in crate::rest) async fn set(State(state): State<ApiState>, call: Call, requ
     change(
         &state,
         &call,
-        limit.owner.resolve(&state, &call, "owner/").await?,
+        resolve_owner(limit.owner, &state, &call, "owner/").await?,
         Some(caps),
     )
     .await
@@ -267,7 +184,13 @@ pub(in crate::rest) async fn remove(
 ) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let owner: LimitOwner = from_body(&input.body)?;
-    change(&state, &call, owner.resolve(&state, &call, "").await?, None).await
+    change(
+        &state,
+        &call,
+        resolve_owner(owner, &state, &call, "").await?,
+        None,
+    )
+    .await
 }
 
 async fn change(

@@ -8,41 +8,9 @@ use crate::rest::params;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use aml::{AmlError, Rules};
+use api_types::compliance::monitoring::{MonitoringStatus, RunBacktest, SetMonitoring};
 use axum::extract::{RawQuery, Request, State};
 use controls::compliance::ComplianceSetting;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
-/// The state of transaction monitoring.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct MonitoringStatus {
-    /// Whether booked transfers are monitored.
-    enabled: bool,
-    /// The rules in force, or the defaults while monitoring is off.
-    rules: Rules,
-}
-
-/// New rules for transaction monitoring.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct SetMonitoring {
-    /// Whether to monitor booked transfers.
-    enabled: bool,
-    /// The rules. Default: those in force, or else the defaults.
-    rules: Option<Rules>,
-}
-
-/// A run of monitoring rules over history.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct RunBacktest {
-    /// The rules. Default: those in force, or else the defaults.
-    rules: Option<Rules>,
-    /// The first date or time. Default: the beginning.
-    from: Option<String>,
-    /// The last date or time. Default: now.
-    to: Option<String>,
-}
 
 /// The given rules or those in force. Every default is filled in, so that an upgrade does not change stored rules.
 fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules, ApiError> {

@@ -7,49 +7,21 @@ use crate::rest::accounts::count_parameter;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{Note, Uint64};
-use crate::rest::views::Decimal;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::compliance::reconciliation::{
+    ClearingAccount, Reconciliation, ReconciliationList, ResolveBreak,
+};
+use api_types::values::Decimal;
 use axum::extract::{Path, RawQuery, Request, State};
 use compliance::{ComplianceError, StatementImport};
 use controls::compliance::ComplianceSetting;
 use ledger::AccountId;
 use node::SystemClock;
-use reconciliation::{Break, Options, Report, Summary};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use reconciliation::{Options, Report};
 
 /// The smallest, default and largest `window_days`.
 pub(in crate::rest) const WINDOW_DAYS: [u32; 3] = [0, 3, 366];
-
-/// The clearing accounts that were ever reconciled.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct ReconciliationList {
-    /// Ordered by account id.
-    reconciliations: Vec<ClearingAccount>,
-}
-
-/// The state of one clearing account's reconciliation.
-#[derive(Serialize, JsonSchema)]
-struct ClearingAccount {
-    /// The clearing account.
-    account_id: Decimal,
-    /// The totals.
-    summary: Summary,
-}
-
-/// A clearing account's reconciliation with its open breaks.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct Reconciliation {
-    #[serde(flatten)]
-    account: ClearingAccount,
-    /// Oldest first.
-    breaks: Vec<Break>,
-    /// The `offset` of the next page of breaks, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_offset: Option<u32>,
-}
 
 pub(in crate::rest) async fn list(
     State(state): State<ApiState>,
@@ -195,18 +167,6 @@ fn redact_card_numbers(statement: &mut reconciliation::Statement) {
             *text = card_numbers::redact(text).into_owned();
         }
     }
-}
-
-/// A person's decision on a break.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct ResolveBreak {
-    /// The break to close.
-    break_id: Uint64,
-    /// A break on the other side that is the same payment. Both are then closed.
-    match_with: Option<Uint64>,
-    /// Why, in at most 1,000 characters. Only a match of equal amounts needs none. Stored encrypted.
-    note: Option<Note>,
 }
 
 pub(in crate::rest) async fn resolve(

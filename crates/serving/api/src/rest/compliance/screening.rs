@@ -6,72 +6,26 @@ use crate::rest::cases::user_name;
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{List, ShortText, Uint64};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::compliance::screening::{
+    ListEdition, ListInForce, SanctionsHit, ScreenName, ScreenedName, ScreeningStatus, SetScreening,
+};
+use api_types::values::{List, Uint64};
 use axum::extract::{Path, RawQuery, Request, State};
 use controls::compliance::{ComplianceAction, ComplianceSetting, ListSummary, ScreeningSettings};
-use schemars::JsonSchema;
 use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
-use serde::{Deserialize, Serialize};
 
 /// Below this, almost every name would be a hit.
 const THRESHOLD_PERCENT_MIN: u32 = 60;
 
-/// The sanctions lists in force, and how names are screened.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct ScreeningStatus {
-    /// Whether screening is on, which it is while any list is in force.
-    enabled: bool,
-    /// Whether account holders and waiting payments are still being screened against a change.
-    rescreening: bool,
-    /// The lowest score of a hit, in percent.
-    threshold_percent: u32,
-    /// The metadata fields that are screened in addition to the built-in ones.
-    fields: Vec<String>,
-    /// Ordered by source.
-    lists: Vec<ListInForce>,
-    /// Signs that a list is incomplete.
-    warnings: Vec<String>,
-}
-
-/// A sanctions list in force.
-#[derive(Serialize, JsonSchema)]
-struct ListInForce {
-    #[serde(flatten)]
-    edition: ListEdition,
-    /// When it was imported, in nanoseconds since 1970.
-    imported: Uint64,
-    /// Who imported it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    imported_by: Option<String>,
-}
-
-/// One edition of a sanctions list.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ListEdition {
-    /// `ofac`, `ofac-consolidated`, `un`, `eu`, `uk` or `custom`.
-    source: String,
-    /// The date of publication, if the file states it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    published: Option<String>,
-    /// The number of listed parties.
-    entries: u32,
-    /// The number of their names and aliases.
-    names: u32,
-    /// SHA-256 of the list as it is stored.
-    sha256: String,
-}
-
-impl From<ListSummary> for ListEdition {
-    fn from(list: ListSummary) -> Self {
-        Self {
-            source: list.source,
-            published: list.published,
-            entries: list.entries,
-            names: list.names,
-            sha256: list.sha256,
-        }
+pub(super) fn list_edition(list: ListSummary) -> ListEdition {
+    ListEdition {
+        source: list.source,
+        published: list.published,
+        entries: list.entries,
+        names: list.names,
+        sha256: list.sha256,
     }
 }
 
@@ -82,7 +36,7 @@ fn status(state: &ApiState, call: &Call) -> RestResult {
     );
     let screening = controls.compliance().screening();
     let lists = screening.lists.values().map(|list| ListInForce {
-        edition: list.summary.clone().into(),
+        edition: list_edition(list.summary.clone()),
         imported: Uint64(list.imported.at),
         imported_by: user_name(&access, list.imported.by),
     });
@@ -168,16 +122,6 @@ pub(in crate::rest) async fn remove(
     status(&state, &call)
 }
 
-/// New settings for screening. An omitted field keeps its value.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct SetScreening {
-    /// The lowest score of a hit, from 60 to 100.
-    threshold_percent: Option<u32>,
-    /// At most 100 further metadata keys or dotted paths. All text under them is screened.
-    fields: Option<List<ShortText, 100>>,
-}
-
 pub(in crate::rest) async fn set(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
     let input = BufferedRequest::read(&state, &call, request).await?;
     let SetScreening {
@@ -207,57 +151,16 @@ pub(in crate::rest) async fn set(State(state): State<ApiState>, call: Call, requ
     status_after_rescreen(&state, &call).await
 }
 
-/// A name to screen.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct ScreenName {
-    /// At most 4096 bytes.
-    name: String,
-}
-
-/// The list entries that a name matches.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct ScreenedName {
-    /// The name.
-    name: String,
-    /// Best first.
-    hits: Vec<SanctionsHit>,
-}
-
-/// A list entry that a name matches.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct SanctionsHit {
-    /// The list.
-    source: &'static str,
-    /// The publisher's id of the entry.
-    reference: String,
-    /// The entry's name that matches best.
-    listed_name: String,
-    /// `individual`, `entity`, `vessel` or `aircraft`.
-    kind: &'static str,
-    /// The sanctions programs.
-    programs: Vec<String>,
-    /// The similarity from 0 to 1. It is not a probability.
-    score: f32,
-    /// Which words were paired, and what lowered the score.
-    explanation: Vec<String>,
-    /// Whether this name was cleared as a false hit on this entry. Only `screenName` sets it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cleared: Option<bool>,
-}
-
-impl SanctionsHit {
-    pub(super) fn new(hit: Hit, cleared: Option<bool>) -> Self {
-        Self {
-            source: hit.source.name(),
-            reference: hit.reference,
-            listed_name: hit.listed_name,
-            kind: hit.kind.name(),
-            programs: hit.programs,
-            score: hit.score,
-            explanation: hit.explanation,
-            cleared,
-        }
+pub(super) fn sanctions_hit(hit: Hit, cleared: Option<bool>) -> SanctionsHit {
+    SanctionsHit {
+        source: hit.source.name().to_owned(),
+        reference: hit.reference,
+        listed_name: hit.listed_name,
+        kind: hit.kind.name().to_owned(),
+        programs: hit.programs,
+        score: hit.score,
+        explanation: hit.explanation,
+        cleared,
     }
 }
 
@@ -285,7 +188,7 @@ pub(in crate::rest) async fn check(
     let screened = node::run_query(move || {
         let hits = screener.search(&name).into_iter();
         let hits =
-            hits.map(|(hit, salted)| SanctionsHit::new(hit, Some(controls.compliance().is_cleared(&salted))));
+            hits.map(|(hit, salted)| sanctions_hit(hit, Some(controls.compliance().is_cleared(&salted))));
         Ok(ScreenedName {
             hits: hits.collect(),
             name,

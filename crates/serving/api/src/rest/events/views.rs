@@ -1,8 +1,10 @@
 //! Events as the API and webhooks show them.
 
 use crate::error::ApiError;
-use crate::rest::recovery::HistoryGap;
-use crate::rest::views::{self, Decimal};
+use crate::rest::recovery::history_gap;
+use crate::rest::views;
+use api_types::recovery::HistoryGap;
+use api_types::values::Decimal;
 use auth::{EventSubject, PaymentOutcome, UploadStatus};
 use ledger::TimestampNs;
 use node::ShardId;
@@ -103,7 +105,7 @@ impl Event {
             EventSubject::FailedTransfer(id, result) => {
                 (data.transfer_id, data.result) = (Some(Decimal(id.0)), Some(result.name()));
             }
-            EventSubject::Gap(gap) => data.gap = Some(HistoryGap::new(event.timestamp.0, &gap)),
+            EventSubject::Gap(gap) => data.gap = Some(history_gap(event.timestamp.0, &gap)),
             EventSubject::Proposal(id) => data.proposal_id = id.map(views::decimal64),
             EventSubject::Import(id, receipt) => {
                 data.import_id = Some(Decimal(id));

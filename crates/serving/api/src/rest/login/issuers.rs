@@ -2,13 +2,13 @@
 
 use super::super::access::done_response;
 use super::super::body::Path as BodyPath;
-use super::super::deserializer::{RawJson, from_body};
+use super::super::deserializer::{from_body, from_raw};
 use super::super::handlers::{BufferedRequest, RestResult, json_response};
 use super::super::params;
-use super::super::values::{List, Map, MappedRole, ShortText};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::values::{List, Map, MappedRole, RawJson, ShortText};
 use auth::login::{IssuerSetting, SignOnSetting, stored_issuers};
 use axum::extract::{Path, RawQuery, Request, State};
 use identity::issuer::{Assurance, ClaimRules, IssuerSettings};
@@ -86,7 +86,7 @@ impl SetIssuer {
             (Some(client), Some(redirect)) => {
                 let scopes = self
                     .scopes
-                    .map(|raw| raw.parse(BodyPath::Key(&BodyPath::Root, "scopes")));
+                    .map(|raw| from_raw(&raw, BodyPath::Key(&BodyPath::Root, "scopes")));
                 Some(SignOnSetting {
                     client,
                     secret: None,

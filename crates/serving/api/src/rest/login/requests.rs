@@ -3,7 +3,7 @@
 
 use crate::error::ApiError;
 use crate::rest::body::Path;
-use crate::rest::values::{RawObject, ShortText};
+use api_types::values::{RawObject, ShortText};
 use auth::login::{CredentialUpdate, PasskeyResponse, PasswordLogin};
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -3,22 +3,17 @@
 
 use super::fields;
 use crate::rest::access::{self, requests as access_requests};
-use crate::rest::compliance::{self, freezes, limits, periods, reconciliation, screening};
 use crate::rest::login::{self, issuers, passkeys, requests as login_requests};
-use crate::rest::privacy::{self, persons};
-use crate::rest::recovery;
-use crate::rest::values::{
-    self, AccountName, Id, Metadata, MinorUnits, RawObject, ShortText, Timestamp, Uint64,
+use crate::rest::{audit, events, incidents, regions, webhooks};
+use crate::service::{activity, monitoring, region_map};
+use api_types::compliance::{self, freezes, limits, periods, reconciliation, screening};
+use api_types::{
+    accounts, approvals, cases, diagnostics, payment_files, privacy, recovery, scaling, statements, transfers,
 };
-use crate::rest::views::{Decimal, SignedDecimal};
-use crate::rest::{accounts, payment_files, transfers};
-use crate::rest::{approvals, audit, cases, events, incidents, regions, statements, webhooks};
-use crate::service::{activity, diagnostics, incident_views, monitoring, region_map, scaling_views};
+use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-use std::borrow::Cow;
 
 /// The schemas of the listed types, and of the types that they contain, by name.
 macro_rules! schemas {
@@ -50,7 +45,7 @@ pub(super) fn all() -> Map<String, Value> {
         compliance::monitoring::SetMonitoring, compliance::monitoring::RunBacktest, compliance::cases::TakeCaseStep,
         reconciliation::ResolveBreak, periods::ClosePeriod,
         privacy::EnablePrivacy, privacy::SetCardNumberRule, privacy::PlaceLegalHold, privacy::ReleaseLegalHold,
-        persons::ErasePerson, persons::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
+        privacy::ErasePerson, privacy::CancelErasure, incidents::OpenIncident, incidents::TakeIncidentStep,
         crate::rest::shards::SetShardWeight, crate::rest::shards::IssueIds,
         webhooks::CreateWebhook, webhooks::ReplayWebhook, webhooks::RotateWebhookSecret,
     );
@@ -60,11 +55,11 @@ pub(super) fn all() -> Map<String, Value> {
         access::ActorList, access::KeyList, access::GivenKey, access::GivenInvitation, access::AccessChanged,
         access::PoliciesInForce, access::Me, login::GivenSession, login::BegunFactor, issuers::IssuerList,
         passkeys::PasskeyList, passkeys::PasskeyQuestion,
-        payment_files::PaymentMapping, payment_files::views::PaymentFileOutcome,
-        payment_files::views::ReceiptList, payment_files::views::ReceiptPage,
+        payment_files::PaymentMapping, payment_files::PaymentFileOutcome,
+        payment_files::ReceiptList, payment_files::ReceiptPage,
         accounts::AccountsDescribed, accounts::BalanceSeries, transfers::Booking, transfers::Preview,
         transfers::HoldStatus, transfers::RefundStatus,
-        approvals::ApprovalRulesInForce, approvals::views::ProposalList, cases::CaseList, audit::AuditStatus,
+        approvals::ApprovalRulesInForce, approvals::ProposalList, cases::CaseList, audit::AuditStatus,
         audit::AuditPage, audit::log::LogProof, statements::IssuedStatement, access::review::AccessReview,
         access::review::DataKeys, region_map::RegionMap, regions::DurabilityList, controls_report::Report,
         screening::ScreeningStatus, screening::ScreenedName, limits::LimitList, freezes::FreezeList,
@@ -72,9 +67,9 @@ pub(super) fn all() -> Map<String, Value> {
         compliance::monitoring::MonitoringStatus, compliance::cases::ComplianceCaseList, compliance::cases::CaseDetails,
         reconciliation::ReconciliationList, reconciliation::Reconciliation, ::reconciliation::Report,
         periods::PeriodList, periods::ClosedPeriod,
-        privacy::PrivacyStatus, persons::PersonStatus, persons::ErasureList,
-        diagnostics::LogVolume, incident_views::IncidentList, incident_views::IncidentDetails,
-        incident_views::IncidentReport, scaling_views::Autoscaling, crate::rest::shards::ShardList,
+        privacy::PrivacyStatus, privacy::PersonStatus, privacy::ErasureList,
+        diagnostics::LogVolume, api_types::incidents::IncidentList, api_types::incidents::IncidentDetails,
+        api_types::incidents::IncidentReport, scaling::Autoscaling, crate::rest::shards::ShardList,
         crate::rest::shards::Placement, crate::rest::shards::IssuedIds, events::EventPage, webhooks::WebhookList,
     ));
     all
@@ -136,42 +131,4 @@ fn without_description(schema: Value) -> Map<String, Value> {
     let mut schema = super::into_members(schema);
     schema.shift_remove("description");
     schema
-}
-
-/// Implements `JsonSchema` for field types, as `[generic parameters] type => inline schema`.
-macro_rules! field_schemas {
-    ($([$($generics:tt)*] $field:ty => $schema:expr;)+) => {$(
-        impl<$($generics)*> JsonSchema for $field {
-            fn inline_schema() -> bool {
-                true
-            }
-
-            fn schema_name() -> Cow<'static, str> {
-                stringify!($field).into()
-            }
-
-            fn json_schema(_: &mut SchemaGenerator) -> Schema {
-                without_description($schema).into()
-            }
-        }
-    )+};
-}
-
-field_schemas! {
-    [] values::Name => fields::text("");
-    [] ShortText => fields::text("");
-    [] values::Note => fields::text("");
-    [] values::CaseNote => fields::text("");
-    [] AccountName => fields::text("");
-    [] Id => fields::id("");
-    [] MinorUnits => fields::uint128("");
-    [] Metadata => fields::any_object("");
-    [] Decimal => fields::uint128("");
-    [] SignedDecimal => fields::int129("");
-    [] Uint64 => fields::uint64("");
-    [] Timestamp => fields::timestamp("");
-    [] RawObject => fields::any_object("");
-    [T, const MAX: usize] values::List<T, MAX> => fields::string_array("");
-    [K, V, const MAX: usize, const UNIQUE: bool] values::Map<K, V, MAX, UNIQUE> =>
-        json!({ "type": "object", "additionalProperties": { "type": "string" } });
 }

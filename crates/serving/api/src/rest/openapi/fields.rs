@@ -5,15 +5,8 @@
 //! type, and there are no union types.
 
 use crate::service::page::Kind;
+use api_types::values::schemas::{DECIMAL_64_PATTERN, DECIMAL_128_PATTERN, TIMESTAMP_PATTERN, UUID_PATTERN};
 use serde_json::{Map, Value, json};
-
-/// Matches 0 to 2^128 − 1, and some larger numbers that the parser rejects.
-const DECIMAL_128_PATTERN: &str = "(0|[1-9][0-9]{0,38})";
-/// Like [`DECIMAL_128_PATTERN`], for numbers up to 2^64 − 1.
-const DECIMAL_64_PATTERN: &str = "(0|[1-9][0-9]{0,19})";
-const UUID_PATTERN: &str = "[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}";
-/// Digits, or an RFC 3339 date and time.
-const TIMESTAMP_PATTERN: &str = "^[0-9][-+0-9TZtz:. ]*$";
 
 /// The name and schema of an object's field.
 pub(super) type Field = (&'static str, Value);

@@ -1,6 +1,4 @@
 //! Handlers for payment files: the mapping, plans, uploads and receipts.
-//!
-//! The names and doc comments of the body types are published in the OpenAPI specification.
 
 mod upload;
 pub(super) mod views;
@@ -9,20 +7,19 @@ use super::accounts::count_parameter;
 use super::deserializer::from_body_with_nulls;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params::{self, choice, flag, present};
-use super::views::{Decimal, decimal64};
+use super::views::decimal64;
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::gateway_port::GatewayPort;
 use crate::service::page::{INVALID_PAGE_TOKEN, LIMIT_DEFAULT};
 use crate::service::state::ApiState;
+use api_types::payment_files::{PaymentMapping, SetPaymentMapping};
 use auth::ReceiptQuery;
 use axum::extract::{Path, RawQuery, Request, State};
 use ledger::TimestampNs;
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use upload::Upload;
-use views::{ReceiptList, ReceiptPage};
+use views::{receipt_list, receipt_page};
 
 /// The smallest, default and largest size of a page.
 const PAGE_LIMITS: [u32; 3] = [1, LIMIT_DEFAULT, 1_000];
@@ -37,29 +34,10 @@ pub(super) const FUTURE_PAYMENTS: [(&str, FuturePaymentPolicy); 4] = [
     ("book", FuturePaymentPolicy::Book),
 ];
 
-/// A new mapping for uploaded payment files.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SetPaymentMapping {
-    /// The text of a mapping file, in TOML. It says which accounts are the bank's own, and how others settle.
-    mapping: String,
-}
-
-/// The mapping with which uploaded payment files are imported.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct PaymentMapping {
-    /// The text of the mapping file, in TOML.
-    mapping: String,
-    /// When it was stored, in nanoseconds since 1970.
-    timestamp: Decimal,
-}
-
-impl From<auth::StoredMapping> for PaymentMapping {
-    fn from(stored: auth::StoredMapping) -> Self {
-        Self {
-            mapping: stored.text,
-            timestamp: decimal64(stored.changed_at.0),
-        }
+fn payment_mapping(stored: auth::StoredMapping) -> PaymentMapping {
+    PaymentMapping {
+        mapping: stored.text,
+        timestamp: decimal64(stored.changed_at.0),
     }
 }
 
@@ -77,7 +55,7 @@ pub(super) async fn get_mapping(
 ) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
     let stored = state.gateway.visible_mapping(call.auth_request())?.into_inner();
-    json_response(&PaymentMapping::from(
+    json_response(&payment_mapping(
         stored.ok_or(ApiError::NotFound("payment mapping"))?,
     ))
 }
@@ -88,7 +66,7 @@ pub(super) async fn set_mapping(State(state): State<ApiState>, call: Call, reque
     Mapping::parse(&mapping, MAPPING_NAME).map_err(|error| ApiError::from(&error))?;
     state.gateway.set_mapping(call.auth_request(), &mapping).await?;
     let stored = state.gateway.mapping_for_import()?;
-    json_response(&PaymentMapping::from(stored.ok_or(ApiError::Internal)?))
+    json_response(&payment_mapping(stored.ok_or(ApiError::Internal)?))
 }
 
 /// Reads the file and the options that plans and uploads share.
@@ -182,7 +160,7 @@ pub(super) async fn list_receipts(
         .gateway
         .receipts(call.auth_request(), before, limit + 1)
         .await?;
-    json_response(&ReceiptList::new(receipts, limit))
+    json_response(&receipt_list(receipts, limit))
 }
 
 pub(super) async fn get_receipt(
@@ -210,5 +188,5 @@ pub(super) async fn get_receipt(
         .ledgers(request)
         .await
         .map(auth::Filtered::into_inner);
-    json_response(&ReceiptPage::new(page, &ledgers.unwrap_or_default()))
+    json_response(&receipt_page(page, &ledgers.unwrap_or_default()))
 }

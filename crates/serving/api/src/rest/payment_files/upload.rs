@@ -1,9 +1,11 @@
 //! Plans or pays an uploaded file. Everything here blocks, and runs on a worker thread.
 
-use super::views::{PaymentFileOutcome, count_outcomes, payments_of, receipt_entry};
+use super::views::{count_outcomes, file_outcome, payments_of, receipt_entry};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::gateway_port::GatewayPort;
+use api_types::payment_files::PaymentFileOutcome;
+use api_types::values::Decimal;
 use auth::{Receipt, ReceiptEntry, UploadStatus};
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Bytes;
@@ -33,7 +35,7 @@ impl Upload {
     /// What the import would do.
     pub(super) fn plan(mut self) -> Result<PaymentFileOutcome, ApiError> {
         let (mut file, _) = self.open()?;
-        Ok(PaymentFileOutcome::new(&self.dry_run(file.as_mut())?))
+        Ok(file_outcome(&self.dry_run(file.as_mut())?))
     }
 
     /// Imports the file, and stores its receipt before and after.
@@ -84,7 +86,11 @@ impl Upload {
         let status_report = with_status_report
             .then(|| self.status_report(&report))
             .transpose()?;
-        Ok(PaymentFileOutcome::new(&report).with_receipt(id, status_report))
+        Ok(PaymentFileOutcome {
+            receipt_id: Some(Decimal(id)),
+            status_report,
+            ..file_outcome(&report)
+        })
     }
 
     /// Reads the whole file once, so that a damaged one leaves no receipt. Returns its number of payments too.

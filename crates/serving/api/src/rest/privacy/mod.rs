@@ -7,103 +7,22 @@ use super::compliance::invalid_field;
 use super::deserializer::from_body;
 use super::handlers::{BufferedRequest, RestResult, json_response};
 use super::params;
-use super::values::{Id, List, Name, Note, Uint64};
-use super::views::Decimal;
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
+use api_types::privacy::{
+    EnablePrivacy, PlaceLegalHold, PrivacyStatus, ReleaseLegalHold, RetentionPeriods, RetentionRun,
+    SetCardNumberRule, StoredLegalHold,
+};
+use api_types::values::{Decimal, Id, List, Uint64};
 use axum::extract::{RawQuery, Request, State};
 use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, LegalHold, PrivacyAction, PrivacySetting, Retention};
 use ledger::AccountId;
 use privacy::Selection;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
 const RETENTION_DAYS_MAX: u32 = 36_500;
 /// The GDPR allows one month for an erasure.
 const GRACE_DAYS_MAX: u32 = 30;
-
-/// The state of data protection.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct PrivacyStatus {
-    /// Whether new customer text is encrypted with the keys of its accounts.
-    enabled: bool,
-    /// Since when, in nanoseconds since 1970. Older text can only be suppressed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    enabled_since: Option<Uint64>,
-    /// The writer's key store, if it has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_store: Option<String>,
-    /// Why the key store cannot be used at the moment.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_store_error: Option<String>,
-    /// Whether the writer has the account keys in memory.
-    keys_loaded: bool,
-    /// Whether this ledger is a restored copy, which destroys no key until it adopts them.
-    keys_inherited: bool,
-    /// The erased accounts whose keys still exist.
-    pending_erasures: u32,
-    /// Those of them that are more than a day late.
-    overdue_erasures: u32,
-    /// The erased accounts whose keys are destroyed.
-    completed_erasures: u32,
-    retention: RetentionPeriods,
-    /// Absent if the job has not run with the current periods and holds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_retention_run: Option<RetentionRun>,
-    /// Ordered by name.
-    legal_holds: Vec<StoredLegalHold>,
-    /// Whether text with a card number is refused. Otherwise it is only counted.
-    refuses_card_numbers: bool,
-}
-
-/// How long each class of data is kept. Data cannot be erased during its period, and expires after it.
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RetentionPeriods {
-    /// For an account's text, from its closing. Without a period, it never expires and may be erased at any time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    customer_text_days: Option<u32>,
-    /// For a compliance case, from its closing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    closed_cases_days: Option<u32>,
-    /// How long an erasure can be cancelled before its keys are destroyed: at most 30 days.
-    grace_days: u32,
-}
-
-/// One run of the daily retention job.
-#[derive(Serialize, JsonSchema)]
-struct RetentionRun {
-    /// In nanoseconds since 1970.
-    timestamp: Uint64,
-    /// The accounts whose erasure it ordered.
-    erased_accounts: u32,
-    /// The closed cases that it removed.
-    removed_cases: u32,
-    /// The accounts and cases that were due, but had to be kept.
-    kept: u32,
-}
-
-/// An order to keep data.
-#[derive(Serialize, JsonSchema)]
-struct StoredLegalHold {
-    /// Its name.
-    name: String,
-    /// Why it was placed.
-    reason: String,
-    /// Whether it covers the whole ledger.
-    everything: bool,
-    /// The `user_data_128` of the accounts that it covers.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    owner: Option<Decimal>,
-    /// Further accounts that it covers.
-    account_ids: Vec<Decimal>,
-    /// When it was placed, in nanoseconds since 1970.
-    placed: Uint64,
-    /// Who placed it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    placed_by: Option<String>,
-}
 
 fn status(state: &ApiState, call: &Call) -> RestResult {
     let service = state.gateway.privacy_service(call.auth_request())?;
@@ -150,14 +69,6 @@ fn status(state: &ApiState, call: &Call) -> RestResult {
 pub(super) async fn get(State(state): State<ApiState>, RawQuery(query): RawQuery, call: Call) -> RestResult {
     params::parse_query(query.as_deref(), &[])?;
     status(&state, &call)
-}
-
-/// How to turn privacy on.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct EnablePrivacy {
-    /// Create new keys, because the key store is lost for good. The text under the old keys stays unreadable.
-    replace_lost_keys: Option<bool>,
 }
 
 pub(super) async fn enable(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
@@ -216,14 +127,6 @@ pub(super) async fn set_retention(State(state): State<ApiState>, call: Call, req
     change(&state, &call, PrivacySetting::Retention(retention)).await
 }
 
-/// What happens to text with a card number.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SetCardNumberRule {
-    /// Whether the request is refused. Otherwise it is only counted.
-    refuse: bool,
-}
-
 pub(super) async fn set_card_number_rule(
     State(state): State<ApiState>,
     call: Call,
@@ -234,9 +137,10 @@ pub(super) async fn set_card_number_rule(
     change(&state, &call, PrivacySetting::RefuseCardNumbers(refuse)).await
 }
 
-type AccountIds = List<Id, ACCOUNTS_PER_COMMAND_MAX>;
-
-fn selection(owner: Option<Id>, account_ids: Option<AccountIds>) -> Result<Selection, ApiError> {
+fn selection(
+    owner: Option<Id>,
+    account_ids: Option<List<Id, ACCOUNTS_PER_COMMAND_MAX>>,
+) -> Result<Selection, ApiError> {
     if matches!(owner, Some(Id(0))) {
         return Err(invalid_field(
             "owner",
@@ -251,22 +155,6 @@ fn selection(owner: Option<Id>, account_ids: Option<AccountIds>) -> Result<Selec
             .map(|Id(id)| id)
             .collect(),
     })
-}
-
-/// A legal hold. It needs an owner, accounts, or `everything`.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PlaceLegalHold {
-    /// A name for the matter, of letters, digits and `_`.
-    name: Name,
-    /// At most 1,000 characters. It stays in the journal, so leave out personal data.
-    reason: Note,
-    /// Cover all accounts with this `user_data_128`, including future ones.
-    owner: Option<Id>,
-    /// Cover these accounts, at most 1,000.
-    account_ids: Option<AccountIds>,
-    /// Cover the whole ledger, and stop the expiry of base backups.
-    everything: Option<bool>,
 }
 
 pub(super) async fn place_hold(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {
@@ -303,14 +191,6 @@ pub(super) async fn place_hold(State(state): State<ApiState>, call: Call, reques
             .await?;
     }
     status(&state, &call)
-}
-
-/// The legal hold to release.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ReleaseLegalHold {
-    /// Its name.
-    name: Name,
 }
 
 pub(super) async fn release_hold(State(state): State<ApiState>, call: Call, request: Request) -> RestResult {

@@ -1,6 +1,6 @@
 //! Handlers for data subject requests: a person's status, export and erasure.
 
-use super::{AccountIds, selection};
+use super::selection;
 use crate::error::ApiError;
 use crate::operations::action_named;
 use crate::rest::cases::user_name;
@@ -8,107 +8,39 @@ use crate::rest::compliance::{invalid_field, page, wait_for_follow_up};
 use crate::rest::deserializer::from_body;
 use crate::rest::handlers::{BufferedRequest, RestResult, json_response};
 use crate::rest::params;
-use crate::rest::values::{Id, Note, Uint64};
-use crate::rest::views::{self, Decimal};
+use crate::rest::views;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use access::Access;
+use api_types::privacy::{
+    CancelErasure, ErasePerson, ErasureList, PersonAccountStatus, PersonStatus, StoredErasure,
+};
+use api_types::values::{Decimal, Uint64};
 use auth::LabeledAccount;
 use axum::extract::{RawQuery, Request, State};
 use controls::privacy::{Erasure, ErasureStage, Privacy, PrivacyAction, PrivacySetting};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::AccountEntryFilter;
 use privacy::{Person, PersonAccount, Selection};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::json;
 
 /// A page of an export ends with the batch of transfers that reaches this count.
 const EXPORTED_TRANSFERS_MIN: usize = 2_000;
 
-/// A person's accounts, and what an erasure covers or has covered.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct PersonStatus {
-    /// The least advanced `status` of the accounts.
-    status: &'static str,
-    /// Ordered by id.
-    accounts: Vec<PersonAccountStatus>,
-    /// The transfers of these accounts that have metadata.
-    transfers_with_text: Uint64,
-    /// Those of them with other accounts. Their text becomes unreadable for the counterparty too.
-    shared_transfers: Uint64,
-    /// The accounts, names and transfers whose text was stored before privacy was enabled. An erasure only suppresses it.
-    suppressed_only: Uint64,
-}
-
-/// One account of a person.
-#[derive(Serialize, JsonSchema)]
-struct PersonAccountStatus {
-    /// The account.
-    account_id: Decimal,
-    /// Its ledger.
-    ledger: u32,
-    /// Its name, while that is readable.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
-    /// Whether its posted debits and credits differ.
-    has_balance: bool,
-    /// `readable`; `pending` while the text is withheld and its key exists; `suppressed` if the key is destroyed but
-    /// the account is older than privacy; or `destroyed`.
-    status: &'static str,
-    /// Why it cannot be erased, or why its key cannot be destroyed yet.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    obstacle: Option<String>,
-    /// Present once an erasure was ordered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    erasure: Option<StoredErasure>,
-}
-
-/// The erasure of one account.
-#[derive(Serialize, JsonSchema)]
-struct StoredErasure {
-    /// The account.
-    account_id: Decimal,
-    /// The bank's reference of the request.
-    reference: String,
-    /// When it was ordered, in nanoseconds since 1970.
-    ordered: Uint64,
-    /// Who ordered it. Absent for the retention job.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ordered_by: Option<String>,
-    /// When its key is due to be destroyed. Present as long as the erasure can be cancelled.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    due: Option<Uint64>,
-    /// When its key was destroyed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_destroyed: Option<Uint64>,
-}
-
-/// Erased accounts.
-#[derive(Serialize, JsonSchema)]
-pub(in crate::rest) struct ErasureList {
-    /// Ordered by account id.
-    erasures: Vec<StoredErasure>,
-    /// The `offset` of the next page, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_offset: Option<u32>,
-}
-
-impl StoredErasure {
-    fn new(access: &Access, account: u128, erasure: &Erasure) -> Self {
-        let (due, key_destroyed) = match erasure.stage {
-            ErasureStage::Pending(at) => (Some(Uint64(at)), None),
-            ErasureStage::Destroying => (None, None),
-            ErasureStage::Destroyed(at) => (None, Some(Uint64(at))),
-        };
-        Self {
-            account_id: Decimal(account),
-            reference: erasure.reference.clone(),
-            ordered: Uint64(erasure.ordered.at),
-            ordered_by: user_name(access, erasure.ordered.by),
-            due,
-            key_destroyed,
-        }
+fn stored_erasure(access: &Access, account: u128, erasure: &Erasure) -> StoredErasure {
+    let (due, key_destroyed) = match erasure.stage {
+        ErasureStage::Pending(at) => (Some(Uint64(at)), None),
+        ErasureStage::Destroying => (None, None),
+        ErasureStage::Destroyed(at) => (None, Some(Uint64(at))),
+    };
+    StoredErasure {
+        account_id: Decimal(account),
+        reference: erasure.reference.clone(),
+        ordered: Uint64(erasure.ordered.at),
+        ordered_by: user_name(access, erasure.ordered.by),
+        due,
+        key_destroyed,
     }
 }
 
@@ -169,7 +101,7 @@ async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestRe
             ledger: it.account.ledger.0,
             name: Some(labeled.label.name).filter(|name| !name.is_empty()),
             has_balance: it.account.balances.debits_posted != it.account.balances.credits_posted,
-            status: STATUSES[progress(&person, it)],
+            status: STATUSES[progress(&person, it)].to_owned(),
             obstacle: it
                 .obstacle
                 .as_ref()
@@ -177,7 +109,7 @@ async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestRe
             erasure: it
                 .erasure
                 .as_ref()
-                .map(|erasure| StoredErasure::new(&access, it.account.id.0, erasure)),
+                .map(|erasure| stored_erasure(&access, it.account.id.0, erasure)),
         });
     json_response(&PersonStatus {
         status: STATUSES[person
@@ -185,7 +117,8 @@ async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestRe
             .iter()
             .map(|it| progress(&person, it))
             .min()
-            .unwrap_or(0)],
+            .unwrap_or(0)]
+        .to_owned(),
         accounts: accounts.collect(),
         transfers_with_text: Uint64(person.census.transfers),
         shared_transfers: Uint64(person.census.shared_transfers),
@@ -314,20 +247,6 @@ pub(in crate::rest) async fn export(
     })
 }
 
-/// A person to erase: an owner's accounts, the named accounts, or both.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct ErasePerson {
-    /// The `user_data_128` of the person's accounts.
-    owner: Option<Id>,
-    /// Further accounts, at most 1,000 in all.
-    account_ids: Option<AccountIds>,
-    /// Your reference of the request. It stays in the journal, so leave out personal data.
-    reference: Note,
-    /// Destroy the keys now, instead of after the grace period.
-    immediately: Option<bool>,
-}
-
 pub(in crate::rest) async fn erase(
     State(state): State<ApiState>,
     call: Call,
@@ -386,16 +305,6 @@ pub(in crate::rest) async fn erase(
     respond(&state, &call, &selection).await
 }
 
-/// A person whose erasure is pending.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::rest) struct CancelErasure {
-    /// The `user_data_128` of the person's accounts.
-    owner: Option<Id>,
-    /// Further accounts.
-    account_ids: Option<AccountIds>,
-}
-
 pub(in crate::rest) async fn cancel(
     State(state): State<ApiState>,
     call: Call,
@@ -446,7 +355,7 @@ pub(in crate::rest) async fn list(
     let (erasures, next_offset) = page(erasures, offset)?;
     let erasures = erasures
         .into_iter()
-        .map(|(id, it)| StoredErasure::new(&access, *id, it));
+        .map(|(id, it)| stored_erasure(&access, *id, it));
     json_response(&ErasureList {
         erasures: erasures.collect(),
         next_offset,

@@ -4,8 +4,8 @@
 //! except its status and `Retry-After`.
 
 use crate::rest::events::Event;
-use crate::service::number::Uint64;
 use crate::service::webhooks::{WebhookAttempt, WebhookConfig};
+use api_types::values::Uint64;
 use auth::Webhook;
 use aws_lc_rs::hmac;
 use axum::body::{Body, to_bytes};

@@ -1,15 +1,14 @@
 //! Incidents, as a monitoring host reports them. A node authorizes the request and passes the response on.
-//!
-//! The names and doc comments of these types are published in the OpenAPI specification.
 
-use crate::service::number::Uint64;
+use crate::values::Uint64;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-pub(crate) const CATEGORIES: [&str; 3] = ["availability", "integrity", "security"];
+/// The categories of incidents.
+pub const CATEGORIES: [&str; 3] = ["availability", "integrity", "security"];
 
 /// Incidents, newest first.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentList {
     /// At most 200.
     pub incidents: Vec<Incident>,
@@ -18,19 +17,19 @@ pub struct IncidentList {
 }
 
 /// One period of trouble, however many alerts and failovers it caused.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Incident {
     /// The category's first letter and the time of opening, such as `A-20270115-031502`.
     pub id: String,
     /// At most one incident of each category is open.
     #[schemars(extend("enum" = CATEGORIES))]
-    pub category: &'static str,
+    pub category: String,
     /// That of its most urgent alert.
     #[schemars(extend("enum" = ["page", "ticket"]))]
-    pub severity: &'static str,
+    pub severity: String,
     /// How far its handling has come.
     #[schemars(extend("enum" = ["open", "acknowledged", "resolved", "reviewed"]))]
-    pub status: &'static str,
+    pub status: String,
     /// What opened it.
     pub title: String,
     /// In nanoseconds since 1970.
@@ -49,7 +48,7 @@ pub struct Incident {
 }
 
 /// An incident with its timeline and its review.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentDetails {
     /// Its summary.
     pub incident: Incident,
@@ -67,7 +66,7 @@ pub struct IncidentDetails {
 }
 
 /// Something that happened before or during an incident.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TimelineEntry {
     /// In nanoseconds since 1970.
     pub time: Uint64,
@@ -79,7 +78,7 @@ pub struct TimelineEntry {
 }
 
 /// Work that a review asks for.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReviewAction {
     /// Eight hexadecimal digits.
     pub id: String,
@@ -93,11 +92,11 @@ pub struct ReviewAction {
     pub due: String,
     /// An overdue action raises a ticket.
     #[schemars(extend("enum" = ["open", "overdue", "done"]))]
-    pub status: &'static str,
+    pub status: String,
 }
 
 /// The figures of a period's incidents, and what is outstanding.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentReport {
     /// The start of the period, or of the records if they are younger, in nanoseconds since 1970.
     pub since: Uint64,
@@ -129,23 +128,23 @@ pub struct IncidentReport {
 }
 
 /// The number of security incidents of one kind and severity.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SecurityIncidentCount {
     /// The alert that opened them, or `manual`.
     pub kind: String,
     /// `page` or `ticket`.
-    pub severity: &'static str,
+    pub severity: String,
     /// How many opened in the period.
     pub count: u32,
 }
 
 /// Something that the cluster does by itself in response to a fault.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AutomaticResponse {
     /// Such as `election` or `promotion`.
-    pub name: &'static str,
+    pub name: String,
     /// A sentence in English.
-    pub description: &'static str,
+    pub description: String,
     /// When it last happened, in nanoseconds since 1970. Absent if it never did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_time: Option<Uint64>,
@@ -155,7 +154,7 @@ pub struct AutomaticResponse {
 }
 
 /// A period in which failovers and lost hosts open no incident.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MaintenanceWindow {
     /// Eight hexadecimal digits.
     pub id: String,

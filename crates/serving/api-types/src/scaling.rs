@@ -1,13 +1,11 @@
 //! The state of autoscaling, as the planner reports it. A node authorizes the request and passes the response on.
-//!
-//! The names and doc comments of these types are published in the OpenAPI specification.
 
-use crate::service::number::Uint64;
+use crate::values::Uint64;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The state of autoscaling.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Autoscaling {
     /// Absent if the topology has no `[autoscale]` table.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -15,11 +13,11 @@ pub struct Autoscaling {
 }
 
 /// What the planner measures, expects and has decided. Loads are in reads per second.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PlannerState {
     /// What applies the decisions. With `observe`, nothing does.
     #[schemars(extend("enum" = ["observe", "hook", "keda"]))]
-    pub mode: &'static str,
+    pub mode: String,
     /// The latest decision.
     pub decision: ScalingEntry,
     /// The load that the serving nodes can carry.
@@ -28,7 +26,7 @@ pub struct PlannerState {
     pub readers: Vec<ReaderState>,
     /// The planner uses the forecast only while it is `active`.
     #[schemars(extend("enum" = ["disabled", "warming_up", "stale", "inaccurate", "active"]))]
-    pub forecast_status: &'static str,
+    pub forecast_status: String,
     /// What readers have cost in this month.
     pub month_cost: f64,
     /// What they are expected to cost by its end.
@@ -45,17 +43,17 @@ pub struct PlannerState {
 }
 
 /// A reader that the planner can start and stop.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReaderState {
     /// Its host's name.
     pub name: String,
     /// A reader has `failed` if it did not start.
     #[schemars(extend("enum" = ["serving", "starting", "stopping", "stopped", "failed"]))]
-    pub state: &'static str,
+    pub state: String,
 }
 
 /// The peak load of one interval.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LoadPoint {
     /// The start of the interval, in nanoseconds since 1970.
     pub time: Uint64,
@@ -70,7 +68,7 @@ pub struct LoadPoint {
 }
 
 /// A decision, or what became of a reader.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ScalingEntry {
     /// In nanoseconds since 1970.
     pub time: Uint64,
@@ -82,7 +80,7 @@ pub struct ScalingEntry {
 }
 
 /// The inputs and the result of a decision.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ScalingPlan {
     /// The reads per second that any node may serve. Absent if no node answered.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,9 +100,9 @@ pub struct ScalingPlan {
     /// The result.
     pub desired_readers: u32,
     /// The rule that decided, such as `load`, `forecast` or `budget`.
-    pub rule: &'static str,
+    pub rule: String,
     /// The price of the desired readers for one hour.
     pub hourly_cost: f64,
     /// Conditions that may need attention, such as `at_maximum`.
-    pub flags: Vec<&'static str>,
+    pub flags: Vec<String>,
 }

@@ -1,21 +1,26 @@
-//! Field types for the bodies that derive their parser and schema. Each type checks its limits when it is
-//! deserialized. `openapi::derived` has their schemas.
+//! Field types. Each type checks its limits when it is deserialized, so the server enforces them and a client
+//! need not.
+//!
+//! The server's deserializer recognizes [`Id`], [`MinorUnits`], [`Uint64`], [`Metadata`] and [`RawJson`] by
+//! name. It accepts every spelling that a batch does, and passes the value on as a string.
 
-use super::body::{Path, parse};
-use super::deserializer::RawJson;
-use crate::error::ApiError;
+mod numbers;
+pub mod schemas;
+
 use serde::de::{Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
-pub(super) use crate::service::number::Uint64;
+pub use numbers::{Decimal, Id, MinorUnits, SignedDecimal, Uint64};
 
 /// Declares a string type with a list of `condition => error detail` checks.
 macro_rules! checked_string {
     ($(#[$doc:meta])* $name:ident, $($is_valid:expr => $detail:expr),+) => {
         $(#[$doc])*
-        pub(super) struct $name(pub String);
+        #[derive(Clone, Debug, Serialize)]
+        pub struct $name(pub String);
 
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -24,6 +29,12 @@ macro_rules! checked_string {
                     return Err(Error::custom($detail));
                 })+
                 Ok(Self(text))
+            }
+        }
+
+        impl From<&str> for $name {
+            fn from(text: &str) -> Self {
+                Self(text.to_owned())
             }
         }
 
@@ -91,44 +102,27 @@ fn is_printable(text: &str) -> bool {
         .any(|character| character.is_control() || is_bidi_control(character))
 }
 
-/// Declares a type that is parsed like the field of the same kind in a batch.
-macro_rules! ledger_field {
-    ($(#[$doc:meta])* $name:ident($inner:ty), $method:ident) => {
-        $(#[$doc])*
-        pub(super) struct $name(pub $inner);
+/// Metadata in a request: the text of a JSON object.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Metadata(pub String);
 
-        impl<'de> Deserialize<'de> for $name {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let RawJson(text) = RawJson::deserialize(deserializer)?;
-                match parse(text.as_bytes()).and_then(|value| value.$method(&Path::Root)) {
-                    Ok(value) => Ok(Self(value)),
-                    Err(ApiError::Invalid { detail, .. }) => Err(Error::custom(detail)),
-                    Err(error) => Err(Error::custom(error)),
-                }
-            }
-        }
-    };
+impl Serialize for Metadata {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let json = RawValue::from_string(self.0.clone()).map_err(serde::ser::Error::custom)?;
+        json.serialize(serializer)
+    }
 }
 
-ledger_field! {
-    /// An id in a request: a number or a UUID.
-    Id(u128), id
-}
-ledger_field! {
-    /// An amount in a request, in minor units.
-    MinorUnits(u128), amount
-}
-ledger_field! {
-    /// Metadata in its stored form.
-    Metadata(String), metadata
-}
+/// The text of any JSON value, exactly as it was sent.
+#[derive(Deserialize)]
+pub struct RawJson(pub String);
 
 /// A point in time in a request, in nanoseconds since 1970.
 #[derive(Deserialize)]
-pub(super) struct Timestamp(pub u64);
+pub struct Timestamp(pub u64);
 
 /// The text of any JSON object, exactly as it was sent.
-pub(super) struct RawObject(pub String);
+pub struct RawObject(pub String);
 
 impl<'de> Deserialize<'de> for RawObject {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -148,10 +142,12 @@ fn check_count<E: Error>(count: usize, max: usize) -> Result<(), E> {
 }
 
 /// An array of at most `MAX` strings of type `T`.
-pub(super) struct List<T, const MAX: usize>(pub Vec<T>);
+#[derive(Clone, Debug, Serialize)]
+pub struct List<T, const MAX: usize>(pub Vec<T>);
 
 impl<T: Into<String>, const MAX: usize> List<T, MAX> {
-    pub(super) fn collect<C: FromIterator<String>>(self) -> C {
+    /// Collects the items as plain strings.
+    pub fn collect<C: FromIterator<String>>(self) -> C {
         self.0.into_iter().map(Into::into).collect()
     }
 }
@@ -165,10 +161,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MA
 
 /// An object of at most `MAX` strings of type `V`, with names of type `K`. A repeated name is an error if
 /// `UNIQUE` is set; otherwise its last value applies.
-pub(super) struct Map<K, V, const MAX: usize, const UNIQUE: bool>(
-    pub BTreeMap<String, String>,
-    PhantomData<(K, V)>,
-);
+pub struct Map<K, V, const MAX: usize, const UNIQUE: bool>(pub BTreeMap<String, String>, PhantomData<(K, V)>);
 
 impl<'de, K, V, const MAX: usize, const UNIQUE: bool> Deserialize<'de> for Map<K, V, MAX, UNIQUE>
 where

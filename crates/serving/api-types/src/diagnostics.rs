@@ -1,22 +1,20 @@
 //! Alerts and log lines, as a monitoring host reports them. A node authorizes the request and passes the
 //! response on.
-//!
-//! The names and doc comments of these types are published in the OpenAPI specification.
 
-use crate::service::number::Uint64;
+use crate::values::Uint64;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Alerts, most recently seen first.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AlertList {
     /// One entry for each combination of name, severity and host.
     pub alerts: Vec<Alert>,
 }
 
 /// An alert that is firing or has fired.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Alert {
     /// The name of the alerting rule, such as `LedgerIsDown`.
     pub name: String,
@@ -32,7 +30,7 @@ pub struct Alert {
 }
 
 /// One occurrence of an alert, and what happened around its start.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AlertContext {
     /// What the alert means, once for each of its series.
     pub summaries: Vec<String>,
@@ -59,7 +57,7 @@ pub struct AlertContext {
 }
 
 /// A change in the cluster, such as a lost host.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterEvent {
     /// A sentence in English.
     pub description: String,
@@ -69,7 +67,7 @@ pub struct ClusterEvent {
 }
 
 /// Log lines from all hosts.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LogLines {
     /// Oldest first.
     pub lines: Vec<LogLine>,
@@ -80,7 +78,7 @@ pub struct LogLines {
 }
 
 /// One log line of any service.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
     /// In nanoseconds since 1970.
     pub time: Uint64,
@@ -90,7 +88,7 @@ pub struct LogLine {
     pub service: String,
     /// The severity.
     #[schemars(extend("enum" = LOG_LEVELS))]
-    pub level: &'static str,
+    pub level: String,
     /// The text on one line, with control characters escaped.
     pub message: String,
     /// The request that the line belongs to.
@@ -106,16 +104,16 @@ pub struct LogLine {
 }
 
 /// The time that a request spent in one stage.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RequestStage {
     /// The stage, such as `queue` or `commit`.
-    pub name: &'static str,
+    pub name: String,
     /// Its duration.
     pub ms: f64,
 }
 
 /// How many lines each host logged over a period, without debug lines.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LogVolume {
     /// The start of the first interval, in nanoseconds since 1970.
     pub since: Uint64,
@@ -128,7 +126,7 @@ pub struct LogVolume {
 }
 
 /// The lines of one host at one level.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LogVolumeSeries {
     /// The host's name in the topology.
     pub host: String,
@@ -140,4 +138,4 @@ pub struct LogVolumeSeries {
 }
 
 /// From most to least severe.
-pub(crate) const LOG_LEVELS: [&str; 6] = ["fatal", "error", "warn", "info", "debug", "trace"];
+pub const LOG_LEVELS: [&str; 6] = ["fatal", "error", "warn", "info", "debug", "trace"];

@@ -1,0 +1,117 @@
+//! The cases of the compliance staff.
+
+use crate::compliance::screening::{ListEdition, SanctionsHit};
+use crate::values::{CaseNote, Decimal, ShortText, Uint64};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Compliance cases.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ComplianceCaseList {
+    /// Newest first.
+    pub cases: Vec<CaseSummary>,
+    /// The `before` of the next page, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_before: Option<Uint64>,
+}
+
+/// A sanctions hit or a suspicious pattern.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CaseSummary {
+    /// The case's number.
+    pub id: Uint64,
+    /// `sanctions_hit`, or a monitoring rule such as `fan_in`.
+    pub kind: String,
+    /// How far the case has come.
+    #[schemars(with = "String", extend("enum" = ["open", "escalated", "cleared", "confirmed"]))]
+    pub status: CaseStatus,
+    /// In nanoseconds since 1970.
+    pub opened: Uint64,
+    /// The user who works on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<String>,
+    /// For a sanctions hit: the name as it was submitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// What happened first.
+    pub detail: String,
+    /// How often it happened.
+    pub observation_count: Uint64,
+}
+
+/// A compliance case with its evidence and history.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CaseDetails {
+    #[serde(flatten)]
+    pub summary: CaseSummary,
+    /// For a sanctions hit: the metadata field that held the name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// For a sanctions hit: the JSON text of the metadata in which the name first appeared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<String>,
+    /// The list entries that matched, best first.
+    pub hits: Vec<SanctionsHit>,
+    /// The lists that were in force when the case was opened.
+    pub lists: Vec<ListEdition>,
+    /// The first 100 occurrences, oldest first.
+    pub observations: Vec<CaseObservation>,
+    /// What people did, oldest first.
+    pub history: Vec<CaseHistoryItem>,
+}
+
+/// One occurrence of what a case is about.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CaseObservation {
+    /// In nanoseconds since 1970.
+    pub timestamp: Uint64,
+    /// What happened.
+    pub detail: String,
+    /// The accounts involved.
+    pub account_ids: Vec<Decimal>,
+    /// The transfers involved.
+    pub transfer_ids: Vec<Decimal>,
+}
+
+/// A step that somebody took in a case.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CaseHistoryItem {
+    /// In nanoseconds since 1970.
+    pub timestamp: Uint64,
+    /// `assign`, `comment`, `escalate`, `clear` or `confirm`.
+    pub step: String,
+    /// Who took it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Who was given the case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<String>,
+    /// The comment or the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+/// A step in the work on a case.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TakeCaseStep {
+    /// `clear` closes the case as a false alarm and ends its freezes. `confirm` closes an escalated case and keeps them.
+    #[schemars(extend("enum" = ["assign", "comment", "escalate", "clear", "confirm"]))]
+    pub step: String,
+    /// For `assign`: the user who will work on the case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<ShortText>,
+    /// The comment or the reason, in at most 4,000 characters. Every step but `assign` needs it. Stored encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<CaseNote>,
+}
+
+named_enum! {
+    /// How far a case has come.
+    CaseStatus {
+        Open = "open",
+        Escalated = "escalated",
+        Cleared = "cleared",
+        Confirmed = "confirmed",
+    }
+}

@@ -1,0 +1,101 @@
+//! Sanctions lists and the screening of names.
+
+use crate::values::{List, ShortText, Uint64};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The sanctions lists in force, and how names are screened.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScreeningStatus {
+    /// Whether screening is on, which it is while any list is in force.
+    pub enabled: bool,
+    /// Whether account holders and waiting payments are still being screened against a change.
+    pub rescreening: bool,
+    /// The lowest score of a hit, in percent.
+    pub threshold_percent: u32,
+    /// The metadata fields that are screened in addition to the built-in ones.
+    pub fields: Vec<String>,
+    /// Ordered by source.
+    pub lists: Vec<ListInForce>,
+    /// Signs that a list is incomplete.
+    pub warnings: Vec<String>,
+}
+
+/// A sanctions list in force.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListInForce {
+    #[serde(flatten)]
+    pub edition: ListEdition,
+    /// When it was imported, in nanoseconds since 1970.
+    pub imported: Uint64,
+    /// Who imported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub imported_by: Option<String>,
+}
+
+/// One edition of a sanctions list.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListEdition {
+    /// `ofac`, `ofac-consolidated`, `un`, `eu`, `uk` or `custom`.
+    pub source: String,
+    /// The date of publication, if the file states it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub published: Option<String>,
+    /// The number of listed parties.
+    pub entries: u32,
+    /// The number of their names and aliases.
+    pub names: u32,
+    /// SHA-256 of the list as it is stored.
+    pub sha256: String,
+}
+
+/// New settings for screening. An omitted field keeps its value.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetScreening {
+    /// The lowest score of a hit, from 60 to 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub threshold_percent: Option<u32>,
+    /// At most 100 further metadata keys or dotted paths. All text under them is screened.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fields: Option<List<ShortText, 100>>,
+}
+
+/// A name to screen.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ScreenName {
+    /// At most 4096 bytes.
+    pub name: String,
+}
+
+/// The list entries that a name matches.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScreenedName {
+    /// The name.
+    pub name: String,
+    /// Best first.
+    pub hits: Vec<SanctionsHit>,
+}
+
+/// A list entry that a name matches.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct SanctionsHit {
+    /// The list.
+    pub source: String,
+    /// The publisher's id of the entry.
+    pub reference: String,
+    /// The entry's name that matches best.
+    pub listed_name: String,
+    /// `individual`, `entity`, `vessel` or `aircraft`.
+    pub kind: String,
+    /// The sanctions programs.
+    pub programs: Vec<String>,
+    /// The similarity from 0 to 1. It is not a probability.
+    pub score: f32,
+    /// Which words were paired, and what lowered the score.
+    pub explanation: Vec<String>,
+    /// Whether this name was cleared as a false hit on this entry. Only `screenName` sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cleared: Option<bool>,
+}

@@ -1,0 +1,53 @@
+//! The requests and responses of the REST API, shared by the server, the console and the command line.
+//!
+//! Amounts are in minor units, and times in nanoseconds since 1970. A field that may be absent, or that a
+//! policy can hide, is optional. Any other missing field is an error, never zero.
+//!
+//! The names and doc comments of the types that derive `JsonSchema` are published in the OpenAPI
+//! specification. The ledger's basic operations have hand-written schemas, and the server parses and renders
+//! their batches by hand. Their types derive a schema only in tests, which compare it with the specification.
+//!
+//! This crate performs no I/O, and must not depend on a node or an HTTP library.
+
+/// Declares an enum whose variants are strings in JSON.
+macro_rules! named_enum {
+    ($(#[$doc:meta])* $name:ident { $($variant:ident = $text:literal,)+ }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+        pub enum $name {
+            $(#[serde(rename = $text)] $variant,)+
+        }
+
+        impl $name {
+            /// The name in JSON.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $text,)+
+                }
+            }
+        }
+    };
+}
+
+pub mod accounts;
+pub mod approvals;
+pub mod cases;
+pub mod compliance;
+pub mod diagnostics;
+pub mod incidents;
+pub mod ledgers;
+pub mod payment_files;
+pub mod privacy;
+pub mod queries;
+pub mod recovery;
+pub mod scaling;
+pub mod schedule;
+pub mod statements;
+pub mod transactions;
+pub mod transfers;
+pub mod values;
+
+#[cfg(test)]
+mod tests;

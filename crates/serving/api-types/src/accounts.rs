@@ -111,6 +111,14 @@ pub struct Totals {
     pub credits_posted: Decimal,
 }
 
+impl Totals {
+    /// Whether debits equal credits, as they do over a whole ledger.
+    #[must_use]
+    pub fn is_balanced(&self) -> bool {
+        self.debits_posted == self.credits_posted && self.debits_pending == self.credits_pending
+    }
+}
+
 /// An account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -27,8 +27,8 @@ impl Visitor {
     }
 
     /// A `time` element for nanoseconds since 1970: `27 Dec 2026, 14:05`.
-    pub(crate) fn time(&self, nanoseconds: u128) -> Markup {
-        self.time_as(nanoseconds, "%H:%M")
+    pub(crate) fn time(&self, nanoseconds: impl Into<u128>) -> Markup {
+        self.time_as(nanoseconds.into(), "%H:%M")
     }
 
     /// Like [`Self::time`], with seconds.

@@ -1,7 +1,27 @@
-//! Accessors for the API's JSON. An absent field reads as empty, because policies can hide fields.
+//! Converts the API's JSON to and from the types of `api_types`. Everything passes through a [`Value`], so that
+//! each type is compiled for one serializer and one deserializer only.
 
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+/// Reads the response to a read.
+pub(crate) fn parse<T: DeserializeOwned>(response: Value) -> Result<T, Problem> {
+    serde_json::from_value(response).map_err(|_| Problem::from_status(StatusCode::BAD_GATEWAY))
+}
+
+/// Reads the response to a change. If it does not parse, the change may still have taken effect.
+pub(crate) fn parse_outcome<T: DeserializeOwned>(response: Value) -> Result<T, Problem> {
+    parse(response).map_err(|_| Problem::unreadable_outcome())
+}
+
+pub(crate) fn request_body(request: &impl Serialize) -> Result<Value, Problem> {
+    serde_json::to_value(request).map_err(|_| Problem::from_status(StatusCode::BAD_REQUEST))
+}
+
+/// Accessors for responses that have no shared type. An absent field reads as empty, so never use them for money.
 pub(crate) trait Json {
     /// A string field, or `""`.
     fn text(&self, field: &str) -> &str;

@@ -5,9 +5,9 @@
 //!
 //! ```text
 //! async fn show(v: Visitor) -> PageResult {
-//!     let status = v.get("/status").await?; // `?` shows the failed or forbidden page.
-//!     let body = html! { p { (t!(v, "status-role", role = status.text("role"))) } };
-//!     Ok(v.page(&t!(v, "status-title"), ui::card(&t!(v, "status-node"), body)))
+//!     let list: LedgerList = v.get_as("/v1/ledgers").await?; // `?` shows the failed or forbidden page.
+//!     let body = html! { @for ledger in &list.ledgers { p { (ledger.name) } } };
+//!     Ok(v.page(&t!(v, "overview-ledgers"), body))
 //! }
 //! ```
 //!

@@ -20,6 +20,11 @@ impl Params {
         field.map_or("", |(_, value)| value.trim())
     }
 
+    /// Like [`Self::get`], but `None` for an empty field.
+    pub(crate) fn given(&self, name: &str) -> Option<&str> {
+        Some(self.get(name)).filter(|value| !value.is_empty())
+    }
+
     pub(crate) fn set(&mut self, name: &str, value: impl Into<String>) {
         self.0.retain(|(field, _)| field != name);
         self.0.push((name.to_owned(), value.into()));

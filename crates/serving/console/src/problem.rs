@@ -4,7 +4,7 @@ use crate::i18n::Language;
 use crate::json::Json as _;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// An error response of the API. A handler that returns it shows the failed or forbidden page.
 #[derive(Clone, Debug)]
@@ -19,6 +19,14 @@ impl Problem {
         Self {
             status,
             document: Value::Null,
+        }
+    }
+
+    /// A change was answered, but with a response that does not parse.
+    pub(crate) fn unreadable_outcome() -> Self {
+        Self {
+            status: StatusCode::BAD_GATEWAY,
+            document: json!({ "code": "API-0013", "detail": "the response could not be read" }),
         }
     }
 
@@ -46,6 +54,22 @@ impl Problem {
         self.document.text("code")
     }
 
+    /// The result code of a refusal, or the control that refused.
+    pub(crate) fn result(&self) -> Option<&str> {
+        self.document["result"].as_str()
+    }
+
+    /// Whether the refused id can never succeed.
+    pub(crate) fn requires_new_id(&self) -> bool {
+        self.document["new_id_required"] == true
+    }
+
+    /// The due time of a transfer that was not found because it is still scheduled.
+    pub(crate) fn scheduled_for(&self) -> Option<u128> {
+        let due = self.document["not_before"].as_str()?.parse().ok();
+        due.filter(|_| self.document["state"] == "scheduled")
+    }
+
     pub(crate) fn is_forbidden(&self) -> bool {
         self.status == StatusCode::FORBIDDEN
     }
@@ -61,7 +85,7 @@ impl Problem {
 
     /// A sentence for the visitor, chosen by the result code or else the problem code.
     pub(crate) fn message(&self, language: Language) -> String {
-        if let Some(result) = self.document["result"].as_str() {
+        if let Some(result) = self.result() {
             return refusal(language, result);
         }
         let fallback = match self.status {

@@ -2,7 +2,7 @@
 
 use crate::LocalApi;
 use crate::i18n::Language;
-use crate::json::Json as _;
+use crate::json::{Json as _, parse, request_body};
 use crate::layout::{self, Theme};
 use crate::params::url;
 use crate::problem::Problem;
@@ -13,6 +13,8 @@ use axum::http::request::{Builder, Parts};
 use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,6 +44,11 @@ impl Visitor {
         self.me.has("operations", operation)
     }
 
+    /// The user name. There is none while authentication is off.
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.me["name"].as_str()
+    }
+
     /// Fails with the forbidden page unless the visitor may call the operation.
     pub(crate) fn require(&self, operation: &str) -> Result<(), Problem> {
         match self.can(operation) {
@@ -64,21 +71,33 @@ impl Visitor {
         json_body(self.read(Method::POST, path, Some(body)).await?).await
     }
 
+    /// Like [`Self::get`], for a response that has a type.
+    pub(crate) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
+        parse(self.get(path).await?)
+    }
+
+    /// Like [`Self::query`], for a request and a response that have types.
+    pub(crate) async fn query_as<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Problem> {
+        parse(self.query(path, &request_body(body)?).await?)
+    }
+
     /// Like [`Self::get`], but returns the response itself, for a handler to pass on.
     pub(crate) async fn download(&self, path: &str) -> Result<Response, Problem> {
         self.read(Method::GET, path, None).await
     }
 
     /// A change, which is never retried. A null body sends none.
-    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<Value, Problem> {
-        let request = Request::builder().method(Method::POST).uri(path);
-        json_body(self.send(request, Some(body)).await?).await
+    pub(crate) async fn post(&self, path: &str, body: &impl Serialize) -> Result<Value, Problem> {
+        self.change(Method::POST, path, &request_body(body)?).await
     }
 
     /// A change, which is never retried.
-    pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<Value, Problem> {
-        let request = Request::builder().method(Method::PUT).uri(path);
-        json_body(self.send(request, Some(body)).await?).await
+    pub(crate) async fn put(&self, path: &str, body: &impl Serialize) -> Result<Value, Problem> {
+        self.change(Method::PUT, path, &request_body(body)?).await
     }
 
     /// Sends any request. A status of 400 or above becomes a [`Problem`].
@@ -93,6 +112,11 @@ impl Visitor {
             return Err(Problem::from_response(status, document));
         }
         Ok(response)
+    }
+
+    async fn change(&self, method: Method, path: &str, body: &Value) -> Result<Value, Problem> {
+        let request = Request::builder().method(method).uri(path);
+        json_body(self.send(request, Some(body)).await?).await
     }
 
     async fn read(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response, Problem> {

@@ -1,42 +1,43 @@
 //! Sanctions hits and suspicious patterns: the queue, and one case with its evidence and its next steps.
 
-use super::{button, finish, given, hits_table};
+use super::{button, finish, hits_table};
 use crate::controls::label;
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::money::directory::{Directory, short_id};
 use crate::params::{Params, encode, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::compliance::cases::{CaseDetails, CaseStatus, CaseSummary, ComplianceCaseList, TakeCaseStep};
+use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
+use api_types::values::Uint64;
 use axum::extract::Path;
 use axum::http::{HeaderValue, header};
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/compliance-cases";
 const API: &str = "/v1/compliance/cases";
 /// An observation shows this many of its accounts and transfers. The export has all of them.
 const LINKS_MAX: usize = 12;
 
-pub(super) fn link(v: &Visitor, id: &str) -> Markup {
-    html! { a href={ (PATH) "/" (id) } { (t!(v, "case-number", id = id)) } }
+pub(super) fn link(v: &Visitor, id: Uint64) -> Markup {
+    html! { a href={ (PATH) "/" (id) } { (t!(v, "case-number", id = id.to_string())) } }
 }
 
-fn status_badge(v: &Visitor, case: &Value) -> Markup {
-    let tone = match case.text("status") {
-        "open" => Tone::Warn,
-        "escalated" => Tone::Bad,
-        "cleared" => Tone::Good,
-        _ => Tone::Neutral,
+fn status_badge(v: &Visitor, case: &CaseSummary) -> Markup {
+    let tone = match case.status {
+        CaseStatus::Open => Tone::Warn,
+        CaseStatus::Escalated => Tone::Bad,
+        CaseStatus::Cleared => Tone::Good,
+        CaseStatus::Confirmed => Tone::Neutral,
     };
-    ui::badge(tone, &label(v, "case-status", case.text("status")))
+    ui::badge(tone, &label(v, "case-status", case.status.name()))
 }
 
 /// A sanctions hit has a name as long as it has its evidence.
-fn is_evidence_withheld(case: &Value) -> bool {
-    case["kind"] == "sanctions_hit"
-        && case["name"].is_null()
-        && matches!(case.text("status"), "cleared" | "confirmed")
+fn is_evidence_withheld(case: &CaseSummary) -> bool {
+    case.kind == "sanctions_hit"
+        && case.name.is_none()
+        && matches!(case.status, CaseStatus::Cleared | CaseStatus::Confirmed)
 }
 
 pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
@@ -47,7 +48,10 @@ pub(super) async fn switch_monitoring(v: Visitor, form: Params) -> PageResult {
     let switched = v
         .put(
             "/v1/aml/rules",
-            &json!({ "enabled": form.get("enabled") == "true" }),
+            &SetMonitoring {
+                enabled: form.get("enabled") == "true",
+                rules: None,
+            },
         )
         .await;
     finish(&v, switched.map(|_| PATH.to_owned()), async |notice| {
@@ -58,16 +62,20 @@ pub(super) async fn switch_monitoring(v: Visitor, form: Params) -> PageResult {
 
 async fn queue(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
     let (view, before) = (query.get("view"), query.get("before"));
-    let assignee = if view == "mine" { v.me.text("name") } else { "" };
+    let assignee = if view == "mine" {
+        v.name().unwrap_or_default()
+    } else {
+        ""
+    };
     let only_open = (view != "all").to_string();
-    let list = v
-        .get(&url(
+    let list: ComplianceCaseList = v
+        .get_as(&url(
             API,
             &[("open", &only_open), ("assignee", assignee), ("before", before)],
         ))
         .await?;
     let is_monitoring = match v.can("getMonitoringRules") {
-        true => Some(v.get("/v1/aml/rules").await?["enabled"] == true),
+        true => Some(v.get_as::<MonitoringStatus>("/v1/aml/rules").await?.enabled),
         false => None,
     };
     let head = html! {
@@ -75,23 +83,23 @@ async fn queue(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
         th.secondary { (t!(v, "case-assignee")) } th.secondary { (t!(v, "case-opened")) }
     };
     let rows = html! {
-        @for case in list.list("cases") {
+        @for case in &list.cases {
             tr {
-                td { (link(v, case.text("id"))) div.muted { (label(v, "case-kind", case.text("kind"))) } }
+                td { (link(v, case.id)) div.muted { (label(v, "case-kind", &case.kind)) } }
                 td {
-                    @if is_evidence_withheld(case) { em { (t!(v, "case-name-withheld")) } } @else { strong { bdi { (case.text("name")) } } }
-                    div.muted lang="en" { (case.text("detail")) }
+                    @if is_evidence_withheld(case) { em { (t!(v, "case-name-withheld")) } } @else { strong { bdi { (case.name.as_deref().unwrap_or_default()) } } }
+                    div.muted lang="en" { (case.detail) }
                 }
                 td { (status_badge(v, case)) }
-                td.secondary { bdi { (case.text("assignee")) } }
-                td.secondary { (v.time(case.number("opened"))) }
+                td.secondary { bdi { (case.assignee.as_deref().unwrap_or_default()) } }
+                td.secondary { (v.time(case.opened)) }
             }
         }
     };
     let first = (!before.is_empty()).then(|| url(PATH, &[("view", view)]));
-    let next = list["next_before"]
-        .as_str()
-        .map(|before| url(PATH, &[("view", view), ("before", before)]));
+    let next = list
+        .next_before
+        .map(|before| url(PATH, &[("view", view), ("before", &before.to_string())]));
     let content = html! {
         (notice)
         p.actions {
@@ -100,7 +108,7 @@ async fn queue(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
             }
         }
         section.card {
-            @if list.list("cases").is_empty() {
+            @if list.cases.is_empty() {
                 (ui::empty(&t!(v, "cases-none"), html! { p.muted { (t!(v, "compliance-cases-hint")) } }))
             } @else {
                 (ui::table(&t!(v, "compliance-cases"), head, rows))
@@ -129,7 +137,11 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>) -> PageResult {
 }
 
 pub(super) async fn step(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
-    let body = given(&["step", "assignee", "note"].map(|name| (name, form.get(name))));
+    let body = TakeCaseStep {
+        step: form.get("step").to_owned(),
+        assignee: form.given("assignee").map(Into::into),
+        note: form.given("note").map(Into::into),
+    };
     let taken = v.post(&format!("{API}/{}/steps", encode(&id)), &body).await;
     let location = format!("{PATH}/{}", encode(&id));
     finish(&v, taken.map(|_| location), async |notice| {
@@ -148,92 +160,81 @@ pub(super) async fn export(v: Visitor, Path(id): Path<u64>) -> PageResult {
 }
 
 async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
-    let case = v.get(&format!("{API}/{}", encode(id))).await?;
-    let observed = case.list("observations").iter();
-    let accounts = observed.flat_map(|it| it.list("account_ids").iter().take(LINKS_MAX));
-    let directory = Directory::load(
-        v,
-        &accounts.map(|id| json!({ "account_id": id })).collect::<Vec<_>>(),
-    )
-    .await?;
-    let text = |field: &str| html! { @if !case.text(field).is_empty() { bdi { (case.text(field)) } } };
+    let details: CaseDetails = v.get_as(&format!("{API}/{}", encode(id))).await?;
+    let case = &details.summary;
+    let observed = details.observations.iter();
+    let accounts = observed.flat_map(|it| it.account_ids.iter().take(LINKS_MAX));
+    let directory = Directory::load(v, &accounts.copied().collect::<Vec<_>>()).await?;
     let facts = ui::facts(&[
-        (t!(v, "case-screened-name"), text("name")),
-        (t!(v, "case-field"), text("field")),
-        (t!(v, "case-metadata"), text("metadata")),
-        (t!(v, "case-opened"), v.time(case.number("opened"))),
-        (t!(v, "case-assignee"), text("assignee")),
+        (t!(v, "case-screened-name"), ui::user_text(case.name.as_deref())),
+        (t!(v, "case-field"), ui::user_text(details.field.as_deref())),
+        (t!(v, "case-metadata"), ui::user_text(details.metadata.as_deref())),
+        (t!(v, "case-opened"), v.time(case.opened)),
+        (t!(v, "case-assignee"), ui::user_text(case.assignee.as_deref())),
     ]);
     let evidence = html! {
-        @if is_evidence_withheld(&case) { (ui::notice(Tone::Neutral, t!(v, "case-evidence-withheld"))) }
+        @if is_evidence_withheld(case) { (ui::notice(Tone::Neutral, t!(v, "case-evidence-withheld"))) }
         (facts)
-        @if !case.list("hits").is_empty() { (hits_table(v, case.list("hits"))) }
+        @if !details.hits.is_empty() { (hits_table(v, &details.hits)) }
         @if v.can("exportComplianceCase") {
-            p.actions { a.button href={ (PATH) "/" (case.text("id")) "/evidence" } { (t!(v, "case-export")) } }
+            p.actions { a.button href={ (PATH) "/" (case.id) "/evidence" } { (t!(v, "case-export")) } }
         }
     };
-    let is_open = matches!(case.text("status"), "open" | "escalated");
+    let is_open = matches!(case.status, CaseStatus::Open | CaseStatus::Escalated);
     let content = html! {
         (notice)
-        @if case["status"] == "cleared" && !case.list("hits").is_empty() { (ui::notice(Tone::Good, t!(v, "case-cleared-hint"))) }
-        (ui::card_with(&t!(v, "case-evidence"), status_badge(v, &case), evidence))
-        (ui::card(&t!(v, "case-observations", count = v.count(case.number("observation_count"))), observations(v, &case, &directory)))
-        @if !case.list("history").is_empty() { (ui::card(&t!(v, "case-history"), history(v, &case))) }
-        @if is_open && v.can("updateComplianceCase") { (steps(v, &case, form)) }
+        @if case.status == CaseStatus::Cleared && !details.hits.is_empty() { (ui::notice(Tone::Good, t!(v, "case-cleared-hint"))) }
+        (ui::card_with(&t!(v, "case-evidence"), status_badge(v, case), evidence))
+        (ui::card(&t!(v, "case-observations", count = v.count(case.observation_count)), observations(v, &details, &directory)))
+        @if !details.history.is_empty() { (ui::card(&t!(v, "case-history"), history(v, &details))) }
+        @if is_open && v.can("updateComplianceCase") { (steps(v, case, form)) }
     };
     Ok(v.page(
         &t!(
             v,
             "case-title",
-            id = case.text("id"),
-            kind = label(v, "case-kind", case.text("kind"))
+            id = case.id.to_string(),
+            kind = label(v, "case-kind", &case.kind)
         ),
         content,
     ))
 }
 
-fn observations(v: &Visitor, case: &Value, directory: &Directory) -> Markup {
-    fn ids<'a>(observation: &'a Value, field: &str) -> impl Iterator<Item = &'a str> {
-        observation
-            .list(field)
-            .iter()
-            .take(LINKS_MAX)
-            .filter_map(Value::as_str)
-    }
+fn observations(v: &Visitor, details: &CaseDetails, directory: &Directory) -> Markup {
     let head = html! {
         th { (t!(v, "compliance-time")) } th { (t!(v, "case-detail")) }
         th { (t!(v, "accounts")) } th.secondary { (t!(v, "transfers")) }
     };
     let rows = html! {
-        @for it in case.list("observations") {
+        @for it in &details.observations {
             tr {
-                td { (v.time(it.number("timestamp"))) }
-                td lang="en" { (it.text("detail")) }
-                td { @for id in ids(it, "account_ids") { div { (directory.link(v, id)) } } }
-                td.secondary { @for id in ids(it, "transfer_ids") { div { a.id href={ "/console/transfers/" (id) } { (short_id(id)) } } } }
+                td { (v.time(it.timestamp)) }
+                td lang="en" { (it.detail) }
+                td { @for &id in it.account_ids.iter().take(LINKS_MAX) { div { (directory.link(v, id)) } } }
+                td.secondary { @for &id in it.transfer_ids.iter().take(LINKS_MAX) { div { a.id href={ "/console/transfers/" (id) } { (short_id(id)) } } } }
             }
         }
     };
     ui::table(&t!(v, "case-detail"), head, rows)
 }
 
-fn history(v: &Visitor, case: &Value) -> Markup {
+fn history(v: &Visitor, details: &CaseDetails) -> Markup {
     let head = html! { th { (t!(v, "compliance-time")) } th { (t!(v, "case-step")) } th { (t!(v, "controls-note")) } };
     let rows = html! {
-        @for event in case.list("history") {
+        @for event in &details.history {
             tr {
-                td { (v.time(event.number("timestamp"))) div.muted { bdi { (event.text("user")) } } }
-                td { (label(v, "case-step", event.text("step"))) " " bdi { (event.text("assignee")) } }
-                td { @for line in event.text("note").lines() { div { bdi { (line) } } } }
+                td { (v.time(event.timestamp)) div.muted { bdi { (event.user.as_deref().unwrap_or_default()) } } }
+                td { (label(v, "case-step", &event.step)) " " bdi { (event.assignee.as_deref().unwrap_or_default()) } }
+                td { @for line in event.note.as_deref().unwrap_or_default().lines() { div { bdi { (line) } } } }
             }
         }
     };
     ui::table(&t!(v, "case-history"), head, rows)
 }
 
-fn steps(v: &Visitor, case: &Value, form: &Params) -> Markup {
-    let action = format!("{PATH}/{}", case.text("id"));
-    let further_step = if case["status"] == "escalated" {
+fn steps(v: &Visitor, case: &CaseSummary, form: &Params) -> Markup {
+    let action = format!("{PATH}/{}", case.id);
+    let further_step = if case.status == CaseStatus::Escalated {
         "confirm"
     } else {
         "escalate"
@@ -248,7 +249,7 @@ fn steps(v: &Visitor, case: &Value, form: &Params) -> Markup {
     };
     let assignee = Some(form.get("assignee"))
         .filter(|name| !name.is_empty())
-        .unwrap_or(v.me.text("name"));
+        .unwrap_or(v.name().unwrap_or_default());
     let assign = html! {
         (Field::new("assignee", t!(v, "compliance-user"), assignee).required())
         p.actions { button name="step" value="assign" { (t!(v, "case-do-assign")) } }

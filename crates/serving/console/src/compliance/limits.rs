@@ -1,16 +1,17 @@
 //! Limits and frozen accounts.
 
-use super::{button, cases, complaint, find_account, finish, given};
+use super::{button, cases, complaint, find_account, finish, hidden_id};
 use crate::amount;
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::money::directory::{Directory, ledger_name};
-use crate::params::{Params, encode, url};
+use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
+use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
+use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
+use api_types::values::{Decimal, MinorUnits};
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/limits";
 const CAPS: [&str; 4] = ["hourly_count", "hourly_amount", "daily_count", "daily_amount"];
@@ -24,12 +25,17 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
         match form.get("action") {
             verb @ ("freeze" | "unfreeze") => {
                 let account = find_account(&v, form.get("frozen_account")).await?;
-                let path = format!("/v1/accounts/{}/{verb}", encode(account.text("id")));
-                v.post(&path, &json!({ "reason": form.get("reason") })).await
+                let path = format!("/v1/accounts/{}/{verb}", account.id);
+                let reason = form.get("reason").into();
+                v.post(&path, &ChangeFreeze { reason }).await
             }
             "remove" => {
-                let mut owner = given(&["account_id", "user", "every"].map(|name| (name, form.get(name))));
-                owner["ledger"] = form.get("ledger").parse::<u32>().unwrap_or(0).into();
+                let owner = LimitOwner {
+                    ledger: Some(form.get("ledger").parse().unwrap_or(0)),
+                    account_id: form.given("account_id").map(hidden_id).transpose()?,
+                    user: form.given("user").map(Into::into),
+                    every: form.given("every").map(str::to_owned),
+                };
                 v.post("/v1/limits/end", &owner).await
             }
             _ => v.put("/v1/limits", &new_limit(&v, &form).await?).await,
@@ -41,56 +47,69 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
     .await
 }
 
-async fn new_limit(v: &Visitor, form: &Params) -> Result<Value, Problem> {
-    let ledger = form.get("ledger").parse::<u32>().unwrap_or(0);
-    let owner = match form.get("scope") {
+async fn new_limit(v: &Visitor, form: &Params) -> Result<SetLimit, Problem> {
+    let mut ledger = form.get("ledger").parse::<u32>().unwrap_or(0);
+    let mut owner = LimitOwner::default();
+    match form.get("scope") {
         "account" => {
             let account = find_account(v, form.get("whose")).await?;
-            json!({ "ledger": account["ledger"], "account_id": account["id"] })
+            ledger = account.ledger;
+            owner.account_id = Some(account.id.into());
         }
-        "user" => json!({ "ledger": ledger, "user": form.get("whose") }),
+        "user" => owner.user = Some(form.get("whose").into()),
         // A name beside a scope for everybody is a slip that would limit the whole ledger.
         _ if !form.get("whose").is_empty() => return Err(complaint("scope_names_nobody")),
-        scope => json!({ "ledger": ledger, "every": scope.trim_start_matches("every-") }),
-    };
-    let scale = Directory::load(v, &[]).await?.scale(&owner);
-    let mut limit = json!({ "owner": owner });
-    for cap in CAPS.into_iter().filter(|cap| !form.get(cap).is_empty()) {
-        limit[cap] = match cap.ends_with("count") {
-            true => json!(form.get(cap).parse::<u32>().or(Err(complaint("not_a_number")))?),
-            false => json!(
-                amount::parse(v.language, form.get(cap), scale)
-                    .or(Err(complaint("not_an_amount")))?
-                    .to_string()
-            ),
-        };
+        scope => owner.every = Some(scope.trim_start_matches("every-").to_owned()),
     }
-    Ok(limit)
+    owner.ledger = Some(ledger);
+    let scale = Directory::load(v, &[]).await?.scale(ledger);
+    let count = |cap| {
+        let count = form.given(cap).map(str::parse::<u32>);
+        count.transpose().or(Err(complaint("not_a_number")))
+    };
+    let sum = |cap| {
+        let sum = form
+            .given(cap)
+            .map(|text| amount::parse(v.language, text, scale).map(MinorUnits));
+        sum.transpose().or(Err(complaint("not_an_amount")))
+    };
+    Ok(SetLimit {
+        owner,
+        hourly_count: count("hourly_count")?,
+        hourly_amount: sum("hourly_amount")?,
+        daily_count: count("daily_count")?,
+        daily_amount: sum("daily_amount")?,
+    })
 }
 
 async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
-    let limits = v
-        .get(&url("/v1/limits", &[("offset", form.get("limits"))]))
+    let limits: LimitList = v
+        .get_as(&url("/v1/limits", &[("offset", form.get("limits"))]))
         .await?;
-    let freezes = match v.can("listFreezes") {
-        true => {
-            v.get(&url("/v1/freezes", &[("offset", form.get("freezes"))]))
-                .await?
-        }
-        false => Value::Null,
+    let freezes: Option<FreezeList> = match v.can("listFreezes") {
+        true => Some(
+            v.get_as(&url("/v1/freezes", &[("offset", form.get("freezes"))]))
+                .await?,
+        ),
+        false => None,
     };
-    let directory = Directory::load(v, &[limits.list("limits"), freezes.list("freezes")].concat()).await?;
-    let pages = |list: &Value, name: &str| {
-        let next = list["next_offset"]
-            .as_u64()
-            .map(|offset| url(PATH, &[(name, &offset.to_string())]));
+    let mut accounts: Vec<_> = limits.limits.iter().filter_map(|it| it.account_id).collect();
+    accounts.extend(
+        freezes
+            .iter()
+            .flat_map(|list| &list.freezes)
+            .map(|it| it.account_id),
+    );
+    let directory = Directory::load(v, &accounts).await?;
+    let pages = |next_offset: Option<u32>, name: &str| {
+        let next = next_offset.map(|offset| url(PATH, &[(name, &offset.to_string())]));
         ui::pagination(v, (!form.get(name).is_empty()).then_some(PATH), next.as_deref())
     };
     let content = html! {
         (notice)
-        (ui::card(&t!(v, "limits-in-force"), html! { (limits_table(v, limits.list("limits"), &directory)) (pages(&limits, "limits")) }))
-        @if !freezes.is_null() {
-            (ui::card(&t!(v, "freezes"), html! { (freezes_table(v, freezes.list("freezes"), &directory)) (pages(&freezes, "freezes")) }))
+        (ui::card(&t!(v, "limits-in-force"), html! { (limits_table(v, &limits.limits, &directory)) (pages(limits.next_offset, "limits")) }))
+        @if let Some(freezes) = &freezes {
+            (ui::card(&t!(v, "freezes"), html! { (freezes_table(v, &freezes.freezes, &directory)) (pages(freezes.next_offset, "freezes")) }))
         }
         div.columns {
             @if v.can("setLimit") { (ui::card(&t!(v, "limit-set"), limit_form(v, form, &directory))) }
@@ -100,13 +119,20 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "limits"), content))
 }
 
-fn limits_table(v: &Visitor, limits: &[Value], directory: &Directory) -> Markup {
+fn limits_table(v: &Visitor, limits: &[LimitInForce], directory: &Directory) -> Markup {
     if limits.is_empty() {
         return ui::empty(&t!(v, "limits-none"), html! {});
     }
-    let figure = |limit: &Value, of: &str, cap: &str| match cap.ends_with("count") {
-        true => html! { (v.count(limit[of].number(cap))) },
-        false => directory.money(v, limit, limit[of].number(cap)),
+    // In the order of `CAPS`.
+    let cells = |ledger: u32, figures: &LimitFigures| {
+        let count = |count: u32| html! { (v.count(count)) };
+        let money = |amount: Decimal| directory.money(v, ledger, amount);
+        [
+            figures.hourly_count.map(count),
+            figures.hourly_amount.map(money),
+            figures.daily_count.map(count),
+            figures.daily_amount.map(money),
+        ]
     };
     let head = html! {
         th { (t!(v, "limit-scope")) }
@@ -115,23 +141,26 @@ fn limits_table(v: &Visitor, limits: &[Value], directory: &Directory) -> Markup 
     };
     let rows = html! {
         @for limit in limits {
-            @let ledger = limit["ledger"].to_string();
-            @let owner = ["account_id", "user", "every"].map(|name| (name, limit.text(name)));
+            @let ledger = limit.ledger.to_string();
+            @let account = limit.account_id.map(|id| id.to_string()).unwrap_or_default();
+            @let (user, every) = (limit.user.as_deref().unwrap_or_default(), limit.every.as_deref().unwrap_or_default());
+            @let owner = [("account_id", account.as_str()), ("user", user), ("every", every)];
+            @let used = limit.used.as_ref().map(|used| cells(limit.ledger, used)).unwrap_or_default();
             tr {
                 td {
-                    @match (limit.text("account_id"), limit.text("user")) {
-                        ("", "") => (t!(v, &format!("limit-scope-every-{}", limit.text("every")))),
-                        ("", user) => bdi { (user) },
-                        (account, _) => (directory.link(v, account)),
+                    @match (limit.account_id, user) {
+                        (None, "") => (t!(v, &format!("limit-scope-every-{every}"))),
+                        (None, user) => bdi { (user) },
+                        (Some(account), _) => (directory.link(v, account)),
                     }
-                    div.muted { bdi { (directory.currency(v, limit)) } }
+                    div.muted { bdi { (directory.currency(v, limit.ledger)) } }
                 }
-                @for cap in CAPS {
+                @for (cap, used) in cells(limit.ledger, &limit.caps).into_iter().zip(used) {
                     td.number {
-                        @if limit["caps"][cap].is_null() { "—" } @else {
-                            (figure(limit, "caps", cap))
-                            @if !limit["used"].is_null() { div.muted { (t!(v, "limit-used")) " " (figure(limit, "used", cap)) } }
-                        }
+                        @if let Some(cap) = cap {
+                            (cap)
+                            @if let Some(used) = used { div.muted { (t!(v, "limit-used")) " " (used) } }
+                        } @else { "—" }
                     }
                 }
                 td {
@@ -145,7 +174,7 @@ fn limits_table(v: &Visitor, limits: &[Value], directory: &Directory) -> Markup 
     ui::table(&t!(v, "limits-in-force"), head, rows)
 }
 
-fn freezes_table(v: &Visitor, freezes: &[Value], directory: &Directory) -> Markup {
+fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &Directory) -> Markup {
     if freezes.is_empty() {
         return ui::empty(&t!(v, "freezes-none"), html! {});
     }
@@ -153,11 +182,11 @@ fn freezes_table(v: &Visitor, freezes: &[Value], directory: &Directory) -> Marku
     let rows = html! {
         @for freeze in freezes {
             tr {
-                td { (directory.link(v, freeze.text("account_id"))) div.id.muted { (freeze.text("account_id")) } }
-                td { (v.time(freeze.number("since"))) div.muted { bdi { (freeze.text("ordered_by")) } } }
+                td { (directory.link(v, freeze.account_id)) div.id.muted { (freeze.account_id) } }
+                td { @if let Some(since) = freeze.since { (v.time(since)) } div.muted { bdi { (freeze.ordered_by.as_deref().unwrap_or_default()) } } }
                 td {
-                    bdi { (freeze.text("reason")) }
-                    @for case in freeze.list("cases") { div { (cases::link(v, case.as_str().unwrap_or_default())) } }
+                    bdi { (freeze.reason.as_deref().unwrap_or_default()) }
+                    @for case in &freeze.cases { div { (cases::link(v, *case)) } }
                 }
             }
         }
@@ -171,7 +200,7 @@ fn limit_form(v: &Visitor, form: &Params, directory: &Directory) -> Markup {
     let ledgers = directory
         .ledgers
         .iter()
-        .map(|ledger| (ledger["ledger"].to_string(), ledger_name(ledger)));
+        .map(|ledger| (ledger.ledger.to_string(), ledger_name(ledger)));
     let content = html! {
         (Field::new("scope", t!(v, "limit-scope"), form.get("scope")).options(scopes))
         (Field::new("whose", t!(v, "limit-whose"), form.get("whose")).hint(t!(v, "limit-whose-hint")))

@@ -8,11 +8,13 @@ mod privacy;
 mod reconciliation;
 mod screening;
 
-use crate::json::Json as _;
 use crate::layout::{NavItem, PageResult, redirect};
 use crate::problem::Problem;
 use crate::ui;
 use crate::visitor::Visitor;
+use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::compliance::screening::SanctionsHit;
+use api_types::values::Id;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
@@ -110,22 +112,32 @@ fn complaint(key: &str) -> Problem {
 }
 
 /// The one account that an id, an IBAN or a name stands for.
-async fn find_account(v: &Visitor, text: &str) -> Result<Value, Problem> {
+async fn find_account(v: &Visitor, text: &str) -> Result<StoredAccount, Problem> {
     if text.is_empty() {
         return Err(complaint("no_such_account"));
     }
-    let found = v
-        .query("/v1/accounts/search", &json!({ "query": text, "limit": 20 }))
+    let found: AccountPage = v
+        .query_as(
+            "/v1/accounts/search",
+            &SearchAccounts {
+                query: text.into(),
+                ledger: None,
+                limit: Some(20),
+            },
+        )
         .await?;
-    let exact = |field: &'static str| {
-        found
-            .list("accounts")
-            .iter()
-            .filter(move |it| it.text(field) == text)
-    };
-    let (by_id, by_name): (Vec<_>, Vec<_>) = (exact("id").collect(), exact("name").collect());
-    match (&by_id[..], &by_name[..], found.list("accounts")) {
-        ([account], ..) | (_, [account], _) => Ok(Value::clone(account)),
+    let by_id: Vec<_> = found
+        .accounts
+        .iter()
+        .filter(|it| it.id.to_string() == text)
+        .collect();
+    let by_name: Vec<_> = found
+        .accounts
+        .iter()
+        .filter(|it| it.name.as_deref() == Some(text))
+        .collect();
+    match (&by_id[..], &by_name[..], &found.accounts[..]) {
+        ([account], ..) | (_, [account], _) => Ok(StoredAccount::clone(account)),
         (.., [account]) => Ok(account.clone()),
         (.., []) => Err(complaint("no_such_account")),
         _ => Err(complaint("several_accounts")),
@@ -139,7 +151,8 @@ fn button(v: &Visitor, action: &str, label: &str, fields: &[(&str, &str)]) -> Ma
     ui::form(v, action, content)
 }
 
-/// The fields that are not empty, as a JSON object of strings.
+/// The fields that are not empty, as a JSON object of strings. It is for forms in which people type ids:
+/// the API accepts several spellings of an id, and explains a malformed one.
 fn given(fields: &[(&str, &str)]) -> Value {
     let fields = fields.iter().filter(|(_, value)| !value.is_empty());
     fields
@@ -147,8 +160,20 @@ fn given(fields: &[(&str, &str)]) -> Value {
         .collect()
 }
 
+/// Parses an id that a page put into a hidden field.
+fn hidden_id(text: &str) -> Result<Id, Problem> {
+    text.parse()
+        .map(Id)
+        .map_err(|_| Problem::from_status(StatusCode::BAD_REQUEST))
+}
+
+/// Starts from the score's decimal form, so that it rounds like the number that the API shows.
+fn percent(score: f32) -> f64 {
+    score.to_string().parse().unwrap_or(f64::from(score)) * 100.0
+}
+
 /// A table of the list entries that a name matches.
-fn hits_table(v: &Visitor, hits: &[Value]) -> Markup {
+fn hits_table(v: &Visitor, hits: &[SanctionsHit]) -> Markup {
     let head = html! {
         th { (t!(v, "hit-listed-name")) } th { (t!(v, "screening-list")) }
         th.number { (t!(v, "hit-score")) } th { (t!(v, "hit-explanation")) }
@@ -157,13 +182,13 @@ fn hits_table(v: &Visitor, hits: &[Value]) -> Markup {
         @for hit in hits {
             tr {
                 td {
-                    bdi { (hit.text("listed_name")) }
-                    @if hit["cleared"] == true { " " (ui::badge(ui::Tone::Good, &t!(v, "case-status-cleared"))) }
-                    div.muted { @for program in hit.list("programs") { bdi { (program.as_str().unwrap_or_default()) } " " } }
+                    bdi { (hit.listed_name) }
+                    @if hit.cleared == Some(true) { " " (ui::badge(ui::Tone::Good, &t!(v, "case-status-cleared"))) }
+                    div.muted { @for program in &hit.programs { bdi { (program) } " " } }
                 }
-                td { (screening::source_name(v, hit.text("source"))) div.id.muted { bdi { (hit.text("reference")) } } }
-                td.number { (format!("{:.0} %", hit["score"].as_f64().unwrap_or_default() * 100.0)) }
-                td lang="en" { @for line in hit.list("explanation") { div { (line.as_str().unwrap_or_default()) } } }
+                td { (screening::source_name(v, &hit.source)) div.id.muted { bdi { (hit.reference) } } }
+                td.number { (format!("{:.0} %", percent(hit.score))) }
+                td lang="en" { @for line in &hit.explanation { div { (line) } } }
             }
         }
     };

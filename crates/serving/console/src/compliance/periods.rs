@@ -1,23 +1,30 @@
 //! Closed periods, and the form that closes the next one.
 
-use super::{complaint, finish, given};
-use crate::json::Json as _;
+use super::{complaint, finish};
+use crate::json::parse_outcome;
 use crate::layout::PageResult;
 use crate::money::directory::{Directory, is_probe, ledger_name};
 use crate::money::trial_balance;
 use crate::params::{Params, encode};
+use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::accounts::Totals;
+use api_types::compliance::periods::{
+    ClosePeriod, ClosedPeriod, PeriodLedger, PeriodList, PeriodSummary, PeriodSums,
+};
+use api_types::ledgers::TrialBalanceLine;
+use api_types::values::Decimal;
 use axum::extract::Path;
+use axum::http::StatusCode;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/periods";
 const API: &str = "/v1/periods";
 
-fn name(v: &Visitor, period: &Value) -> String {
-    match period.text("name") {
-        "" => v.date(period.number("cutoff")),
+fn name(v: &Visitor, period: &PeriodSummary) -> String {
+    match period.name.as_str() {
+        "" => v.date(period.cutoff.into()),
         name => name.to_owned(),
     }
 }
@@ -30,27 +37,28 @@ pub(super) async fn close(v: Visitor, form: Params) -> PageResult {
     let closed = match form.get("confirmed") {
         "" => Err(complaint("not_confirmed")),
         _ => {
-            v.post(
-                API,
-                &given(&["through", "time_zone", "name"].map(|name| (name, form.get(name)))),
-            )
-            .await
+            let body = ClosePeriod {
+                through: form.get("through").to_owned(),
+                time_zone: form.given("time_zone").map(str::to_owned),
+                name: form.given("name").map(Into::into),
+            };
+            v.post(API, &body).await.and_then(parse_outcome::<ClosedPeriod>)
         }
     };
-    let location = closed.map(|period| format!("{PATH}/{}", period.text("cutoff")));
+    let location = closed.map(|period| format!("{PATH}/{}", period.summary.cutoff));
     finish(&v, location, async |notice| overview(&v, &form, notice).await).await
 }
 
 async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
-    let list = v.get(API).await?;
+    let list: PeriodList = v.get_as(API).await?;
     let head =
         html! { th { (t!(v, "period")) } th { (t!(v, "period-cutoff")) } th { (t!(v, "case-closed")) } };
     let rows = html! {
-        @for period in list.list("periods") {
+        @for period in &list.periods {
             tr {
-                td { a href={ (PATH) "/" (period.text("cutoff")) } { bdi { (name(v, period)) } } }
-                td { (v.time(period.number("cutoff"))) }
-                td { (v.time(period.number("closed"))) div.muted { bdi { (period.text("closed_by")) } } }
+                td { a href={ (PATH) "/" (period.cutoff) } { bdi { (name(v, period)) } } }
+                td { (v.time(period.cutoff)) }
+                td { (v.time(period.closed)) div.muted { bdi { (period.closed_by.as_deref().unwrap_or_default()) } } }
             }
         }
     };
@@ -67,7 +75,7 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     let content = html! {
         (notice)
         section.card {
-            @if list.list("periods").is_empty() { (ui::empty(&t!(v, "periods-none"), html! {})) }
+            @if list.periods.is_empty() { (ui::empty(&t!(v, "periods-none"), html! {})) }
             @else { (ui::table(&t!(v, "periods"), head, rows)) }
         }
         @if v.can("closePeriod") { (ui::card(&t!(v, "period-close"), ui::form(v, PATH, fields))) }
@@ -76,48 +84,67 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
 }
 
 pub(super) async fn show(v: Visitor, Path(cutoff): Path<String>) -> PageResult {
-    let (period, directory) = (
-        v.get(&format!("{API}/{}", encode(&cutoff))).await?,
-        Directory::load(&v, &[]).await?,
-    );
-    let is_computing = period["sha256"].is_null();
+    let ClosedPeriod {
+        summary: period,
+        ledgers,
+    } = v.get_as(&format!("{API}/{}", encode(&cutoff))).await?;
+    let directory = Directory::load(&v, &[]).await?;
+    let is_computing = period.sha256.is_none();
     let facts = ui::facts(&[
-        (t!(v, "period-cutoff"), v.time(period.number("cutoff"))),
-        (t!(v, "case-closed"), v.time(period.number("closed"))),
+        (t!(v, "period-cutoff"), v.time(period.cutoff)),
+        (t!(v, "case-closed"), v.time(period.closed)),
         (
             t!(v, "case-closed-by"),
-            html! { @if let Some(user) = period["closed_by"].as_str() { bdi { (user) } } },
+            html! { @if let Some(user) = period.closed_by.as_deref() { bdi { (user) } } },
         ),
         (
             t!(v, "period-hash"),
-            html! { @if !is_computing { span.id { (period.text("sha256")) } } },
+            html! { @if !is_computing { span.id { (period.sha256.as_deref().unwrap_or_default()) } } },
         ),
     ]);
     let content = html! {
         div.stack id="period" data-poll[is_computing] {
             section.card { (facts) }
             @if is_computing { (ui::notice(Tone::Neutral, t!(v, "period-computing"))) }
-            @for ledger in period.list("ledgers").iter().filter(|ledger| !is_probe(ledger)) { (ledger_card(&v, ledger, &directory)) }
+            @for ledger in ledgers.iter().filter(|ledger| !is_probe(ledger.ledger)) { (ledger_card(&v, ledger, &directory)?) }
         }
     };
     Ok(v.page(&t!(v, "period-title", name = name(&v, &period)), content))
 }
 
-fn ledger_card(v: &Visitor, ledger: &Value, directory: &Directory) -> Markup {
-    let verdict = match ledger["balanced"] == true {
+fn ledger_card(v: &Visitor, ledger: &PeriodLedger, directory: &Directory) -> Result<Markup, Problem> {
+    let verdict = match ledger.balanced {
         true => ui::badge(Tone::Good, &t!(v, "trial-balanced")),
         false => ui::badge(Tone::Bad, &t!(v, "trial-unbalanced")),
     };
-    let trial = json!({
-        "scale": directory.scale(ledger),
-        "accounts": ledger["totals"]["accounts"],
-        "totals": ledger["totals"],
-        "by_code": ledger["by_code"],
-    });
-    let title = ledger_name(
-        Some(directory.ledger(ledger))
-            .filter(|it| !it.is_null())
-            .unwrap_or(ledger),
-    );
-    ui::card_with(&title, verdict, trial_balance::table(v, &title, &trial))
+    let title = directory
+        .ledger(ledger.ledger)
+        .map_or_else(|| format!("#{}", ledger.ledger), ledger_name);
+    let lines: Vec<_> = ledger
+        .by_code
+        .iter()
+        .map(line)
+        .collect::<Option<_>>()
+        .ok_or(Problem::from_status(StatusCode::BAD_GATEWAY))?;
+    let accounts = Decimal(ledger.totals.accounts.into());
+    let scale = directory.scale(ledger.ledger);
+    let table = trial_balance::table(v, &title, scale, &lines, accounts, &totals(&ledger.totals));
+    Ok(ui::card_with(&title, verdict, table))
+}
+
+fn line(sums: &PeriodSums) -> Option<TrialBalanceLine> {
+    Some(TrialBalanceLine {
+        code: sums.code?.try_into().ok()?,
+        accounts: Decimal(sums.accounts.into()),
+        totals: totals(sums),
+    })
+}
+
+fn totals(sums: &PeriodSums) -> Totals {
+    Totals {
+        debits_pending: sums.debits_pending,
+        debits_posted: sums.debits_posted,
+        credits_pending: sums.credits_pending,
+        credits_posted: sums.credits_posted,
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::{find_account, finish, given};
 use crate::controls::label;
-use crate::json::Json as _;
+use crate::json::parse_outcome;
 use crate::layout::PageResult;
 use crate::money::directory::{Directory, short_id};
 use crate::multipart::{self, Upload};
@@ -10,15 +10,17 @@ use crate::params::{Params, encode, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::compliance::reconciliation::{
+    ClearingAccount, Reconciliation, ReconciliationList, Report, Side, Summary,
+};
 use axum::extract::{Path, Request};
 use maud::{Markup, html};
-use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/reconciliation";
 const API: &str = "/v1/reconciliations";
 
-fn breaks_badge(v: &Visitor, summary: &Value) -> Markup {
-    match summary.number("open_breaks") {
+fn breaks_badge(v: &Visitor, summary: &Summary) -> Markup {
+    match summary.open_breaks {
         0 => ui::badge(Tone::Good, &t!(v, "reconciliation-agrees")),
         count => ui::badge(Tone::Warn, &t!(v, "reconciliation-open", count = v.count(count))),
     }
@@ -34,15 +36,15 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
     let imported = async {
         let account = find_account(&v, form.get("account")).await?;
         let (id, options) = (
-            account.text("id"),
+            account.id,
             ["bank_account", "same_side"].map(|name| (name, form.get(name))),
         );
-        let report = upload
+        let response = upload
             .send(&v, &url(&format!("{API}/{id}/statements"), &options))
             .await?;
-        let matches =
-            ["reference", "batch", "amount"].map(|kind| report.number(&format!("matched_by_{kind}")));
-        let (statements, matches) = (report.number("statements_imported"), matches.iter().sum::<u128>());
+        let report: Report = parse_outcome(response)?;
+        let statements = report.statements_imported;
+        let matches = report.matched_by_reference + report.matched_by_batch + report.matched_by_amount;
         Ok::<_, Problem>(format!("{PATH}/{id}?statements={statements}&matches={matches}"))
     };
     finish(&v, imported.await, async |notice| {
@@ -52,9 +54,10 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
 }
 
 async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
-    let list = v.get(API).await?;
-    let accounts = list.list("reconciliations");
-    let directory = Directory::load(v, accounts).await?;
+    let list: ReconciliationList = v.get_as(API).await?;
+    let accounts = &list.reconciliations;
+    let ids: Vec<_> = accounts.iter().map(|it| it.account_id).collect();
+    let directory = Directory::load(v, &ids).await?;
     let head = html! {
         th { (t!(v, "reconciliation-bank-account")) } th { (t!(v, "reconciliation-account")) }
         th { (t!(v, "reconciliation-through")) } th { (t!(v, "compliance-status")) }
@@ -62,10 +65,10 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     let rows = html! {
         @for it in accounts {
             tr {
-                td { a href={ (PATH) "/" (it.text("account_id")) } { bdi { (bank_account(it)) } } }
-                td { (directory.link(v, it.text("account_id"))) }
-                td { (it["summary"].text("last_day")) }
-                td { (breaks_badge(v, &it["summary"])) }
+                td { a href={ (PATH) "/" (it.account_id) } { bdi { (bank_account(it)) } } }
+                td { (directory.link(v, it.account_id)) }
+                td { @if let Some(day) = it.summary.last_day { (day) } }
+                td { (breaks_badge(v, &it.summary)) }
             }
         }
     };
@@ -98,10 +101,9 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "reconciliation"), content))
 }
 
-fn bank_account(book: &Value) -> &str {
-    Some(book["summary"].text("bank_account"))
-        .filter(|it| !it.is_empty())
-        .unwrap_or(book.text("account_id"))
+fn bank_account(book: &ClearingAccount) -> String {
+    let name = book.summary.bank_account.clone().filter(|it| !it.is_empty());
+    name.unwrap_or_else(|| book.account_id.to_string())
 }
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, query: Params) -> PageResult {
@@ -131,39 +133,41 @@ pub(super) async fn resolve(v: Visitor, Path(id): Path<String>, form: Params) ->
 }
 
 async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
-    let book = v
-        .get(&url(
+    let Reconciliation {
+        account: book,
+        breaks,
+        next_offset,
+    } = v
+        .get_as(&url(
             &format!("{API}/{}", encode(id)),
             &[("offset", form.get("offset"))],
         ))
         .await?;
-    let (summary, breaks, path) = (
-        &book["summary"],
-        book.list("breaks"),
-        format!("{PATH}/{}", encode(id)),
-    );
-    let directory = Directory::load(v, std::slice::from_ref(&book)).await?;
+    let (summary, path) = (&book.summary, format!("{PATH}/{}", encode(id)));
+    let directory = Directory::load(v, &[book.account_id]).await?;
+    // Before the first import there is no exponent, and no amount either.
+    let scale = summary.exponent.map_or(0, usize::from);
     let money = |minor_units: &str| {
         html! { @if !minor_units.is_empty() { span.money {
-            (v.amount(minor_units, summary.number("exponent") as usize)) " " bdi.muted { (summary.text("currency")) }
+            (v.amount(minor_units, scale)) " " bdi.muted { (summary.currency.as_deref().unwrap_or_default()) }
         } } }
     };
     let facts = ui::facts(&[
         (
             t!(v, "reconciliation-account"),
-            directory.link(v, book.text("account_id")),
+            directory.link(v, book.account_id),
         ),
         (
             t!(v, "reconciliation-through"),
-            html! { (summary.text("last_day")) },
+            html! { @if let Some(day) = summary.last_day { (day) } },
         ),
         (
             t!(v, "reconciliation-closing"),
-            money(summary.text("closing_balance")),
+            money(summary.closing_balance.as_deref().unwrap_or_default()),
         ),
         (
             t!(v, "reconciliation-matches"),
-            html! { (v.count(summary.number("automatic_matches") + summary.number("manual_matches"))) },
+            html! { (v.count(summary.automatic_matches + summary.manual_matches)) },
         ),
     ]);
     let head = html! {
@@ -171,24 +175,22 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
         th { (t!(v, "case-detail")) }
     };
     let rows = html! {
-        @for item in breaks {
+        @for item in &breaks {
             tr {
-                td { (item.text("id")) ". " (label(v, "break", item.text("kind"))) }
-                td { (v.count(item.number("age_days"))) div.muted { (item.text("date")) } }
-                @for side in ["debit", "credit"] { td.number { @if item["side"] == side { (money(item.text("amount"))) } } }
+                td { (item.id) ". " (label(v, "break", item.kind.name())) }
+                td { (v.count(item.age_days)) div.muted { (item.date) } }
+                @for side in [Side::Debit, Side::Credit] { td.number { @if item.side == side { (money(&item.amount.to_string())) } } }
                 td {
-                    @if let Some(id) = item["transfer_id"].as_str() { a.id href={ "/console/transfers/" (id) } { (short_id(id)) } " " }
-                    bdi { (item.text("reference")) } div.muted { bdi { (item.text("description")) } }
+                    @if let Some(id) = &item.transfer_id { a.id href={ "/console/transfers/" (id) } { (short_id(id)) } " " }
+                    bdi { (item.reference.as_deref().unwrap_or_default()) } div.muted { bdi { (item.description) } }
                 }
             }
         }
     };
-    let next = book["next_offset"]
-        .as_u64()
-        .map(|offset| url(&path, &[("offset", &offset.to_string())]));
+    let next = next_offset.map(|offset| url(&path, &[("offset", &offset.to_string())]));
     let content = html! {
         (notice)
-        (ui::card_with(bank_account(&book), breaks_badge(v, summary), facts))
+        (ui::card_with(&bank_account(&book), breaks_badge(v, summary), facts))
         @if !breaks.is_empty() {
             (ui::card(&t!(v, "breaks"), html! {
                 (ui::table(&t!(v, "breaks"), head, rows))

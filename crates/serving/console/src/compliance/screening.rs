@@ -2,15 +2,16 @@
 
 use super::{complaint, finish, hits_table};
 use crate::controls::label;
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::multipart::{self, Upload};
 use crate::params::{Params, encode, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::compliance::screening::{ScreenName, ScreenedName, ScreeningStatus, SetScreening};
+use api_types::values::List;
 use axum::extract::Request;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/screening";
 pub(super) const IMPORT_PATH: &str = "/console/screening/lists";
@@ -47,10 +48,15 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
 pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
     let result = match form.get("action") {
         "check" => match v
-            .query(&format!("{API}/check"), &json!({ "name": form.get("name") }))
+            .query_as::<ScreenedName>(
+                &format!("{API}/check"),
+                &ScreenName {
+                    name: form.get("name").to_owned(),
+                },
+            )
             .await
         {
-            Ok(found) if found.list("hits").is_empty() => {
+            Ok(found) if found.hits.is_empty() => {
                 return page(
                     &v,
                     &form,
@@ -59,7 +65,7 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
                 )
                 .await;
             }
-            Ok(found) => return page(&v, &form, html! {}, hits_table(&v, found.list("hits"))).await,
+            Ok(found) => return page(&v, &form, html! {}, hits_table(&v, &found.hits)).await,
             Err(problem) => Err(problem),
         },
         "remove" if form.get("confirmed").is_empty() => Err(complaint("not_confirmed")),
@@ -72,14 +78,18 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
         }
         _ => match form.get("threshold").parse::<u32>() {
             Ok(percent) => {
-                let fields: Vec<&str> = form
+                let fields = form
                     .get("fields")
                     .lines()
                     .map(str::trim)
                     .filter(|it| !it.is_empty())
+                    .map(Into::into)
                     .collect();
-                v.put(API, &json!({ "threshold_percent": percent, "fields": fields }))
-                    .await
+                let body = SetScreening {
+                    threshold_percent: Some(percent),
+                    fields: Some(List(fields)),
+                };
+                v.put(API, &body).await
             }
             Err(_) => Err(complaint("not_a_number")),
         },
@@ -91,9 +101,9 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
 }
 
 async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) -> PageResult {
-    let status = v.get(API).await?;
-    let is_on = status["enabled"] == true;
-    let badge = match (is_on, status["rescreening"] == true) {
+    let status: ScreeningStatus = v.get_as(API).await?;
+    let is_on = status.enabled;
+    let badge = match (is_on, status.rescreening) {
         (false, _) => ui::badge(Tone::Neutral, &t!(v, "compliance-off")),
         (true, true) => ui::badge(Tone::Warn, &t!(v, "screening-rescreening")),
         (true, false) => ui::badge(Tone::Good, &t!(v, "compliance-on")),
@@ -109,8 +119,8 @@ async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) 
     };
     let content = html! {
         (notice)
-        @for warning in status.list("warnings") { (ui::notice(Tone::Warn, html! { span lang="en" { (warning.as_str().unwrap_or_default()) } })) }
-        div id="lists" data-poll[status["rescreening"] == true] { (ui::card_with(&t!(v, "screening-lists"), badge, lists(v, &status))) }
+        @for warning in &status.warnings { (ui::notice(Tone::Warn, html! { span lang="en" { (warning) } })) }
+        div id="lists" data-poll[status.rescreening] { (ui::card_with(&t!(v, "screening-lists"), badge, lists(v, &status))) }
         @if is_on && v.can("screenName") { (ui::card(&t!(v, "screening-check"), html! { (ui::form(v, PATH, check)) (check_result) })) }
         div.columns {
             @if v.can("importSanctionsList") { (ui::card(&t!(v, "screening-import"), multipart::form(v, IMPORT_PATH, import))) }
@@ -121,8 +131,8 @@ async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) 
     Ok(v.page(&t!(v, "screening"), content))
 }
 
-fn lists(v: &Visitor, status: &Value) -> Markup {
-    if status.list("lists").is_empty() {
+fn lists(v: &Visitor, status: &ScreeningStatus) -> Markup {
+    if status.lists.is_empty() {
         return ui::empty(
             &t!(v, "screening-none"),
             html! { p.muted { (t!(v, "screening-none-hint")) } },
@@ -134,22 +144,21 @@ fn lists(v: &Visitor, status: &Value) -> Markup {
         th { (t!(v, "screening-imported-at")) }
     };
     let rows = html! {
-        @for list in status.list("lists") {
+        @for list in &status.lists {
             tr {
-                td { (source_name(v, list.text("source"))) } td { (list.text("published")) }
-                td.number { (v.count(list.number("entries"))) } td.number.secondary { (v.count(list.number("names"))) }
-                td { (v.time(list.number("imported"))) div.muted { bdi { (list.text("imported_by")) } } }
+                td { (source_name(v, &list.edition.source)) } td { (list.edition.published.as_deref().unwrap_or_default()) }
+                td.number { (v.count(list.edition.entries)) } td.number.secondary { (v.count(list.edition.names)) }
+                td { (v.time(list.imported)) div.muted { bdi { (list.imported_by.as_deref().unwrap_or_default()) } } }
             }
         }
     };
     ui::table(&t!(v, "screening-lists"), head, rows)
 }
 
-fn settings(v: &Visitor, status: &Value, form: &Params) -> Markup {
-    let fields: Vec<&str> = status.list("fields").iter().filter_map(Value::as_str).collect();
+fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Markup {
     let [threshold, fields] = match form.get("action") {
         "set" => ["threshold", "fields"].map(|name| form.get(name).to_owned()),
-        _ => [status["threshold_percent"].to_string(), fields.join("\n")],
+        _ => [status.threshold_percent.to_string(), status.fields.join("\n")],
     };
     let content = html! {
         (Field::new("threshold", t!(v, "screening-threshold"), &threshold).amount().hint(t!(v, "screening-threshold-hint")).required())
@@ -159,11 +168,11 @@ fn settings(v: &Visitor, status: &Value, form: &Params) -> Markup {
     ui::form(v, PATH, content)
 }
 
-fn removal(v: &Visitor, status: &Value) -> Markup {
+fn removal(v: &Visitor, status: &ScreeningStatus) -> Markup {
     let sources = status
-        .list("lists")
+        .lists
         .iter()
-        .map(|it| (it.text("source"), source_name(v, it.text("source"))));
+        .map(|it| (it.edition.source.as_str(), source_name(v, &it.edition.source)));
     let content = html! {
         (Field::new("source", t!(v, "screening-list"), "").options(sources))
         label.choice { input type="checkbox" name="confirmed" value="true" required; (t!(v, "screening-remove-hint")) }

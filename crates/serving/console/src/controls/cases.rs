@@ -1,16 +1,15 @@
 //! Cases: the open ones with a form that closes each, and the closed ones.
 
 use super::label;
-use crate::json::Json as _;
 use crate::layout::{PageResult, redirect};
 use crate::params::{Params, encode};
 use crate::security::paginate;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::cases::{CaseList, CloseCase, StoredCase};
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/cases";
 
@@ -24,7 +23,9 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
 }
 
 pub(super) async fn close(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
-    let body = json!({ "note": form.get(&note_field(&id)) });
+    let body = CloseCase {
+        note: form.get(&note_field(&id)).into(),
+    };
     match v.post(&format!("/v1/cases/{}/closure", encode(&id)), &body).await {
         Ok(_) => Ok(redirect(PATH)),
         Err(problem) => {
@@ -35,9 +36,9 @@ pub(super) async fn close(v: Visitor, Path(id): Path<String>, form: Params) -> P
 }
 
 async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
-    let list = v.get("/v1/cases").await?;
-    let mut cases: Vec<_> = list.list("cases").iter().collect();
-    cases.sort_by_key(|case| !case["closed"].is_null());
+    let list: CaseList = v.get_as("/v1/cases").await?;
+    let mut cases: Vec<_> = list.cases.iter().collect();
+    cases.sort_by_key(|case| case.closed.is_some());
     let (shown, pagination) = paginate(v, PATH, "from", form, &cases);
     let content = html! {
         (notice)
@@ -51,29 +52,28 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "cases"), content))
 }
 
-fn card(v: &Visitor, case: &Value, form: &Params) -> Markup {
-    let (id, is_open) = (case.text("id"), case["closed"].is_null());
-    let text = |field: &str| html! { @if !case.text(field).is_empty() { bdi { (case.text(field)) } } };
+fn card(v: &Visitor, case: &StoredCase, form: &Params) -> Markup {
+    let (id, is_open) = (&case.id.to_string(), case.closed.is_none());
     let facts = ui::facts(&[
-        (t!(v, "case-subject"), text("subject")),
+        (t!(v, "case-subject"), ui::user_text(Some(&case.subject))),
         (
             t!(v, "case-detail"),
-            html! { span lang="en" { (text("detail")) } },
+            html! { span lang="en" { (ui::user_text(Some(&case.detail))) } },
         ),
-        (t!(v, "case-opened"), v.time(case.number("opened"))),
+        (t!(v, "case-opened"), v.time(case.opened)),
         (
             t!(v, "case-closed"),
-            html! { @if !is_open { (v.time(case.number("closed"))) } },
+            html! { @if let Some(closed) = case.closed { (v.time(closed)) } },
         ),
-        (t!(v, "case-closed-by"), text("closed_by")),
-        (t!(v, "controls-note"), text("note")),
+        (t!(v, "case-closed-by"), ui::user_text(case.closed_by.as_deref())),
+        (t!(v, "controls-note"), ui::user_text(case.note.as_deref())),
     ]);
     let field = note_field(id);
     let fields = html! {
         (Field::new(&field, t!(v, "case-finding"), form.get(&field)).hint(t!(v, "controls-note-hint")).required())
         p.actions { button { (t!(v, "case-close", id = id)) } }
     };
-    let needs_approver = is_open && case["needs_approver"] == true;
+    let needs_approver = is_open && case.needs_approver;
     let body = html! {
         (facts)
         @if needs_approver { p.muted { (t!(v, "case-needs-approver")) } }
@@ -85,11 +85,6 @@ fn card(v: &Visitor, case: &Value, form: &Params) -> Markup {
         true => ui::badge(Tone::Warn, &t!(v, "case-open")),
         false => ui::badge(Tone::Neutral, &t!(v, "case-closed")),
     };
-    let title = t!(
-        v,
-        "case-title",
-        id = id,
-        kind = label(v, "case-kind", case.text("kind"))
-    );
+    let title = t!(v, "case-title", id = id, kind = label(v, "case-kind", &case.kind));
     ui::card_with(&title, badge, body)
 }

@@ -1,28 +1,27 @@
 //! The lists of proposals, and the approval rules in force.
 
 use super::{label, proposal};
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::money::directory::Directory;
 use crate::params::Params;
-use crate::security::{paginate, strings};
+use crate::security::paginate;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::approvals::{ApprovalRulesInForce, ProposalList, StoredProposal};
 use maud::{Markup, html};
-use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/approvals";
 
 pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
-    let list = v.get("/v1/proposals").await?;
+    let list: ProposalList = v.get_as("/v1/proposals").await?;
     let directory = Directory::load(&v, &[]).await?;
     let rules = match v.can("getApprovalRules") {
-        true => Some(v.get("/v1/approval-rules").await),
+        true => Some(v.get_as("/v1/approval-rules").await),
         false => None,
     };
-    let proposals = list.list("proposals").iter();
-    let (pending, finished): (Vec<_>, Vec<_>) = proposals.partition(|it| it["status"] == "pending");
-    let card = |parameter: &str, all: &[&Value]| {
+    let proposals = list.proposals.iter();
+    let (pending, finished): (Vec<_>, Vec<_>) = proposals.partition(|it| it.status == "pending");
+    let card = |parameter: &str, all: &[&StoredProposal]| {
         let title = t!(v, &format!("approvals-{parameter}"));
         let (shown, pagination) = paginate(&v, PATH, parameter, &query, all);
         ui::card(
@@ -42,7 +41,7 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
     Ok(v.page(&t!(v, "approvals"), content))
 }
 
-fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&Value]) -> Markup {
+fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&StoredProposal]) -> Markup {
     if proposals.is_empty() {
         return ui::empty(&t!(v, "approvals-none"), html! {});
     }
@@ -56,14 +55,14 @@ fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&Value]) 
     let rows = html! {
         @for item in proposals {
             tr {
-                td { a href=(proposal::path_of(item.text("id"))) { (t!(v, "proposal-number", id = item.text("id"))) } }
+                td { a href=(proposal::path_of(&item.id.to_string())) { (t!(v, "proposal-number", id = item.id.to_string())) } }
                 td {
-                    (label(v, "proposal-kind", item.text("kind")))
+                    (label(v, "proposal-kind", &item.kind))
                     (proposal::totals(v, directory, item))
-                    @for change in item.list("changes") { p.muted lang="en" { bdi { (change.text("item")) } } }
+                    @for change in &item.changes { p.muted lang="en" { bdi { (change.item) } } }
                 }
-                td.secondary { bdi { (item.text("maker")) } }
-                td.secondary { (v.time(item.number("created"))) }
+                td.secondary { bdi { (item.maker) } }
+                td.secondary { (v.time(item.created)) }
                 td.number { (proposal::status(v, item)) }
             }
         }
@@ -71,7 +70,7 @@ fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&Value]) 
     ui::table(title, head, rows)
 }
 
-fn rules_card(v: &Visitor, directory: &Directory, rules: &Value) -> Markup {
+fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) -> Markup {
     let title = t!(v, "approvals-rules");
     let head = html! {
         th { (t!(v, "approvals-ledger")) }
@@ -80,21 +79,22 @@ fn rules_card(v: &Visitor, directory: &Directory, rules: &Value) -> Markup {
         th { (t!(v, "approvals-exempt")) }
     };
     let rows = html! {
-        @for rule in rules.list("rules") {
+        @for rule in &rules.rules {
             tr {
-                td { (rule.number("ledger")) }
-                @for limit in ["amount_max", "daily_total_max"] {
-                    td.number { @if let Some(amount) = rule[limit].as_str() { (directory.money(v, rule, amount)) } @else { "—" } }
+                td { (rule.ledger) }
+                @for limit in [rule.amount_max, rule.daily_total_max] {
+                    td.number { @if let Some(amount) = limit { (directory.money(v, rule.ledger, amount)) } @else { "—" } }
                 }
-                td { bdi { (strings(rule, "exempt").join(", ")) } }
+                td { bdi { (rule.exempt.join(", ")) } }
             }
         }
     };
-    let is_enabled = rules["enabled"] == true;
+    let approvers: Vec<&str> = rules.approvers.iter().map(String::as_str).collect();
+    let is_enabled = rules.enabled;
     let body = html! {
         p { (t!(v, if is_enabled { "approvals-on-hint" } else { "approvals-off-hint" })) }
         @if !rows.0.is_empty() { (ui::table(&title, head, rows)) }
-        (ui::facts(&[(t!(v, "approvals-approvers"), html! { (strings(rules, "approvers").join(", ")) })]))
+        (ui::facts(&[(t!(v, "approvals-approvers"), html! { (approvers.join(", ")) })]))
     };
     let badge = match is_enabled {
         true => ui::badge(Tone::Good, &t!(v, "controls-on")),

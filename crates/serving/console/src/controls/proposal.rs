@@ -1,19 +1,19 @@
 //! One proposal: what it would do, its approval or rejection, and its outcome.
 
 use super::{diff, inbox, label};
-use crate::json::Json as _;
+use crate::json::request_body;
 use crate::layout::{PageResult, redirect};
 use crate::money::directory::Directory;
 use crate::params::{Params, encode, url};
 use crate::problem::refusal;
-use crate::security::strings;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::approvals::{ApproveProposal, ProposedTransfer, RejectProposal, StoredProposal};
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The size of the API's pages.
 const TRANSFERS_PER_PAGE: usize = 100;
@@ -23,18 +23,18 @@ pub(super) fn path_of(id: &str) -> String {
     format!("{}/{}", inbox::PATH, encode(id))
 }
 
-pub(super) fn status(v: &Visitor, proposal: &Value) -> Markup {
-    let tone = match proposal.text("status") {
+pub(super) fn status(v: &Visitor, proposal: &StoredProposal) -> Markup {
+    let tone = match proposal.status.as_str() {
         "pending" => Tone::Warn,
         "approved" => Tone::Good,
         "rejected" => Tone::Bad,
         _ => Tone::Neutral,
     };
-    ui::badge(tone, &label(v, "proposal-status", proposal.text("status")))
+    ui::badge(tone, &label(v, "proposal-status", &proposal.status))
 }
 
-pub(super) fn totals(v: &Visitor, directory: &Directory, proposal: &Value) -> Markup {
-    html! { @for total in proposal.list("totals") { p { (directory.money(v, total, total.text("amount"))) } } }
+pub(super) fn totals(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Markup {
+    html! { @for total in &proposal.totals { p { (directory.money(v, total.ledger, total.amount)) } } }
 }
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, query: Params) -> PageResult {
@@ -42,15 +42,24 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, query: Params) -> P
 }
 
 pub(super) async fn approve(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
-    decide(v, &id, "approval", json!({ "hash": form.get("hash") }), &form).await
+    let hash = form.get("hash").into();
+    decide(
+        v,
+        &id,
+        "approval",
+        request_body(&ApproveProposal { hash })?,
+        &form,
+    )
+    .await
 }
 
 pub(super) async fn reject(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
+    let reason = form.get("reason").into();
     decide(
         v,
         &id,
         "rejection",
-        json!({ "reason": form.get("reason") }),
+        request_body(&RejectProposal { reason })?,
         &form,
     )
     .await
@@ -85,80 +94,91 @@ fn log_in_again(v: &Visitor) -> Markup {
 
 async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
     let offset = form.get("offset");
-    let proposal = v
-        .get(&url(
+    let proposal: StoredProposal = v
+        .get_as(&url(
             &format!("/v1/proposals/{}", encode(id)),
             &[("offset", offset)],
         ))
         .await?;
-    let directory = Directory::load(v, proposal.list("transfers")).await?;
+    let accounts: Vec<_> = proposal
+        .transfers
+        .iter()
+        .flat_map(|it| [it.debit_account_id, it.credit_account_id])
+        .collect();
+    let directory = Directory::load(v, &accounts).await?;
     let content = html! {
         (notice)
         (outcome(v, &proposal))
         (ui::card_with(&t!(v, "money-details"), status(v, &proposal), facts(v, &directory, &proposal)))
-        @if !proposal.list("changes").is_empty() {
+        @if !proposal.changes.is_empty() {
             (ui::card(&t!(v, "proposal-changes"), html! {
-                @for change in proposal.list("changes") {
-                    h3 lang="en" { bdi { (change.text("item")) } }
-                    (diff::render(change.text("before"), change.text("after")))
+                @for change in &proposal.changes {
+                    h3 lang="en" { bdi { (change.item) } }
+                    (diff::render(&change.before, &change.after))
                 }
             }))
         }
-        @if proposal.number("transfer_count") > 0 { (transfers(v, &directory, &proposal, offset.parse().unwrap_or(0))) }
-        @if proposal["status"] == "pending" { div.narrow { (decision(v, &proposal, form)) } }
+        @if proposal.transfer_count > 0 { (transfers(v, &directory, &proposal, offset.parse().unwrap_or(0))) }
+        @if proposal.status == "pending" { div.narrow { (decision(v, &proposal, form)) } }
     };
-    Ok(v.page(&t!(v, "proposal-title", id = proposal.text("id")), content))
+    Ok(v.page(&t!(v, "proposal-title", id = proposal.id.to_string()), content))
 }
 
 /// What the reader must know or do, beyond the status.
-fn outcome(v: &Visitor, proposal: &Value) -> Markup {
-    let refused = proposal["refused"]
-        .as_object()
-        .filter(|results| !results.is_empty());
+fn outcome(v: &Visitor, proposal: &StoredProposal) -> Markup {
     html! {
-        @if proposal["hash"].is_null() { (ui::notice(Tone::Neutral, t!(v, "proposal-hidden"))) }
-        @if proposal["kind"] == "payment_file" && matches!(proposal.text("status"), "pending" | "approved") {
+        @if proposal.hash.is_none() { (ui::notice(Tone::Neutral, t!(v, "proposal-hidden"))) }
+        @if proposal.kind == "payment_file" && matches!(proposal.status.as_str(), "pending" | "approved") {
             (ui::notice(Tone::Neutral, t!(v, "proposal-upload-again")))
         }
-        @if let Some(results) = refused {
+        @if !proposal.refused.is_empty() {
             (ui::notice(Tone::Warn, html! {
                 p { strong { (t!(v, "proposal-refused")) } }
-                @for (result, count) in results { p { (v.count(count)) " × " (refusal(v.language, result)) } }
+                @for (result, count) in &proposal.refused { p { (v.count(count)) " × " (refusal(v.language, result)) } }
             }))
         }
-        @if let Some(part) = proposal["key_part"].as_str() {
+        @if let Some(part) = proposal.key_part.as_deref() {
             (ui::notice(Tone::Warn, html! { p { (t!(v, "proposal-key-part")) } pre.secret { (part) } }))
         }
     }
 }
 
-fn facts(v: &Visitor, directory: &Directory, proposal: &Value) -> Markup {
-    let text = |field: &str| html! { @if let Some(text) = proposal[field].as_str() { bdi { (text) } } };
-    let hash = |field: &str| html! { @if let Some(hash) = proposal[field].as_str() { span.id { (hash) } } };
-    let time = |field: &str| html! { @if proposal[field].is_string() { (v.time(proposal.number(field))) } };
-    let name = |field: &str| html! { (label(v, &format!("proposal-{field}"), proposal.text(field))) };
-    let can_expire = proposal["status"] == "pending"
-        || (proposal["status"] == "approved" && proposal["kind"] == "payment_file");
+fn facts(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Markup {
+    let hash = |hash: &Option<String>| html! { @if let Some(hash) = hash { span.id { (hash) } } };
+    let can_expire =
+        proposal.status == "pending" || (proposal.status == "approved" && proposal.kind == "payment_file");
     ui::facts(&[
-        (t!(v, "proposal-content"), name("kind")),
+        (
+            t!(v, "proposal-content"),
+            html! { (label(v, "proposal-kind", &proposal.kind)) },
+        ),
         (t!(v, "proposal-totals"), totals(v, directory, proposal)),
-        (t!(v, "proposal-reason"), name("reason")),
-        (t!(v, "proposal-maker"), text("maker")),
-        (t!(v, "security-created"), time("created")),
+        (
+            t!(v, "proposal-reason"),
+            html! { (label(v, "proposal-reason", &proposal.reason)) },
+        ),
+        (t!(v, "proposal-maker"), html! { bdi { (proposal.maker) } }),
+        (t!(v, "security-created"), v.time(proposal.created)),
         (
             t!(v, "security-expires"),
-            html! { @if can_expire { (time("expires")) } },
+            html! { @if can_expire { (v.time(proposal.expires)) } },
         ),
-        (t!(v, "proposal-decided-by"), text("decided_by")),
-        (t!(v, "proposal-decided"), time("decided")),
-        (t!(v, "controls-note"), text("note")),
-        (t!(v, "proposal-file-hash"), hash("file_sha256")),
-        (t!(v, "proposal-hash"), hash("hash")),
+        (
+            t!(v, "proposal-decided-by"),
+            ui::user_text(proposal.decided_by.as_deref()),
+        ),
+        (
+            t!(v, "proposal-decided"),
+            proposal.decided.map(|time| v.time(time)).unwrap_or_default(),
+        ),
+        (t!(v, "controls-note"), ui::user_text(proposal.note.as_deref())),
+        (t!(v, "proposal-file-hash"), hash(&proposal.file_sha256)),
+        (t!(v, "proposal-hash"), hash(&proposal.hash)),
     ])
 }
 
-fn transfers(v: &Visitor, directory: &Directory, proposal: &Value, offset: usize) -> Markup {
-    let (title, shown) = (t!(v, "transfers"), proposal.list("transfers"));
+fn transfers(v: &Visitor, directory: &Directory, proposal: &StoredProposal, offset: usize) -> Markup {
+    let (title, shown) = (t!(v, "transfers"), &proposal.transfers);
     let head = html! {
         th { (t!(v, "transfer-from")) }
         th { (t!(v, "transfer-to")) }
@@ -168,16 +188,16 @@ fn transfers(v: &Visitor, directory: &Directory, proposal: &Value, offset: usize
     let rows = html! {
         @for transfer in shown {
             tr {
-                td { (directory.link_with_number(v, transfer.text("debit_account_id"))) }
-                td { (directory.link_with_number(v, transfer.text("credit_account_id"))) }
-                td.number { (directory.money(v, transfer, transfer.text("amount"))) }
+                td { (directory.link_with_number(v, transfer.debit_account_id)) }
+                td { (directory.link_with_number(v, transfer.credit_account_id)) }
+                td.number { (directory.money(v, transfer.ledger, transfer.amount)) }
                 td.proposed { (transfer_details(v, transfer)) }
             }
         }
     };
-    let (path, total) = (path_of(proposal.text("id")), proposal.number("transfer_count"));
+    let (path, total) = (path_of(&proposal.id.to_string()), proposal.transfer_count);
     let end = offset.saturating_add(shown.len());
-    let has_more = shown.len() == TRANSFERS_PER_PAGE && (end as u128) < total;
+    let has_more = shown.len() == TRANSFERS_PER_PAGE && end < total as usize;
     let next = has_more.then(|| url(&path, &[("offset", &end.to_string())]));
     let extent = t!(
         v,
@@ -193,23 +213,26 @@ fn transfers(v: &Visitor, directory: &Directory, proposal: &Value, offset: usize
 }
 
 /// Everything else that an approval covers. None of it is collapsed, because metadata can name the real payee.
-fn transfer_details(v: &Visitor, transfer: &Value) -> Markup {
+fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Markup {
     html! {
-        p.muted { (t!(v, "money-id")) " " span.id { (transfer.text("id")) } ", " (t!(v, "money-code")) " " (transfer.number("code")) }
-        @if let Some(id) = transfer["refund_of"].as_str() { p { code { "refund_of " (id) } } }
-        @if !transfer.list("flags").is_empty() { p { code { (strings(transfer, "flags").join(", ")) } } }
-        @if let Some(id) = transfer["pending_id"].as_str() {
+        p.muted { (t!(v, "money-id")) " " span.id { (transfer.id) } ", " (t!(v, "money-code")) " " (transfer.code) }
+        @if let Some(id) = transfer.refund_of { p { code { "refund_of " (id) } } }
+        @if !transfer.flags.is_empty() { p { code { (transfer.flags.join(", ")) } } }
+        @if let Some(id) = transfer.pending_id {
             p { (t!(v, "hold")) " " a.id href={ "/console/transfers/" (id) } { (id) } }
         }
-        @if transfer["timestamp"].is_string() { p { (v.time(transfer.number("timestamp"))) } }
-        @if let Some(metadata) = transfer["metadata"].as_str() { pre { (metadata) } }
+        @if let Some(time) = transfer.timestamp { p { (v.time(time)) } }
+        @if let Some(metadata) = transfer.metadata.as_deref() { pre { (metadata) } }
     }
 }
 
-fn decision(v: &Visitor, proposal: &Value, form: &Params) -> Markup {
-    let (path, is_own) = (path_of(proposal.text("id")), proposal["maker"] == v.me["name"]);
+fn decision(v: &Visitor, proposal: &StoredProposal, form: &Params) -> Markup {
+    let (path, is_own) = (
+        path_of(&proposal.id.to_string()),
+        v.name() == Some(proposal.maker.as_str()),
+    );
     let approval = html! {
-        (ui::hidden("hash", proposal.text("hash")))
+        (ui::hidden("hash", proposal.hash.as_deref().unwrap_or_default()))
         p { (t!(v, "proposal-approve-hint")) }
         p.actions { button.primary { (t!(v, "proposal-approve")) } }
     };
@@ -218,7 +241,7 @@ fn decision(v: &Visitor, proposal: &Value, form: &Params) -> Markup {
         p.actions { button.danger { (t!(v, if is_own { "proposal-withdraw" } else { "proposal-reject" })) } }
     };
     let body = html! {
-        @if let Some(obstacle) = proposal["obstacle"].as_str() {
+        @if let Some(obstacle) = proposal.obstacle.as_deref() {
             (ui::notice(Tone::Neutral, html! { p { strong { (t!(v, "proposal-obstacle")) } } p lang="en" { (obstacle) } }))
         } @else {
             (ui::form(v, &format!("{path}/approve"), approval))

@@ -1,22 +1,23 @@
 //! An account's page: its balance, chart, entries, open holds and statement.
 
 use super::accounts::{PAGE_SIZE, page_links};
-use super::directory::{Directory, account_name};
+use super::directory::{Directory, account_name, metadata_text};
 use super::transfers::{self, Effect, description, metadata_details};
 use super::{done_notice, parse_id};
 use crate::dates::timestamp;
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Chart, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::accounts::{BalancePoint, BalanceSeries, Side, StoredAccount};
+use api_types::transfers::{StoredTransfer, TransferPage};
+use api_types::values::Decimal;
 use axum::extract::Path;
 use axum::http::header;
 use axum::response::Response;
 use jiff::Timestamp;
 use maud::{Markup, html};
-use serde_json::Value;
 
 const CHART_SPAN_NS: u128 = 30 * 86_400 * 1_000_000_000;
 const HOLDS_SHOWN: u32 = 20;
@@ -24,9 +25,9 @@ const HOLDS_SHOWN: u32 = 20;
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
     let id = parse_id(&id)?;
     let resource = format!("/v1/accounts/{id}");
-    let account = v.get(&resource).await?;
+    let account: StoredAccount = v.get_as(&resource).await?;
     let now = Timestamp::now().as_nanosecond().unsigned_abs();
-    let from = account.number("timestamp").max(now.saturating_sub(CHART_SPAN_NS));
+    let from = account.timestamp.0.max(now.saturating_sub(CHART_SPAN_NS));
     let entries = url(
         &format!("{resource}/transfers"),
         &[
@@ -37,13 +38,17 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
     );
     let holds = format!("{resource}/holds?limit={HOLDS_SHOWN}");
     let series = format!("{resource}/balances?from={from}&points=90");
-    let (entries, holds, series) = futures::join!(v.get(&entries), v.get(&holds), v.get(&series));
+    let (entries, holds, series) = futures::join!(
+        v.get_as::<TransferPage>(&entries),
+        v.get_as(&holds),
+        v.get_as(&series)
+    );
     let rows = [&entries, &holds]
         .into_iter()
         .flatten()
-        .flat_map(|page| page.list("transfers"));
-    let directory = Directory::load(&v, &rows.cloned().collect::<Vec<_>>()).await?;
-    let page = AccountPage {
+        .flat_map(|page| &page.transfers);
+    let directory = Directory::load(&v, &transfers::account_ids(rows)).await?;
+    let page = AccountView {
         v: &v,
         directory: &directory,
         account: &account,
@@ -73,10 +78,11 @@ pub(super) async fn statement(v: Visitor, Path(id): Path<String>, params: Params
 }
 
 /// The key of the message that describes an account's limit.
-pub(super) fn kind_key(account: &Value) -> &'static str {
-    if account.has("flags", "debits_must_not_exceed_credits") {
+pub(super) fn kind_key(flags: &[String]) -> &'static str {
+    let has = |name: &str| flags.iter().any(|flag| flag == name);
+    if has("debits_must_not_exceed_credits") {
         "account-kind-customer"
-    } else if account.has("flags", "credits_must_not_exceed_debits") {
+    } else if has("credits_must_not_exceed_debits") {
         "account-kind-asset"
     } else {
         "account-kind-unlimited"
@@ -84,28 +90,29 @@ pub(super) fn kind_key(account: &Value) -> &'static str {
 }
 
 /// `plus - minus` as a decimal string. It may not fit in any integer type.
-pub(super) fn difference(plus: u128, minus: u128) -> String {
+pub(super) fn difference(Decimal(plus): Decimal, Decimal(minus): Decimal) -> String {
     format!("{}{}", if plus < minus { "-" } else { "" }, plus.abs_diff(minus))
 }
 
-struct AccountPage<'a> {
+struct AccountView<'a> {
     v: &'a Visitor,
     directory: &'a Directory,
-    account: &'a Value,
+    account: &'a StoredAccount,
 }
 
-impl AccountPage<'_> {
+impl AccountView<'_> {
     fn path(&self, suffix: &str) -> String {
-        format!("/console/accounts/{}{suffix}", self.account.text("id"))
+        format!("/console/accounts/{}{suffix}", self.account.id)
     }
 
     fn amount(&self, minor_units: impl std::fmt::Display) -> String {
-        self.v.amount(minor_units, self.directory.scale(self.account))
+        self.v
+            .amount(minor_units, self.directory.scale(self.account.ledger))
     }
 
     fn actions(&self) -> Markup {
-        let (v, id) = (self.v, self.account.text("id"));
-        let can_post = v.can("putTransfer") && !self.account.has("flags", "closed");
+        let (v, id) = (self.v, self.account.id);
+        let can_post = v.can("putTransfer") && !self.account.has_flag("closed");
         html! {
             p.actions {
                 @if can_post {
@@ -119,7 +126,7 @@ impl AccountPage<'_> {
         }
     }
 
-    fn balance(&self, series: &Result<Value, Problem>) -> Markup {
+    fn balance(&self, series: &Result<BalanceSeries, Problem>) -> Markup {
         let Self {
             v,
             directory,
@@ -128,22 +135,25 @@ impl AccountPage<'_> {
         let body = html! {
             div {
                 p.figure {
-                    strong id="balance" { (self.amount(account.text("balance"))) } " "
-                    bdi.muted { (directory.currency(v, account)) }
+                    strong id="balance" { (self.amount(account.net.balance)) } " "
+                    bdi.muted { (directory.currency(v, account.ledger)) }
                 }
-                p { span.muted { (t!(v, "available")) } " " (directory.money(v, account, account.text("available"))) }
+                p { span.muted { (t!(v, "available")) } " " (directory.money(v, account.ledger, account.net.available)) }
             }
             @match series {
-                Ok(series) => { (self.chart(series.list("points"))) }
+                Ok(series) => { (self.chart(&series.points)) }
                 Err(problem) => { (ui::failed(v, problem)) }
             }
         };
-        let closed = html! { @if account.has("flags", "closed") { (ui::badge(Tone::Warn, &t!(v, "account-closed"))) } };
+        let closed =
+            html! { @if account.has_flag("closed") { (ui::badge(Tone::Warn, &t!(v, "account-closed"))) } };
         ui::card_with(&t!(v, "balance"), closed, body)
     }
 
-    fn chart(&self, points: &[Value]) -> Markup {
-        let balances = points.iter().map(|point| point.text("balance").parse::<i128>());
+    fn chart(&self, points: &[BalancePoint]) -> Markup {
+        let balances = points
+            .iter()
+            .map(|point| point.net.balance.to_string().parse::<i128>());
         let balances: Vec<i128> = balances.collect::<Result<_, _>>().unwrap_or_default();
         let (Some(high), Some(low)) = (balances.iter().max(), balances.iter().min()) else {
             return html! {};
@@ -152,7 +162,7 @@ impl AccountPage<'_> {
             return html! {};
         }
         let values: Vec<f64> = balances.iter().map(|balance| *balance as f64).collect();
-        let times = [0, points.len() - 1].map(|index| points[index].number("at"));
+        let times = [0, points.len() - 1].map(|index| points[index].at.0);
         let dates = times.map(|time| self.v.date(time));
         let clock_times = times.map(|time| timestamp(time).strftime("%H:%M").to_string());
         let chart = Chart {
@@ -175,38 +185,42 @@ impl AccountPage<'_> {
             directory,
             account,
         } = *self;
-        let aliases = account.list("aliases").iter().filter_map(Value::as_str);
-        let aliases = aliases.filter(|alias| account["metadata"]["account"] != *alias);
-        let ledger = html! { bdi { (directory.ledger(account).text("name")) } " " span.muted { "#" (account["ledger"]) } };
+        let iban = metadata_text(&account.metadata, "account");
+        let aliases = account
+            .aliases
+            .iter()
+            .filter(|alias| iban != Some(alias.as_str()));
+        let ledger_name = directory.ledger(account.ledger).map_or("", |it| &it.name);
+        let ledger = html! { bdi { (ledger_name) } " " span.muted { "#" (account.ledger) } };
         let facts = ui::facts(&[
             (
                 t!(v, "account-iban"),
-                html! { @if let Some(iban) = account["metadata"]["account"].as_str() { bdi.id { (iban) } } },
+                html! { @if let Some(iban) = iban { bdi.id { (iban) } } },
             ),
             (
                 t!(v, "account-aliases"),
                 html! { @for alias in aliases { div { bdi { (alias) } } } },
             ),
-            (t!(v, "account-kind"), html! { (t!(v, kind_key(account))) }),
+            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account.flags))) }),
             (t!(v, "money-ledger"), ledger),
-            (t!(v, "money-code"), html! { (account["code"]) }),
-            (t!(v, "account-opened"), v.time(account.number("timestamp"))),
-            (t!(v, "money-id"), html! { span.id { (account.text("id")) } }),
+            (t!(v, "money-code"), html! { (account.code) }),
+            (t!(v, "account-opened"), v.time(account.timestamp)),
+            (t!(v, "money-id"), html! { span.id { (account.id) } }),
         ]);
         ui::card(
             &t!(v, "money-details"),
-            html! { (facts) (metadata_details(v, account)) },
+            html! { (facts) (metadata_details(v, &account.metadata, &account.metadata_withheld)) },
         )
     }
 
-    fn holds(&self, holds: &Result<Value, Problem>) -> Markup {
+    fn holds(&self, holds: &Result<TransferPage, Problem>) -> Markup {
         let (v, title) = (self.v, t!(self.v, "open-holds"));
         match holds {
-            Ok(page) if page.list("transfers").is_empty() => html! {},
+            Ok(page) if page.transfers.is_empty() => html! {},
             Ok(page) => {
                 let body = html! {
-                    (transfers::table(v, self.directory, &title, page.list("transfers")))
-                    @if page["next_page"].is_string() { p.muted { (t!(v, "open-holds-more")) } }
+                    (transfers::table(v, self.directory, &title, &page.transfers))
+                    @if page.next_page.is_some() { p.muted { (t!(v, "open-holds-more")) } }
                 };
                 ui::card(&title, body)
             }
@@ -214,7 +228,7 @@ impl AccountPage<'_> {
         }
     }
 
-    fn entries(&self, entries: &Result<Value, Problem>, params: &Params) -> Markup {
+    fn entries(&self, entries: &Result<TransferPage, Problem>, params: &Params) -> Markup {
         let (v, title) = (self.v, t!(self.v, "entries"));
         let page = match entries {
             Ok(page) => page,
@@ -226,36 +240,34 @@ impl AccountPage<'_> {
             th.number { (t!(v, "amount")) }
             th.number.secondary { (t!(v, "balance")) }
         };
-        let rows = html! { @for row in page.list("transfers") { (self.entry(row)) } };
+        let rows = html! { @for row in &page.transfers { (self.entry(row)) } };
         let body = html! {
-            @if page.list("transfers").is_empty() {
+            @if page.transfers.is_empty() {
                 (ui::empty(&t!(v, "entries-empty"), html! {}))
             } @else {
                 (ui::table(&title, head, rows))
             }
-            (page_links(v, &self.path(""), params, page))
+            (page_links(v, &self.path(""), params, page.next_page.as_deref()))
         };
         ui::card(&title, body)
     }
 
-    fn entry(&self, row: &Value) -> Markup {
+    fn entry(&self, row: &StoredTransfer) -> Markup {
         let Self {
             v,
             directory,
             account,
         } = *self;
-        let (side, counterparty) = match row["debit_account_id"] == account["id"] {
-            true => ("debit", row.text("credit_account_id")),
-            false => ("credit", row.text("debit_account_id")),
+        let (side, counterparty, totals) = match row.debit_account_id == account.id {
+            true => (Side::Debit, row.credit_account_id, row.debit_account),
+            false => (Side::Credit, row.debit_account_id, row.credit_account),
         };
-        let totals = &row[format!("{side}_account")];
-        let (debits, credits) = (totals.number("debits_posted"), totals.number("credits_posted"));
-        let balance = match account.text("normal_side") {
-            "debit" => difference(debits, credits),
-            _ => difference(credits, debits),
-        };
+        let balance = totals.map(|totals| match account.normal_side {
+            Side::Debit => difference(totals.debits_posted, totals.credits_posted),
+            Side::Credit => difference(totals.credits_posted, totals.debits_posted),
+        });
         let effect = Effect::of(row);
-        let (class, sign) = match (effect.moves_money(), account["normal_side"] == side) {
+        let (class, sign) = match (effect.moves_money(), account.normal_side == side) {
             (false, _) => ("muted", ""),
             (true, true) => ("incoming", "+"),
             (true, false) => ("outgoing", "−"),
@@ -265,11 +277,11 @@ impl AccountPage<'_> {
                 td.secondary { (transfers::time_link(v, row)) }
                 td {
                     (directory.link(v, counterparty)) " " (effect.badge(v))
-                    div.muted { (description(v, row)) }
+                    div.muted { (description(v, &row.metadata, &row.metadata_withheld)) }
                     div.phone-only { (transfers::time_link(v, row)) }
                 }
-                td.number { span class=(class) { (sign) (self.amount(row.text("amount"))) } }
-                td.number.secondary { @if totals.is_object() { (self.amount(balance)) } }
+                td.number { span class=(class) { (sign) (self.amount(row.amount)) } }
+                td.number.secondary { @if let Some(balance) = balance { (self.amount(balance)) } }
             }
         }
     }

@@ -1,31 +1,30 @@
 //! The list of accounts, and the search box's results.
 
 use super::directory::{Directory, account_link, account_number};
-use crate::json::Json as _;
 use crate::layout::{PageResult, redirect};
 use crate::params::{Params, url};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::queries::{Order, Query};
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 const PATH: &str = "/console/accounts";
 pub(super) const PAGE_SIZE: u32 = 50;
 
 /// The body of a query for the newest rows, or for the page that `params` names.
-pub(super) fn page_query(params: &Params) -> Value {
-    let mut query = json!({ "limit": PAGE_SIZE, "order": "newest_first" });
-    if !params.get("page").is_empty() {
-        query["page"] = params.get("page").into();
+pub(super) fn page_query(params: &Params) -> Query {
+    Query {
+        limit: Some(PAGE_SIZE),
+        order: Some(Order::NewestFirst),
+        page: params.given("page").map(str::to_owned),
+        ..Query::default()
     }
-    query
 }
 
 /// The links below one page of a list at `path`.
-pub(super) fn page_links(v: &Visitor, path: &str, params: &Params, page: &Value) -> Markup {
-    let next = page["next_page"]
-        .as_str()
-        .map(|token| url(path, &[("page", token)]));
+pub(super) fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Markup {
+    let next = next_page.map(|token| url(path, &[("page", token)]));
     ui::pagination(
         v,
         (!params.get("page").is_empty()).then_some(path),
@@ -34,15 +33,15 @@ pub(super) fn page_links(v: &Visitor, path: &str, params: &Params, page: &Value)
 }
 
 pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
-    let page = v.query("/v1/accounts/query", &page_query(&params)).await?;
+    let page: AccountPage = v.query_as("/v1/accounts/query", &page_query(&params)).await?;
     let directory = Directory::load(&v, &[]).await?;
     let body = html! {
-        @if page.list("accounts").is_empty() {
+        @if page.accounts.is_empty() {
             (ui::empty(&t!(v, "accounts-empty"), html! { p.muted { (t!(v, "accounts-empty-hint")) } }))
         } @else {
-            (table(&v, &directory, page.list("accounts")))
+            (table(&v, &directory, &page.accounts))
         }
-        (page_links(&v, PATH, &params, &page))
+        (page_links(&v, PATH, &params, page.next_page.as_deref()))
     };
     let content = html! {
         @if v.can("createAccounts") {
@@ -59,13 +58,17 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
     if text.is_empty() {
         return Ok(redirect(PATH));
     }
-    let found = v
-        .query(
+    let found: AccountPage = v
+        .query_as(
             "/v1/accounts/search",
-            &json!({ "query": text, "limit": PAGE_SIZE }),
+            &SearchAccounts {
+                query: text.into(),
+                ledger: None,
+                limit: Some(PAGE_SIZE),
+            },
         )
         .await?;
-    let (accounts, booking) = (found.list("accounts"), find_booking(&v, text).await);
+    let (accounts, booking) = (&found.accounts, find_booking(&v, text).await);
     if let Some(path) = booking.as_ref().filter(|_| accounts.is_empty()) {
         return Ok(redirect(path));
     }
@@ -76,7 +79,7 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
         } @else {
             (table(&v, &directory, accounts))
         }
-        @if found["has_more"] == true { p.muted { (t!(v, "search-has-more")) } }
+        @if found.has_more == Some(true) { p.muted { (t!(v, "search-has-more")) } }
     };
     let content = html! {
         @if let Some(path) = booking {
@@ -100,7 +103,7 @@ async fn find_booking(v: &Visitor, text: &str) -> Option<String> {
         let result = v.get(&format!("/v1/{kind}/{id}")).await;
         if result
             .err()
-            .is_none_or(|problem| problem.document["state"] == "scheduled")
+            .is_none_or(|problem| problem.scheduled_for().is_some())
         {
             return Some(format!("/console/{kind}/{id}"));
         }
@@ -108,7 +111,7 @@ async fn find_booking(v: &Visitor, text: &str) -> Option<String> {
     None
 }
 
-fn table(v: &Visitor, directory: &Directory, accounts: &[Value]) -> Markup {
+fn table(v: &Visitor, directory: &Directory, accounts: &[StoredAccount]) -> Markup {
     let head = html! {
         th { (t!(v, "account")) }
         th.secondary { (t!(v, "account-number")) }
@@ -120,11 +123,11 @@ fn table(v: &Visitor, directory: &Directory, accounts: &[Value]) -> Markup {
             tr {
                 td {
                     (account_link(v, account))
-                    @if account.has("flags", "closed") { " " (ui::badge(Tone::Neutral, &t!(v, "account-closed"))) }
+                    @if account.has_flag("closed") { " " (ui::badge(Tone::Neutral, &t!(v, "account-closed"))) }
                 }
                 td.secondary { bdi.id { (account_number(account)) } }
-                td.number.secondary { (directory.money(v, account, account.text("available"))) }
-                td.number { (directory.money(v, account, account.text("balance"))) }
+                td.number.secondary { (directory.money(v, account.ledger, account.net.available)) }
+                td.number { (directory.money(v, account.ledger, account.net.balance)) }
             }
         }
     };

@@ -2,22 +2,22 @@
 
 use super::directory::account_name;
 use super::parse_id;
-use crate::json::Json as _;
 use crate::layout::{PageResult, redirect};
 use crate::params::Params;
 use crate::problem::Problem;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
+use api_types::accounts::{DescribeAccount, StoredAccount};
+use api_types::values::List;
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 const NAME_CHARS_MAX: usize = 140;
 const ALIAS_CHARS_MAX: usize = 70;
 const ALIASES_MAX: usize = 8;
 
-fn aliases(form: &Params) -> Vec<&str> {
+pub(super) fn aliases(form: &Params) -> Vec<&str> {
     form.get("aliases")
         .lines()
         .map(str::trim)
@@ -26,9 +26,11 @@ fn aliases(form: &Params) -> Vec<&str> {
 }
 
 /// The body of `describeAccount`.
-pub(super) fn body(form: &Params) -> Value {
-    let name = Some(form.get("name")).filter(|name| !name.is_empty());
-    json!({ "name": name, "aliases": aliases(form) })
+pub(super) fn body(form: &Params) -> DescribeAccount {
+    DescribeAccount {
+        name: form.given("name").map(Into::into),
+        aliases: Some(List(aliases(form).into_iter().map(Into::into).collect())),
+    }
 }
 
 /// Whether the name and the aliases are within the API's limits.
@@ -56,11 +58,10 @@ pub(super) fn fields(v: &Visitor, form: &Params) -> Markup {
 pub(super) async fn edit(v: Visitor, Path(id): Path<String>) -> PageResult {
     v.require("describeAccount")?;
     let id = parse_id(&id)?;
-    let account = v.get(&format!("/v1/accounts/{id}")).await?;
-    let aliases: Vec<&str> = account.list("aliases").iter().filter_map(Value::as_str).collect();
+    let account: StoredAccount = v.get_as(&format!("/v1/accounts/{id}")).await?;
     let mut form = Params::default();
-    form.set("name", account.text("name"));
-    form.set("aliases", aliases.join("\n"));
+    form.set("name", account.name.as_deref().unwrap_or_default());
+    form.set("aliases", account.aliases.join("\n"));
     Ok(v.page(&account_name(&v, &account), card(&v, id, &form, None)))
 }
 

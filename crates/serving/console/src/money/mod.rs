@@ -7,7 +7,7 @@ mod forms;
 mod label;
 mod schedule;
 mod transfer;
-mod transfers;
+pub(crate) mod transfers;
 pub(crate) mod trial_balance;
 
 use crate::layout::NavItem;

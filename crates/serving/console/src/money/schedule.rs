@@ -2,29 +2,36 @@
 
 use super::accounts::{PAGE_SIZE, page_links};
 use super::directory::Directory;
+use super::transfers::{Effect, Payment};
 use super::{done_notice, transfer, transfers};
-use crate::json::Json as _;
+use crate::json::{parse, request_body};
 use crate::layout::PageResult;
 use crate::params::{Params, url};
 use crate::problem::{Problem, refusal};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::queries::Lookup;
+use api_types::schedule::{ScheduledTransfer, ScheduledTransferPage, TransferStates};
+use api_types::values::{Decimal, Id};
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
     let query = [("limit", &*PAGE_SIZE.to_string()), ("page", params.get("page"))];
-    let page = v.get(&url("/v1/transfers/scheduled", &query)).await?;
-    let rows = page.list("transfers");
-    let directory = Directory::load(&v, rows).await?;
+    let page: ScheduledTransferPage = v.get_as(&url("/v1/transfers/scheduled", &query)).await?;
+    let rows = &page.transfers;
+    let accounts: Vec<_> = rows
+        .iter()
+        .flat_map(|row| [row.debit_account_id, row.credit_account_id])
+        .collect();
+    let directory = Directory::load(&v, &accounts).await?;
     let body = html! {
         @if rows.is_empty() {
             (ui::empty(&t!(v, "schedule-empty"), html! { p.muted { (t!(v, "schedule-empty-hint")) } }))
         } @else {
             (table(&v, &directory, rows))
         }
-        @if page["restricted"] == true { p.muted { (t!(v, "money-restricted")) } }
-        (page_links(&v, "/console/schedule", &params, &page))
+        @if page.restricted { p.muted { (t!(v, "money-restricted")) } }
+        (page_links(&v, "/console/schedule", &params, page.next_page.as_deref()))
     };
     let content = html! {
         @if v.can("putTransfer") {
@@ -35,7 +42,7 @@ pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
     Ok(v.page(&t!(v, "schedule"), content))
 }
 
-fn cancel_link(v: &Visitor, id: &str) -> Markup {
+fn cancel_link(v: &Visitor, id: Decimal) -> Markup {
     html! {
         @if v.can("cancelTransfers") {
             a.button.danger href={ "/console/schedule/" (id) "/cancel" } { (t!(v, "schedule-cancel")) }
@@ -43,8 +50,8 @@ fn cancel_link(v: &Visitor, id: &str) -> Markup {
     }
 }
 
-fn table(v: &Visitor, directory: &Directory, rows: &[Value]) -> Markup {
-    let due = |row: &Value| html! { a href={ "/console/transfers/" (row.text("id")) } { (v.time(row.number("not_before"))) } };
+fn table(v: &Visitor, directory: &Directory, rows: &[ScheduledTransfer]) -> Markup {
+    let due = |row: &ScheduledTransfer| html! { a href={ "/console/transfers/" (row.id) } { (v.time(row.not_before)) } };
     let head = html! {
         th.secondary { (t!(v, "schedule-due")) }
         th { (t!(v, "from-and-to")) }
@@ -53,11 +60,12 @@ fn table(v: &Visitor, directory: &Directory, rows: &[Value]) -> Markup {
     };
     let rows = html! {
         @for row in rows {
+            @let effect = if row.flags.iter().any(|flag| flag == "pending") { Effect::Held } else { Effect::Booked };
             tr {
                 td.secondary { (due(row)) }
-                td { (transfers::parties(v, directory, row)) div.phone-only { (due(row)) } }
-                td.number { (directory.money(v, row, row.text("amount"))) }
-                td.number.secondary { (cancel_link(v, row.text("id"))) }
+                td { (transfers::parties(v, directory, &row.into(), effect)) div.phone-only { (due(row)) } }
+                td.number { (directory.money(v, row.ledger, row.amount)) }
+                td.number.secondary { (cancel_link(v, row.id)) }
             }
         }
     };
@@ -65,40 +73,34 @@ fn table(v: &Visitor, directory: &Directory, rows: &[Value]) -> Markup {
 }
 
 /// A scheduled transfer. The API cannot read one by its id, so it is found only among the next thousand.
-pub(super) async fn find(v: &Visitor, id: u128) -> Option<Value> {
-    let page = v.get("/v1/transfers/scheduled?limit=1000").await.ok()?;
-    page.list("transfers")
-        .iter()
-        .find(|row| row.number("id") == id)
-        .cloned()
+pub(super) async fn find(v: &Visitor, id: u128) -> Result<Option<ScheduledTransfer>, Problem> {
+    let Ok(response) = v.get("/v1/transfers/scheduled?limit=1000").await else {
+        return Ok(None);
+    };
+    let page: ScheduledTransferPage = parse(response)?;
+    Ok(page.transfers.into_iter().find(|row| row.id.0 == id))
 }
 
 /// The page of a transfer that is scheduled, or was cancelled or refused.
 pub(super) async fn show_unapplied(v: &Visitor, id: u128, params: &Params, not_found: Problem) -> PageResult {
-    let states = v
-        .query("/v1/transfers/states", &json!({ "ids": [id.to_string()] }))
-        .await
-        .unwrap_or_default();
-    let state = &states["states"][0];
+    let lookup = request_body(&Lookup { ids: vec![Id(id)] })?;
+    let response = v.query("/v1/transfers/states", &lookup).await.ok();
+    let states: Option<TransferStates> = response.map(parse).transpose()?;
+    let state = states.and_then(|it| it.states.into_iter().next());
     let mut facts = Vec::new();
     let (mut figure, mut actions) = (html! {}, html! {});
-    let badge = if not_found.document["state"] == "scheduled" {
-        if let Some(row) = find(v, id).await {
-            let directory = Directory::load(v, std::slice::from_ref(&row)).await?;
+    let badge = if let Some(due) = not_found.scheduled_for() {
+        if let Some(row) = find(v, id).await?.as_ref().map(Payment::from) {
+            let directory = Directory::load(v, &[row.debit_account_id, row.credit_account_id]).await?;
             figure = transfer::figure(v, &directory, &row);
             facts = transfer::party_facts(v, &directory, &row);
         }
-        facts.push((
-            t!(v, "schedule-due"),
-            v.time(not_found.document.number("not_before")),
-        ));
-        actions = cancel_link(v, &id.to_string());
+        facts.push((t!(v, "schedule-due"), v.time(due)));
+        actions = cancel_link(v, Decimal(id));
         ui::badge(Tone::Warn, &t!(v, "transfer-scheduled"))
-    } else if state["state"] == "failed" {
-        facts.push((
-            t!(v, "transfer-reason"),
-            html! { (refusal(v.language, state["refused_by"].as_str().unwrap_or(state.text("reason")))) },
-        ));
+    } else if let Some(state) = state.filter(|it| it.state == "failed") {
+        let reason = state.refused_by.or(state.reason).unwrap_or_default();
+        facts.push((t!(v, "transfer-reason"), html! { (refusal(v.language, &reason)) }));
         ui::badge(Tone::Neutral, &t!(v, "transfer-not-booked"))
     } else {
         return Err(not_found);

@@ -1,20 +1,22 @@
 //! The panels on the books: each ledger's totals, and the latest transfers.
 
-use crate::json::Json as _;
 use crate::money::directory::{Directory, is_probe};
+use crate::money::transfers::account_ids;
 use crate::operations::promptly;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::ledgers::{LedgerList, TrialBalance};
+use api_types::queries::{Order, Query};
+use api_types::transfers::TransferPage;
 use futures::future::try_join_all;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 /// Each ledger's totals cost a scan of the accounts.
 const LEDGERS_MAX: usize = 6;
 const TRANSFERS_MAX: usize = 5;
 /// Enough to look past an hour of the probe's transfers.
-const TRANSFERS_READ: usize = 100;
+const TRANSFERS_READ: u32 = 100;
 
 pub(super) async fn ledgers(v: &Visitor) -> Markup {
     if !v.can("listLedgers") || !v.can("trialBalance") {
@@ -31,20 +33,20 @@ pub(super) async fn ledgers(v: &Visitor) -> Markup {
 }
 
 async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
-    let list = v.get("/v1/ledgers").await?;
+    let list: LedgerList = v.get_as("/v1/ledgers").await?;
     let ledgers: Vec<_> = list
-        .list("ledgers")
+        .ledgers
         .iter()
-        .filter(|ledger| !is_probe(ledger))
+        .filter(|ledger| !is_probe(ledger.ledger))
         .collect();
     if ledgers.is_empty() {
         return Ok(ui::empty(&t!(v, "overview-no-ledgers"), html! {}));
     }
     let shown = ledgers.iter().take(LEDGERS_MAX);
     let paths: Vec<_> = shown
-        .map(|it| format!("/v1/ledgers/{}/trial-balance", it["ledger"]))
+        .map(|it| format!("/v1/ledgers/{}/trial-balance", it.ledger))
         .collect();
-    let balances = try_join_all(paths.iter().map(|path| v.get(path))).await?;
+    let balances = try_join_all(paths.iter().map(|path| v.get_as::<TrialBalance>(path))).await?;
     let head = html! {
         th { (t!(v, "overview-ledger")) }
         th.number.secondary { (t!(v, "overview-accounts")) }
@@ -60,12 +62,10 @@ async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
     })
 }
 
-fn ledger_row(v: &Visitor, balance: &Value) -> Markup {
-    let totals = &balance["totals"];
-    let is_balanced = totals["debits_posted"] == totals["credits_posted"]
-        && totals["debits_pending"] == totals["credits_pending"];
+fn ledger_row(v: &Visitor, balance: &TrialBalance) -> Markup {
+    let TrialBalance { ledger, totals, .. } = balance;
     // The totals of some accounts need not balance.
-    let verdict = match (balance["restricted"] == true, is_balanced) {
+    let verdict = match (balance.restricted, totals.is_balanced()) {
         (true, _) => ui::badge(Tone::Neutral, &t!(v, "overview-partial")),
         (false, true) => ui::badge(Tone::Good, &t!(v, "overview-balanced")),
         (false, false) => ui::badge(Tone::Bad, &t!(v, "overview-unbalanced")),
@@ -73,14 +73,14 @@ fn ledger_row(v: &Visitor, balance: &Value) -> Markup {
     html! {
         tr {
             td {
-                @match balance.text("currency") {
-                    "" => { (t!(v, "overview-ledger")) " " (balance.number("ledger")) }
+                @match ledger.currency.as_str() {
+                    "" => { (t!(v, "overview-ledger")) " " (ledger.ledger) }
                     currency => { bdi { (currency) } }
                 }
-                @if balance["name"] != balance["currency"] { " " bdi.muted { (balance.text("name")) } }
+                @if ledger.name != ledger.currency { " " bdi.muted { (ledger.name) } }
             }
-            td.number.secondary { (v.count(balance.number("accounts"))) }
-            td.number { (v.amount(totals.number("debits_posted"), balance.number("scale") as usize)) }
+            td.number.secondary { (v.count(balance.accounts)) }
+            td.number { (v.amount(totals.debits_posted, ledger.scale.into())) }
             td.number { (verdict) }
         }
     }
@@ -97,17 +97,21 @@ pub(super) async fn latest_transfers(v: &Visitor) -> Markup {
 }
 
 async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
-    let query = json!({ "order": "newest_first", "limit": TRANSFERS_READ });
-    let page = v.query("/v1/transfers/query", &query).await?;
-    let mut transfers = page.list("transfers").to_vec();
-    if page["next_page"].is_null() || !transfers.iter().all(is_probe) {
-        transfers.retain(|transfer| !is_probe(transfer));
+    let query = Query {
+        order: Some(Order::NewestFirst),
+        limit: Some(TRANSFERS_READ),
+        ..Query::default()
+    };
+    let page: TransferPage = v.query_as("/v1/transfers/query", &query).await?;
+    let mut transfers = page.transfers;
+    if page.next_page.is_none() || !transfers.iter().all(|it| is_probe(it.ledger)) {
+        transfers.retain(|transfer| !is_probe(transfer.ledger));
     }
     transfers.truncate(TRANSFERS_MAX);
     if transfers.is_empty() {
         return Ok(ui::empty(&t!(v, "overview-no-transfers"), html! {}));
     }
-    let directory = Directory::load(v, &transfers).await?;
+    let directory = Directory::load(v, &account_ids(&transfers)).await?;
     let head = html! {
         th { (t!(v, "ops-time")) }
         th.secondary { (t!(v, "overview-from")) }
@@ -116,19 +120,19 @@ async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
     };
     let rows = html! {
         @for transfer in &transfers {
-            @let is_expiry = transfer["kind"] == "expiry";
-            @let id = transfer.text(if is_expiry { "pending_id" } else { "id" });
+            @let is_expiry = transfer.kind == "expiry";
+            @let id = if is_expiry { transfer.pending_id } else { transfer.id };
             tr {
-                td { a href={ "/console/transfers/" (id) } { (v.time(transfer.number("timestamp"))) } }
-                td.secondary { (directory.link(v, transfer.text("debit_account_id"))) }
-                td { (directory.link(v, transfer.text("credit_account_id"))) }
+                td { a href={ "/console/transfers/" (id) } { (v.time(transfer.timestamp)) } }
+                td.secondary { (directory.link(v, transfer.debit_account_id)) }
+                td { (directory.link(v, transfer.credit_account_id)) }
                 td.number {
-                    @if is_expiry || transfer.has("flags", "void_pending_transfer") {
+                    @if is_expiry || transfer.has_flag("void_pending_transfer") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-released"))) " "
-                    } @else if transfer.has("flags", "pending") {
+                    } @else if transfer.has_flag("pending") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-hold"))) " "
                     }
-                    (directory.money(v, transfer, transfer.number("amount")))
+                    (directory.money(v, transfer.ledger, transfer.amount))
                 }
             }
         }

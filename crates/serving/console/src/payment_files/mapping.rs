@@ -1,31 +1,38 @@
 //! The page on which the mapping is read and replaced.
 
 use super::{MAPPING_PATH, PATH};
-use crate::json::Json as _;
 use crate::layout::{PageResult, redirect};
 use crate::params::Params;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::payment_files::{PaymentMapping, SetPaymentMapping};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 const API_PATH: &str = "/v1/payment-mapping";
 
 pub(super) async fn show(v: Visitor, params: Params) -> PageResult {
-    let stored = match v.get(API_PATH).await {
-        Err(problem) if problem.is_not_found() => Value::Null,
-        stored => stored?,
+    let stored = match v.get_as::<PaymentMapping>(API_PATH).await {
+        Err(problem) if problem.is_not_found() => String::new(),
+        stored => stored?.mapping,
     };
     let notice = html! { @if params.get("saved") == "true" { (ui::notice(Tone::Good, t!(v, "files-mapping-saved"))) } };
-    Ok(page(&v, stored.text("mapping"), notice))
+    Ok(page(&v, &stored, notice))
 }
 
 pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
     // Browsers send line breaks as CRLF.
     let text = form.get("mapping").replace("\r\n", "\n") + "\n";
-    match v.put(API_PATH, &json!({ "mapping": text })).await {
+    match v
+        .put(
+            API_PATH,
+            &SetPaymentMapping {
+                mapping: text.clone(),
+            },
+        )
+        .await
+    {
         Ok(_) => Ok(redirect(&format!("{MAPPING_PATH}?saved=true"))),
         Err(problem) if problem.status == StatusCode::UNAUTHORIZED => Err(problem),
         Err(problem) => {

@@ -1,14 +1,13 @@
 //! The first page, with the list of receipts, and the page of one receipt.
 
 use super::{MAPPING_PATH, PATH, tables, upload};
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::params::{Params, encode, url};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::payment_files::{FilePayment, ReceiptList, ReceiptPage, ReceiptStatus, ReceiptSummary};
 use axum::extract::Path;
 use maud::{Markup, html};
-use serde_json::Value;
 
 const PAGE_SIZE: &str = "50";
 
@@ -18,8 +17,8 @@ pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
 
 /// The upload form and the receipts, below a notice.
 pub(super) async fn index(v: &Visitor, params: &Params, notice: Markup) -> PageResult {
-    let page = v
-        .get(&url(
+    let page: ReceiptList = v
+        .get_as(&url(
             "/v1/payment-files",
             &[("limit", PAGE_SIZE), ("page", params.get("page"))],
         ))
@@ -37,12 +36,12 @@ pub(super) async fn index(v: &Visitor, params: &Params, notice: Markup) -> PageR
     };
     let mapping_link = html! { @if mapping.is_ok() { a href=(MAPPING_PATH) { (t!(v, "files-mapping")) } } };
     let receipts = html! {
-        @if page.list("receipts").is_empty() {
+        @if page.receipts.is_empty() {
             (ui::empty(&t!(v, "files-empty"), html! { p.muted { (t!(v, "files-empty-hint")) } }))
         } @else {
-            (table(v, page.list("receipts")))
+            (table(v, &page.receipts))
         }
-        (page_links(v, PATH, params, &page))
+        (page_links(v, PATH, params, page.next_page.as_deref()))
     };
     let content = html! {
         (notice)
@@ -52,32 +51,28 @@ pub(super) async fn index(v: &Visitor, params: &Params, notice: Markup) -> PageR
     Ok(v.page(&t!(v, "files"), content))
 }
 
-fn page_links(v: &Visitor, path: &str, params: &Params, page: &Value) -> Markup {
+fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Markup {
     let link = |token: &str| url(path, &[("refused", params.get("refused")), ("page", token)]);
     let first = (!params.get("page").is_empty()).then(|| link(""));
-    ui::pagination(
-        v,
-        first.as_deref(),
-        page["next_page"].as_str().map(link).as_deref(),
-    )
+    ui::pagination(v, first.as_deref(), next_page.map(link).as_deref())
 }
 
-fn status_tone(receipt: &Value) -> Tone {
-    match receipt.text("status") {
-        "complete" if receipt["counts"].number("refused") == 0 => Tone::Good,
-        "complete" | "running" => Tone::Neutral,
-        _ => Tone::Bad,
+fn status_tone(receipt: &ReceiptSummary) -> Tone {
+    match receipt.status {
+        ReceiptStatus::Complete if receipt.counts.refused == 0 => Tone::Good,
+        ReceiptStatus::Complete | ReceiptStatus::Running => Tone::Neutral,
+        ReceiptStatus::Failed | ReceiptStatus::Interrupted => Tone::Bad,
     }
 }
 
-fn format_name(receipt: &Value) -> &str {
-    match receipt.text("format") {
+fn format_name(receipt: &ReceiptSummary) -> &str {
+    match receipt.format.as_str() {
         "csv" => "CSV",
         other => other,
     }
 }
 
-fn table(v: &Visitor, receipts: &[Value]) -> Markup {
+fn table(v: &Visitor, receipts: &[ReceiptSummary]) -> Markup {
     let head = html! {
         th { (t!(v, "files-started")) }
         th.secondary { (t!(v, "files-uploader")) }
@@ -87,13 +82,13 @@ fn table(v: &Visitor, receipts: &[Value]) -> Markup {
     let rows = html! {
         @for receipt in receipts {
             tr {
-                td { a href={ (PATH) "/" (receipt.text("id")) } { (v.time(receipt.number("started"))) } }
-                td.secondary { bdi { (receipt["uploader"].as_str().unwrap_or("—")) } }
+                td { a href={ (PATH) "/" (receipt.id) } { (v.time(receipt.started)) } }
+                td.secondary { bdi { (receipt.uploader.as_deref().unwrap_or("—")) } }
                 td.secondary { (format_name(receipt)) }
                 td {
-                    @match receipt.text("status") {
-                        "complete" => { (tables::counts(v, &receipt["counts"], false)) }
-                        status => { (ui::badge(status_tone(receipt), &t!(v, &format!("files-status-{status}")))) }
+                    @match receipt.status {
+                        ReceiptStatus::Complete => { (tables::counts(v, &receipt.counts, false)) }
+                        status => { (ui::badge(status_tone(receipt), &t!(v, &format!("files-status-{}", status.name())))) }
                     }
                 }
             }
@@ -109,13 +104,14 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         ("page", params.get("page")),
         ("refused", refused),
     ];
-    let page = v.get(&url(&format!("/v1/payment-files/{id}"), &query)).await?;
-    let (path, receipt) = (format!("{PATH}/{id}"), &page["receipt"]);
-    let payments: Vec<&Value> = page.list("payments").iter().collect();
+    let page: ReceiptPage = v.get_as(&url(&format!("/v1/payment-files/{id}"), &query)).await?;
+    let (path, receipt) = (format!("{PATH}/{id}"), page.receipt.as_ref());
+    let has_refused = receipt.is_some_and(|it| it.counts.refused > 0);
+    let payments: Vec<&FilePayment> = page.payments.iter().collect();
     let filter = html! {
         @if refused == "true" {
             a href=(path) { (t!(v, "files-show-all")) }
-        } @else if receipt["counts"].number("refused") > 0 {
+        } @else if has_refused {
             a href={ (path) "?refused=true" } { (t!(v, "files-show-refused")) }
         }
     };
@@ -128,40 +124,34 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         }
     );
     let list = html! {
-        @if receipt["counts"].number("refused") > 0 { p.muted { (t!(v, "files-refused-by-line")) } }
+        @if has_refused { p.muted { (t!(v, "files-refused-by-line")) } }
         (tables::payments(&v, &title, &payments, false))
-        (page_links(&v, &path, &params, &page))
+        (page_links(&v, &path, &params, page.next_page.as_deref()))
     };
     let content = html! {
-        @if receipt.is_null() { (ui::notice(Tone::Neutral, t!(v, "files-partly-hidden"))) } @else { (summary(&v, receipt)) }
+        @if let Some(receipt) = receipt { (summary(&v, receipt)) } @else { (ui::notice(Tone::Neutral, t!(v, "files-partly-hidden"))) }
         @if !payments.is_empty() { (ui::card_with(&title, filter, list)) }
     };
     Ok(v.page(&t!(v, "files-receipt"), content))
 }
 
-fn summary(v: &Visitor, receipt: &Value) -> Markup {
+fn summary(v: &Visitor, receipt: &ReceiptSummary) -> Markup {
     let facts = [
-        (
-            t!(v, "files-outcome"),
-            tables::counts(v, &receipt["counts"], false),
-        ),
+        (t!(v, "files-outcome"), tables::counts(v, &receipt.counts, false)),
         (
             t!(v, "files-payments"),
-            html! { (v.count(receipt.number("payment_count"))) },
+            html! { (v.count(receipt.payment_count)) },
         ),
-        (t!(v, "files-started"), v.time(receipt.number("started"))),
+        (t!(v, "files-started"), v.time(receipt.started)),
         (
             t!(v, "files-uploader"),
-            html! { @if let Some(name) = receipt["uploader"].as_str() { bdi { (name) } } },
+            html! { @if let Some(name) = receipt.uploader.as_deref() { bdi { (name) } } },
         ),
         (t!(v, "files-format"), html! { (format_name(receipt)) }),
-        (
-            "SHA-256".to_owned(),
-            html! { span.id { (receipt.text("sha256")) } },
-        ),
+        ("SHA-256".to_owned(), html! { span.id { (receipt.sha256) } }),
     ];
     html! {
-        (ui::notice(status_tone(receipt), t!(v, &format!("files-explain-{}", receipt.text("status")))))
-        (ui::card_with(&t!(v, "files-summary"), html! { span.id.muted { (receipt.text("id")) } }, ui::facts(&facts)))
+        (ui::notice(status_tone(receipt), t!(v, &format!("files-explain-{}", receipt.status.name()))))
+        (ui::card_with(&t!(v, "files-summary"), html! { span.id.muted { (receipt.id) } }, ui::facts(&facts)))
     }
 }

@@ -1,23 +1,23 @@
 //! What plans and receipts share: the counts of outcomes and the table of payments.
 
-use crate::json::Json as _;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::payment_files::FilePaymentOutcome as Outcome;
+use api_types::payment_files::{FilePayment, PaymentCounts};
 use maud::{Markup, html};
-use serde_json::Value;
 
-const OUTCOMES: [(&str, Tone); 7] = [
-    ("paid", Tone::Good),
-    ("scheduled", Tone::Good),
-    ("already_paid", Tone::Neutral),
-    ("already_scheduled", Tone::Neutral),
-    ("not_due", Tone::Warn),
-    ("refused", Tone::Bad),
-    ("unknown", Tone::Warn),
-];
+fn tone(outcome: Outcome) -> Tone {
+    match outcome {
+        Outcome::Paid | Outcome::Scheduled => Tone::Good,
+        Outcome::AlreadyPaid | Outcome::AlreadyScheduled => Tone::Neutral,
+        Outcome::NotDue | Outcome::Unknown => Tone::Warn,
+        Outcome::Refused => Tone::Bad,
+    }
+}
 
 /// A plan words the outcomes that it would cause in the future tense.
-fn outcome_label(v: &Visitor, outcome: &str, is_plan: bool) -> String {
+fn outcome_label(v: &Visitor, outcome: Outcome, is_plan: bool) -> String {
+    let outcome = outcome.name();
     let planned = v
         .language
         .lookup(&format!("files-planned-{outcome}"), None)
@@ -26,50 +26,55 @@ fn outcome_label(v: &Visitor, outcome: &str, is_plan: bool) -> String {
 }
 
 /// A badge for each outcome that occurs.
-pub(super) fn counts(v: &Visitor, counts: &Value, is_plan: bool) -> Markup {
+pub(super) fn counts(v: &Visitor, counts: &PaymentCounts, is_plan: bool) -> Markup {
+    let counts = [
+        (Outcome::Paid, counts.paid),
+        (Outcome::Scheduled, counts.scheduled),
+        (Outcome::AlreadyPaid, counts.already_paid),
+        (Outcome::AlreadyScheduled, counts.already_scheduled),
+        (Outcome::NotDue, counts.not_due),
+        (Outcome::Refused, counts.refused),
+        (Outcome::Unknown, counts.unknown),
+    ];
     html! {
         div.file-counts {
-            @for (outcome, tone) in OUTCOMES.into_iter().filter(|(outcome, _)| counts.number(outcome) > 0) {
-                (ui::badge(tone, &format!("{}: {}", outcome_label(v, outcome, is_plan), v.count(counts.number(outcome)))))
+            @for (outcome, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+                (ui::badge(tone(outcome), &format!("{}: {}", outcome_label(v, outcome, is_plan), v.count(count))))
             }
         }
     }
 }
 
 /// The API gives amounts with a decimal point.
-fn amount(v: &Visitor, payment: &Value) -> Markup {
-    let text = payment.text("amount");
+fn amount(v: &Visitor, payment: &FilePayment) -> Markup {
+    let text = payment.details.amount.as_deref().unwrap_or_default();
     let scale = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     html! {
         @if let Ok(minor_units) = text.replace('.', "").parse::<u128>() {
-            (v.amount(minor_units, scale)) " " bdi.muted { (payment.text("currency")) }
+            (v.amount(minor_units, scale)) " " bdi.muted { (payment.details.currency.as_deref().unwrap_or_default()) }
         }
     }
 }
 
-fn outcome(v: &Visitor, payment: &Value, is_plan: bool) -> Markup {
-    let (name, code) = (payment.text("outcome"), payment.text("reason_code"));
-    let tone = OUTCOMES
-        .into_iter()
-        .find(|(known, _)| *known == name)
-        .map_or(Tone::Neutral, |(_, tone)| tone);
+fn outcome(v: &Visitor, payment: &FilePayment, is_plan: bool) -> Markup {
+    let code = payment.reason_code.as_deref().unwrap_or_default();
     html! {
-        @if payment["needs_confirmation"] == true {
+        @if payment.details.needs_confirmation == Some(true) {
             label.choice {
-                input type="checkbox" name="confirm" value=(payment.number("number"));
-                (t!(v, "files-confirm", line = payment.number("line").to_string()))
+                input type="checkbox" name="confirm" value=(payment.number);
+                (t!(v, "files-confirm", line = payment.line.to_string()))
             }
         } @else {
-            (ui::badge(tone, &outcome_label(v, name, is_plan))) " " (payment.text("due"))
+            (ui::badge(tone(payment.outcome), &outcome_label(v, payment.outcome, is_plan))) " " (payment.due.as_deref().unwrap_or_default())
             @if !code.is_empty() {
                 (v.language.lookup(&format!("files-reason-{code}"), None).unwrap_or_default()) " " span.muted { (code) }
             }
         }
-        @if let Some(reason) = payment["reason"].as_str() { p.muted lang="en" { (reason) } }
+        @if let Some(reason) = payment.details.reason.as_deref() { p.muted lang="en" { (reason) } }
     }
 }
 
-pub(super) fn payments(v: &Visitor, label: &str, payments: &[&Value], is_plan: bool) -> Markup {
+pub(super) fn payments(v: &Visitor, label: &str, payments: &[&FilePayment], is_plan: bool) -> Markup {
     let head = html! {
         th { (t!(v, "files-line")) }
         th.secondary { (t!(v, "files-reference")) }
@@ -81,13 +86,16 @@ pub(super) fn payments(v: &Visitor, label: &str, payments: &[&Value], is_plan: b
         @for payment in payments {
             tr {
                 td {
-                    @match payment["transfer_id"].as_str().filter(|_| !is_plan) {
-                        Some(id) => { a href={ "/console/transfers/" (id) } { (payment.number("line")) } }
-                        None => { (payment.number("line")) }
+                    @match payment.transfer_id.filter(|_| !is_plan) {
+                        Some(id) => { a href={ "/console/transfers/" (id) } { (payment.line) } }
+                        None => { (payment.line) }
                     }
                 }
-                td.secondary { bdi { (payment.text("reference")) } }
-                td.secondary { bdi.id { (payment.text("debtor_account")) } br; bdi.id { (payment.text("creditor_account")) } }
+                td.secondary { bdi { (payment.details.reference.as_deref().unwrap_or_default()) } }
+                td.secondary {
+                    bdi.id { (payment.details.debtor_account.as_deref().unwrap_or_default()) } br;
+                    bdi.id { (payment.details.creditor_account.as_deref().unwrap_or_default()) }
+                }
                 td.number { (amount(v, payment)) }
                 td.file-outcome { (outcome(v, payment, is_plan)) }
             }

@@ -3,13 +3,14 @@
 //! The node stores no files, so the plan's page carries the file in a hidden field to the request that pays it.
 
 use super::{PATH, PLAN_PATH, SAMPLE_PATH, receipts, tables};
-use crate::json::Json as _;
+use crate::json::{parse, parse_outcome};
 use crate::layout::{PageResult, redirect};
 use crate::multipart::{self, Upload};
 use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::payment_files::{FilePayment, FilePaymentOutcome, PaymentFileOutcome};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -87,7 +88,7 @@ async fn failure(v: &Visitor, problem: Problem) -> PageResult {
 pub(super) async fn plan(v: Visitor, request: Request) -> PageResult {
     let planned = async {
         let form = read_form(request).await?;
-        Ok((send(&v, &form, "/v1/payment-files/plan").await?, form))
+        Ok((parse(send(&v, &form, "/v1/payment-files/plan").await?)?, form))
     };
     match planned.await {
         Ok((plan, form)) => Ok(v.page(&t!(v, "files-plan"), plan_page(&v, &form, &plan))),
@@ -96,24 +97,30 @@ pub(super) async fn plan(v: Visitor, request: Request) -> PageResult {
 }
 
 pub(super) async fn pay(v: Visitor, request: Request) -> PageResult {
-    let paid = async { send(&v, &read_form(request).await?, "/v1/payment-files").await };
+    let paid = async {
+        let response = send(&v, &read_form(request).await?, "/v1/payment-files").await?;
+        let outcome: PaymentFileOutcome = parse_outcome(response)?;
+        outcome.receipt_id.ok_or_else(Problem::unreadable_outcome)
+    };
     match paid.await {
-        Ok(outcome) => Ok(redirect(&format!("{PATH}/{}", outcome.text("receipt_id")))),
+        Ok(receipt_id) => Ok(redirect(&format!("{PATH}/{receipt_id}"))),
         Err(problem) => failure(&v, problem).await,
     }
 }
 
-fn plan_page(v: &Visitor, form: &Upload, plan: &Value) -> Markup {
-    let (payments, counts) = (plan.list("payments"), &plan["counts"]);
-    let (suspected, rest): (Vec<&Value>, Vec<_>) =
-        payments.iter().partition(|it| it["needs_confirmation"] == true);
-    let (refused, others): (Vec<&Value>, Vec<_>) =
-        rest.into_iter().partition(|it| it["outcome"] == "refused");
-    let has_work = counts.number("paid") + counts.number("scheduled") > 0 || !suspected.is_empty();
+fn plan_page(v: &Visitor, form: &Upload, plan: &PaymentFileOutcome) -> Markup {
+    let (payments, counts) = (&plan.payments, &plan.counts);
+    let (suspected, rest): (Vec<&FilePayment>, Vec<_>) = payments
+        .iter()
+        .partition(|it| it.details.needs_confirmation == Some(true));
+    let (refused, others): (Vec<&FilePayment>, Vec<_>) = rest
+        .into_iter()
+        .partition(|it| it.outcome == FilePaymentOutcome::Refused);
+    let has_work = counts.paid + counts.scheduled > 0 || !suspected.is_empty();
     let summary = html! {
         div.stack {
             (tables::counts(v, counts, true))
-            @for note in plan.list("notes") { p.muted lang="en" { (note.as_str().unwrap_or_default()) } }
+            @for note in &plan.notes { p.muted lang="en" { (note) } }
             p.muted { (t!(v, if has_work { "files-plan-hint" } else { "files-nothing-to-pay" })) }
             p.actions {
                 @if has_work && v.can("uploadPaymentFile") { button.primary { (t!(v, "files-pay")) } }
@@ -133,13 +140,13 @@ fn plan_page(v: &Visitor, form: &Upload, plan: &Value) -> Markup {
         (plan_section(v, &t!(v, "files-refused"), html! {}, &refused))
         (plan_section(v, &t!(v, "files-payments"), html! {}, &others))
         (ui::hidden("later", form.fields.get("later")))
-        (ui::hidden("code", plan.text("confirmation_code")))
+        (ui::hidden("code", &plan.confirmation_code))
         (ui::hidden("content", &BASE64.encode(&form.file)))
     };
     multipart::form(v, PATH, fields)
 }
 
-fn plan_section(v: &Visitor, title: &str, hint: Markup, payments: &[&Value]) -> Markup {
+fn plan_section(v: &Visitor, title: &str, hint: Markup, payments: &[&FilePayment]) -> Markup {
     let shown = &payments[..payments.len().min(ROWS_MAX)];
     let extent = t!(
         v,

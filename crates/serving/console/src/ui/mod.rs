@@ -75,6 +75,11 @@ pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
     }
 }
 
+/// Text that a person wrote, isolated from the direction of its surroundings. Empty if there is none.
+pub(crate) fn user_text(text: Option<&str>) -> Markup {
+    html! { @if let Some(text) = text.filter(|text| !text.is_empty()) { bdi { (text) } } }
+}
+
 /// Names and values. Rows with an empty value are left out.
 pub(crate) fn facts(rows: &[(String, Markup)]) -> Markup {
     html! {

@@ -1,15 +1,14 @@
 //! The start of a data subject request: the search for a person, and the list of erasures.
 
 use super::{person, selection_fields};
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::money::directory::short_id;
 use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::privacy::{ErasureList, StoredErasure};
 use maud::{Markup, html};
-use serde_json::Value;
 
 pub(in crate::compliance) const PATH: &str = "/console/data-requests";
 
@@ -35,27 +34,27 @@ pub(super) async fn page(v: &Visitor, query: &Params, notice: Markup) -> PageRes
 
 async fn erasures_card(v: &Visitor, query: &Params) -> Result<Markup, Problem> {
     let (open, offset) = (query.get("open"), query.get("offset"));
-    let list = v
-        .get(&url("/v1/erasures", &[("open", open), ("offset", offset)]))
+    let list: ErasureList = v
+        .get_as(&url("/v1/erasures", &[("open", open), ("offset", offset)]))
         .await?;
     let head = html! {
         th { (t!(v, "compliance-account")) } th { (t!(v, "erasure-reference")) }
         th.secondary { (t!(v, "erasure-ordered")) } th { (t!(v, "erasure-key")) }
     };
     let rows = html! {
-        @for erasure in list.list("erasures") {
-            @let id = erasure.text("account_id");
+        @for erasure in &list.erasures {
+            @let id = erasure.account_id;
             tr {
-                td { a.id href=(url(person::PATH, &[("account_ids", id)])) title=(id) { (short_id(id)) } }
-                td { bdi { (erasure.text("reference")) } }
+                td { a.id href=(url(person::PATH, &[("account_ids", &id.to_string())])) title=(id) { (short_id(id)) } }
+                td { bdi { (erasure.reference) } }
                 td.secondary { (ordered(v, erasure)) }
                 td { (key_state(v, erasure)) }
             }
         }
     };
     let first = (!offset.is_empty()).then(|| url(PATH, &[("open", open)]));
-    let next = list["next_offset"]
-        .as_u64()
+    let next = list
+        .next_offset
         .map(|offset| url(PATH, &[("open", open), ("offset", &offset.to_string())]));
     let body = html! {
         p.actions {
@@ -63,7 +62,7 @@ async fn erasures_card(v: &Visitor, query: &Params) -> Result<Markup, Problem> {
                 a.button href=(url(PATH, &[("open", value)])) aria-current=[(open == value).then_some("true")] { (t!(v, key)) }
             }
         }
-        @if list.list("erasures").is_empty() {
+        @if list.erasures.is_empty() {
             (ui::empty(&t!(v, "erasures-none"), html! {}))
         } @else {
             (ui::table(&t!(v, "erasures"), head, rows))
@@ -75,17 +74,17 @@ async fn erasures_card(v: &Visitor, query: &Params) -> Result<Markup, Problem> {
 }
 
 /// When an erasure was ordered, and by whom.
-pub(super) fn ordered(v: &Visitor, erasure: &Value) -> Markup {
-    html! { (v.time(erasure.number("ordered"))) div.muted { bdi { (erasure.text("ordered_by")) } } }
+pub(super) fn ordered(v: &Visitor, erasure: &StoredErasure) -> Markup {
+    html! { (v.time(erasure.ordered)) div.muted { bdi { (erasure.ordered_by.as_deref().unwrap_or_default()) } } }
 }
 
 /// What has become of an erased account's key. This says nothing about text that is older than the key.
-pub(super) fn key_state(v: &Visitor, erasure: &Value) -> Markup {
+pub(super) fn key_state(v: &Visitor, erasure: &StoredErasure) -> Markup {
     html! {
-        @if erasure["key_destroyed"].is_string() {
-            (ui::badge(Tone::Neutral, &t!(v, "erasure-key-destroyed"))) div { (v.time(erasure.number("key_destroyed"))) }
-        } @else if erasure["due"].is_string() {
-            (ui::badge(Tone::Warn, &t!(v, "erasure-key-due"))) div { (v.time(erasure.number("due"))) }
+        @if let Some(time) = erasure.key_destroyed {
+            (ui::badge(Tone::Neutral, &t!(v, "erasure-key-destroyed"))) div { (v.time(time)) }
+        } @else if let Some(time) = erasure.due {
+            (ui::badge(Tone::Warn, &t!(v, "erasure-key-due"))) div { (v.time(time)) }
         } @else {
             (ui::badge(Tone::Warn, &t!(v, "erasure-key-destroying")))
         }

@@ -7,12 +7,11 @@ pub(super) mod settings;
 #[cfg(test)]
 mod tests;
 
-use crate::json::Json as _;
 use crate::params::{Params, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::privacy::PrivacyStatus;
 use maud::{Markup, html};
-use serde_json::Value;
 
 const STATUS_API: &str = "/v1/privacy";
 
@@ -45,14 +44,14 @@ fn selection_fields(v: &Visitor, form: &Params) -> Markup {
 }
 
 /// A banner for each condition that keeps text from being read, or keys from being destroyed.
-fn warnings(v: &Visitor, status: &Value) -> Markup {
-    let overdue = status.number("overdue_erasures");
+fn warnings(v: &Visitor, status: &PrivacyStatus) -> Markup {
+    let overdue = status.overdue_erasures;
     html! {
-        @if let Some(error) = status["key_store_error"].as_str() {
+        @if let Some(error) = status.key_store_error.as_deref() {
             (ui::notice(Tone::Bad, html! { p { strong { (t!(v, "privacy-store-failed")) } } p lang="en" { (error) } }))
         }
-        @if status["enabled"] == true && status["keys_loaded"] == false { (ui::notice(Tone::Bad, t!(v, "privacy-keys-missing"))) }
-        @if status["keys_inherited"] == true { (ui::notice(Tone::Warn, t!(v, "privacy-restored"))) }
+        @if status.enabled && !status.keys_loaded { (ui::notice(Tone::Bad, t!(v, "privacy-keys-missing"))) }
+        @if status.keys_inherited { (ui::notice(Tone::Warn, t!(v, "privacy-restored"))) }
         @if overdue > 0 { (ui::notice(Tone::Warn, t!(v, "privacy-overdue", count = v.count(overdue)))) }
     }
 }

@@ -2,7 +2,6 @@
 
 use super::{STATUS_API, person, selection_fields, split_ids, warnings};
 use crate::compliance::{button, complaint, finish, given};
-use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::money::directory::short_id;
 use crate::operations::confirmation::Confirmation;
@@ -10,9 +9,13 @@ use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::privacy::{
+    EnablePrivacy, PrivacyStatus, ReleaseLegalHold, RetentionPeriods, SetCardNumberRule, StoredLegalHold,
+};
+use api_types::values::Decimal;
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(in crate::compliance) const PATH: &str = "/console/privacy";
 const HOLDS_API: &str = "/v1/legal-holds";
@@ -76,33 +79,37 @@ fn confirmation(v: &Visitor, form: &Params) -> Option<Confirmation<'static>> {
 
 async fn apply(v: &Visitor, form: &Params) -> Result<Value, Problem> {
     match form.get("action") {
-        "enable" => v.post(&format!("{STATUS_API}/enable"), &json!({})).await,
+        "enable" => {
+            v.post(&format!("{STATUS_API}/enable"), &EnablePrivacy::default())
+                .await
+        }
         "retention" => {
             v.put(&format!("{STATUS_API}/retention"), &retention_body(form)?)
                 .await
         }
         "card_numbers" => {
-            let body = json!({ "refuse": form.get("refuse") == "true" });
+            let body = SetCardNumberRule {
+                refuse: form.get("refuse") == "true",
+            };
             v.put(&format!("{STATUS_API}/card-numbers"), &body).await
         }
         "place" => v.post(HOLDS_API, &hold_body(form)?).await,
         "release" => {
-            v.post(&format!("{HOLDS_API}/end"), &json!({ "name": form.get("hold") }))
+            let name = form.get("hold").into();
+            v.post(&format!("{HOLDS_API}/end"), &ReleaseLegalHold { name })
                 .await
         }
         _ => Err(Problem::from_status(StatusCode::BAD_REQUEST)),
     }
 }
 
-fn retention_body(form: &Params) -> Result<Value, Problem> {
-    let mut body = json!({});
-    for name in PERIODS {
-        if name == "grace_days" || !form.get(name).is_empty() {
-            let days: u32 = form.get(name).parse().map_err(|_| complaint("not_a_number"))?;
-            body[name] = days.into();
-        }
-    }
-    Ok(body)
+fn retention_body(form: &Params) -> Result<RetentionPeriods, Problem> {
+    let days = |text: &str| text.parse().map_err(|_| complaint("not_a_number"));
+    Ok(RetentionPeriods {
+        customer_text_days: form.given("customer_text_days").map(days).transpose()?,
+        closed_cases_days: form.given("closed_cases_days").map(days).transpose()?,
+        grace_days: days(form.get("grace_days"))?,
+    })
 }
 
 fn hold_body(form: &Params) -> Result<Value, Problem> {
@@ -122,39 +129,39 @@ fn hold_body(form: &Params) -> Result<Value, Problem> {
 }
 
 async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
-    let status = v.get(STATUS_API).await?;
+    let status: PrivacyStatus = v.get_as(STATUS_API).await?;
     let content = html! {
         (notice)
         (warnings(v, &status))
-        (ui::card(&t!(v, "legal-holds"), holds(v, status.list("legal_holds"))))
+        (ui::card(&t!(v, "legal-holds"), holds(v, &status.legal_holds)))
         @if v.can("placeLegalHold") { (ui::card(&t!(v, "legal-hold-place"), hold_form(v, form))) }
         div.columns {
             (ui::card(&t!(v, "retention"), retention(v, &status, form)))
-            div.stack { (keys_card(v, &status)) (card_numbers_card(v, status["refuses_card_numbers"] == true)) }
+            div.stack { (keys_card(v, &status)) (card_numbers_card(v, status.refuses_card_numbers)) }
         }
     };
     Ok(v.page(&t!(v, "privacy"), content))
 }
 
-fn keys_card(v: &Visitor, status: &Value) -> Markup {
-    let is_on = status["enabled"] == true;
-    let count = |field: &str| html! { @if is_on { (v.count(status.number(field))) } };
+fn keys_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
+    let is_on = status.enabled;
+    let count = |count: u32| html! { @if is_on { (v.count(count)) } };
     let facts = ui::facts(&[
         (
             t!(v, "freeze-since"),
-            html! { @if is_on { (v.time(status.number("enabled_since"))) } },
+            html! { @if let Some(since) = status.enabled_since { (v.time(since)) } },
         ),
         (
             t!(v, "privacy-key-store"),
-            html! { @if let Some(store) = status["key_store"].as_str() { span.id { (store) } } },
+            html! { @if let Some(store) = status.key_store.as_deref() { span.id { (store) } } },
         ),
-        (t!(v, "privacy-pending"), count("pending_erasures")),
-        (t!(v, "privacy-completed"), count("completed_erasures")),
+        (t!(v, "privacy-pending"), count(status.pending_erasures)),
+        (t!(v, "privacy-completed"), count(status.completed_erasures)),
     ]);
     let body = html! {
         p.muted { (t!(v, if is_on { "privacy-on-hint" } else { "privacy-off-hint" })) }
         (facts)
-        @if status["key_store"].is_null() {
+        @if status.key_store.is_none() {
             (ui::notice(Tone::Warn, t!(v, "privacy-no-key-store")))
         } @else if !is_on && v.can("enablePrivacy") {
             (ui::form(v, PATH, html! { p.actions { button.primary name="action" value="enable" { (t!(v, "privacy-enable")) } } }))
@@ -189,7 +196,7 @@ fn card_numbers_card(v: &Visitor, refuses: bool) -> Markup {
     ui::card_with(&t!(v, "card-numbers"), ui::badge(tone, &state), body)
 }
 
-fn holds(v: &Visitor, holds: &[Value]) -> Markup {
+fn holds(v: &Visitor, holds: &[StoredLegalHold]) -> Markup {
     if holds.is_empty() {
         return ui::empty(
             &t!(v, "legal-holds-none"),
@@ -203,12 +210,12 @@ fn holds(v: &Visitor, holds: &[Value]) -> Markup {
     let rows = html! {
         @for hold in holds {
             tr {
-                td { strong { bdi { (hold.text("name")) } } div { bdi { (hold.text("reason")) } } }
+                td { strong { bdi { (hold.name) } } div { bdi { (hold.reason) } } }
                 td { (coverage(v, hold)) }
-                td.secondary { (v.time(hold.number("placed"))) div.muted { bdi { (hold.text("placed_by")) } } }
+                td.secondary { (v.time(hold.placed)) div.muted { bdi { (hold.placed_by.as_deref().unwrap_or_default()) } } }
                 td {
                     @if v.can("releaseLegalHold") {
-                        (button(v, PATH, &t!(v, "legal-hold-release"), &[("action", "release"), ("hold", hold.text("name"))]))
+                        (button(v, PATH, &t!(v, "legal-hold-release"), &[("action", "release"), ("hold", &hold.name)]))
                     }
                 }
             }
@@ -217,20 +224,20 @@ fn holds(v: &Visitor, holds: &[Value]) -> Markup {
     ui::table(&t!(v, "legal-holds"), head, rows)
 }
 
-fn coverage(v: &Visitor, hold: &Value) -> Markup {
-    let links = |ids: &[Value]| {
+fn coverage(v: &Visitor, hold: &StoredLegalHold) -> Markup {
+    let links = |ids: &[Decimal]| {
         html! {
-            @for id in ids.iter().filter_map(Value::as_str) {
+            @for id in ids {
                 div.choice { a.id href={ "/console/accounts/" (id) } title=(id) { (short_id(id)) } }
             }
         }
     };
-    let ids = hold.list("account_ids");
+    let ids = &hold.account_ids;
     let (first, rest) = ids.split_at(ids.len().min(LINKS_MAX));
     html! {
-        @if hold["everything"] == true { (ui::badge(Tone::Warn, &t!(v, "legal-hold-everything"))) }
-        @if let Some(owner) = hold["owner"].as_str() {
-            div.choice { a href=(url(person::PATH, &[("owner", owner)])) { (t!(v, "privacy-owner")) " " span.id { (owner) } } }
+        @if hold.everything { (ui::badge(Tone::Warn, &t!(v, "legal-hold-everything"))) }
+        @if let Some(owner) = hold.owner {
+            div.choice { a href=(url(person::PATH, &[("owner", &owner.to_string())])) { (t!(v, "privacy-owner")) " " span.id { (owner) } } }
         }
         (links(first))
         @if !rest.is_empty() { details { summary { "+" (v.count(rest.len())) } (links(rest)) } }
@@ -253,38 +260,42 @@ fn hold_form(v: &Visitor, form: &Params) -> Markup {
     ui::form(v, PATH, fields)
 }
 
-fn retention(v: &Visitor, status: &Value, form: &Params) -> Markup {
+fn retention(v: &Visitor, status: &PrivacyStatus, form: &Params) -> Markup {
     let title = |name: &str| t!(v, &format!("retention-{name}"));
-    let stored = |name: &str| status["retention"][name].as_u64();
-    let field = |name: &str| {
+    let periods = &status.retention;
+    let stored = [
+        ("customer_text_days", periods.customer_text_days),
+        ("closed_cases_days", periods.closed_cases_days),
+        ("grace_days", Some(periods.grace_days)),
+    ];
+    let [customer_text, closed_cases, grace] = stored.map(|(name, days)| {
         let value = match form.get("action") {
             "retention" => form.get(name).to_owned(),
-            _ => stored(name).map(|days| days.to_string()).unwrap_or_default(),
+            _ => days.map(|days| days.to_string()).unwrap_or_default(),
         };
         Field::new(name, title(name), &value)
             .amount()
             .hint(t!(v, &format!("retention-{name}-hint")))
-    };
+    });
     let fields = html! {
-        (field("customer_text_days")) (field("closed_cases_days")) (field("grace_days").required())
+        (customer_text) (closed_cases) (grace.required())
         p.actions { button name="action" value="retention" { (t!(v, "compliance-save")) } }
     };
-    let in_force = PERIODS.map(|name| {
-        let days = stored(name).map_or_else(|| t!(v, "retention-unlimited"), |days| v.count(days));
+    let in_force = stored.map(|(name, days)| {
+        let days = days.map_or_else(|| t!(v, "retention-unlimited"), |days| v.count(days));
         (title(name), html! { (days) })
     });
-    let run = &status["last_retention_run"];
-    let count = |field: &str| html! { (v.count(run.number(field))) };
+    let count = |count: u32| html! { (v.count(count)) };
     html! {
         p.muted { (t!(v, "retention-hint")) }
         (ui::facts(&in_force))
         h3 { (t!(v, "retention-last-run")) }
-        @if run.is_object() {
+        @if let Some(run) = &status.last_retention_run {
             (ui::facts(&[
-                (t!(v, "compliance-time"), v.time(run.number("timestamp"))),
-                (t!(v, "retention-erased"), count("erased_accounts")),
-                (t!(v, "retention-removed"), count("removed_cases")),
-                (t!(v, "retention-kept"), count("kept")),
+                (t!(v, "compliance-time"), v.time(run.timestamp)),
+                (t!(v, "retention-erased"), count(run.erased_accounts)),
+                (t!(v, "retention-removed"), count(run.removed_cases)),
+                (t!(v, "retention-kept"), count(run.kept)),
             ]))
         } @else {
             p.muted { (t!(v, "retention-not-run")) }

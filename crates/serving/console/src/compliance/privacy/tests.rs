@@ -70,6 +70,14 @@ async fn visit(path: &str, form: &str, responses: &[(&'static str, String)]) -> 
     }
 }
 
+fn privacy_status() -> Value {
+    json!({
+        "enabled": true, "keys_loaded": false, "keys_inherited": true, "refuses_card_numbers": false,
+        "pending_erasures": 0, "overdue_erasures": 0, "completed_erasures": 0, "retention": { "grace_days": 7 },
+        "legal_holds": [{ "name": "a", "reason": "b", "everything": false, "owner": "7", "account_ids": [], "placed": "1" }],
+    })
+}
+
 fn export_pages(account: &str, transfers: &str) -> [(&'static str, String); 2] {
     let first = r#"{"exported":"1","accounts":[{"id":"4"}],"transfers":[{"id":"8"}],"next_page":"0-5"}"#;
     let second = format!(r#"{{"exported":"2","accounts":[{{"id":"{account}"}}],"transfers":[{transfers}]}}"#);
@@ -106,15 +114,21 @@ async fn an_incomplete_export_is_not_offered() {
 
 #[tokio::test]
 async fn changes_name_the_accounts_that_were_shown_and_never_the_owner() {
-    let person = json!({ "status": "pending", "accounts": [
-        { "account_id": "4", "status": "pending", "erasure": { "due": "5" } },
-        { "account_id": "5", "status": "suppressed", "erasure": { "key_destroyed": "5" } },
-    ] });
+    let account = |id: &str, status: &str, stage: &str| {
+        json!({
+            "account_id": id, "ledger": 1, "has_balance": false, "status": status,
+            "erasure": { "account_id": id, "reference": "R0", "ordered": "1", stage: "5" },
+        })
+    };
+    let person = json!({
+        "status": "pending", "transfers_with_text": "0", "shared_transfers": "0", "suppressed_only": "0",
+        "accounts": [account("4", "pending", "due"), account("5", "suppressed", "key_destroyed")],
+    });
     let api = [
         ("/v1/persons?owner=7", person.to_string()),
         ("/v1/persons?account_ids=4%2C5", person.to_string()),
         ("/v1/persons/erase", person.to_string()),
-        ("/v1/privacy", json!({ "enabled": true }).to_string()),
+        ("/v1/privacy", privacy_status().to_string()),
     ];
     let page = visit("/console/data-requests/person?owner=7", "", &api)
         .await
@@ -141,7 +155,7 @@ async fn changes_name_the_accounts_that_were_shown_and_never_the_owner() {
 
 #[tokio::test]
 async fn invalid_or_unconfirmed_settings_do_not_reach_the_api() {
-    let status = json!({ "enabled": true, "keys_loaded": false, "keys_inherited": true, "legal_holds": [{ "name": "a", "owner": "7" }] });
+    let status = privacy_status();
     for (form, expected) in [
         ("action=enable", 200),
         ("action=release&hold=a", 200),
@@ -164,8 +178,10 @@ async fn invalid_or_unconfirmed_settings_do_not_reach_the_api() {
 
 #[tokio::test]
 async fn a_case_without_its_evidence_has_a_page() {
-    let case =
-        json!({ "id": "1", "kind": "sanctions_hit", "status": "cleared", "history": [{ "step": "clear" }] });
+    let case = json!({
+        "id": "1", "kind": "sanctions_hit", "status": "cleared", "opened": "1", "detail": "", "observation_count": "1",
+        "hits": [], "lists": [], "observations": [], "history": [{ "timestamp": "2", "step": "clear" }],
+    });
     let page = visit(
         "/console/compliance-cases/1",
         "",
@@ -179,9 +195,13 @@ async fn a_case_without_its_evidence_has_a_page() {
 #[tokio::test]
 async fn the_controls_report_starts_with_failing_controls() {
     let controls = ["pass", "off", "unknown", "fail"]
-        .map(|status| json!({ "title": format!("[{status}]"), "status": status }));
-    let report =
-        json!({ "disclaimer": "[disclaimer]", "controls": controls, "duties": [{ "text": "[duty]" }] });
+        .map(|status| {
+        json!({ "id": status, "title": format!("[{status}]"), "status": status, "evidence": "", "requirements": [] })
+    });
+    let report = json!({
+        "generated": "1", "height": "1", "disclaimer": "[disclaimer]", "controls": controls,
+        "duties": [{ "framework": "SOX", "text": "[duty]" }],
+    });
     let page = visit(
         "/console/controls-report",
         "",
@@ -194,4 +214,12 @@ async fn the_controls_report_starts_with_failing_controls() {
         "{}",
         page.text
     );
+}
+
+#[tokio::test]
+async fn a_missing_figure_is_an_error_page_instead_of_zero() {
+    let mut status = privacy_status();
+    status.as_object_mut().unwrap().remove("pending_erasures");
+    let page = visit("/console/privacy", "", &[("/v1/privacy", status.to_string())]).await;
+    assert_eq!(page.status, StatusCode::BAD_GATEWAY);
 }

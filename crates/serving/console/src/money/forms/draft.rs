@@ -1,14 +1,17 @@
 //! A form in progress: its values, their errors, and the fields that several forms have.
 
 use crate::amount::{self, AmountError};
-use crate::json::Json as _;
 use crate::money::directory::{Directory, account_name, account_number, short_id};
 use crate::params::Params;
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
+use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::queries::Lookup;
+use api_types::values::Id;
 use axum::http::StatusCode;
 use maud::{Markup, html};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -19,27 +22,38 @@ const DESCRIPTION_CHARS_MAX: usize = 140;
 /// The name under which an error of the whole form is recorded.
 pub(super) const WHOLE_FORM: &str = "";
 
+/// The part of `GET /v1/placement` that forms need.
+#[derive(Deserialize)]
+struct Placement {
+    shards: Vec<Shard>,
+}
+
+#[derive(Deserialize)]
+struct Shard {
+    prefix: Option<String>,
+}
+
 pub(super) struct Draft {
     pub(super) v: Visitor,
     /// The path that the form is sent to.
     pub(super) action: String,
-    /// The transfer or transaction that the form acts on.
-    pub(super) subject: Value,
+    /// The id of what the form books. `params` carries it to the next step.
+    id: u128,
     pub(super) directory: Directory,
     pub(super) params: Params,
     /// Whether some requests of the plan succeeded before one failed.
     pub(super) is_partly_done: bool,
     errors: HashMap<String, String>,
     /// The candidates for each ambiguous account field.
-    choices: HashMap<String, Vec<Value>>,
+    choices: HashMap<String, Vec<StoredAccount>>,
 }
 
 impl Draft {
-    pub(super) fn new(v: Visitor, action: &str, subject: Value, directory: Directory) -> Self {
+    pub(super) fn new(v: Visitor, action: &str, directory: Directory) -> Self {
         let mut draft = Self {
             v,
             action: action.to_owned(),
-            subject,
+            id: 0,
             directory,
             params: Params::default(),
             is_partly_done: false,
@@ -58,35 +72,43 @@ impl Draft {
             .parse()
             .map_err(|_| Problem::from_status(StatusCode::BAD_REQUEST))?;
         self.params = params;
-        self.params.set("id", id.to_string());
+        self.set_id(id);
         Ok(())
+    }
+
+    pub(super) fn id(&self) -> u128 {
+        self.id
+    }
+
+    fn set_id(&mut self, id: u128) {
+        self.id = id;
+        self.params.set("id", id.to_string());
     }
 
     /// Ids start with the time, because the ledger checks ascending ids fastest.
     pub(super) fn replace_id(&mut self) {
         let milliseconds = u128::from(jiff::Timestamp::now().as_millisecond().unsigned_abs());
         let id = (milliseconds << 80) | (rand::random::<u128>() >> 48);
-        self.params.set("id", id.to_string());
+        self.set_id(id);
     }
 
     /// Gives the id the prefix of `sibling`, if that belongs to an added shard. Returns whether the id has changed.
     pub(super) async fn move_id_beside(&mut self, sibling: u128) -> Result<bool, Problem> {
         const SUFFIX: u128 = (1 << 88) - 1;
-        let id: u128 = self.get("id").parse().unwrap_or_default();
-        let moved = (sibling & !SUFFIX) | (id & SUFFIX);
-        if sibling >> 127 == 0 || moved == id {
+        let moved = (sibling & !SUFFIX) | (self.id & SUFFIX);
+        if sibling >> 127 == 0 || moved == self.id {
             return Ok(false);
         }
         let (placement, prefix) = (
-            self.v.get("/v1/placement").await?,
+            self.v.get_as::<Placement>("/v1/placement").await?,
             format!("{:010x}", sibling >> 88),
         );
         let has_prefix = placement
-            .list("shards")
+            .shards
             .iter()
-            .any(|shard| shard["prefix"] == prefix);
+            .any(|shard| shard.prefix.as_ref() == Some(&prefix));
         if has_prefix {
-            self.params.set("id", moved.to_string());
+            self.set_id(moved);
         }
         Ok(has_prefix)
     }
@@ -140,8 +162,8 @@ impl Draft {
         number.or_else(|| self.reject(name, t!(self.v, "money-error-range", min = min, max = max)))
     }
 
-    pub(super) fn code(&mut self) -> Option<u32> {
-        self.integer("code", 1..=u16::MAX.into())
+    pub(super) fn code(&mut self) -> Option<u16> {
+        self.integer("code", 1..=u16::MAX.into())?.try_into().ok()
     }
 
     pub(super) fn code_field(&self) -> Field {
@@ -150,9 +172,9 @@ impl Draft {
             .required()
     }
 
-    /// A positive amount in the minor units of `row`'s ledger.
-    pub(super) fn amount(&mut self, name: &str, row: &Value) -> Option<u128> {
-        let (v, scale) = (&self.v, self.directory.scale(row));
+    /// A positive amount in the minor units of a ledger.
+    pub(super) fn amount(&mut self, name: &str, ledger: u32) -> Option<u128> {
+        let (v, scale) = (&self.v, self.directory.scale(ledger));
         let message = match amount::parse(v.language, self.get(name), scale) {
             Ok(0) => t!(v, "amount-error-zero"),
             Ok(amount) => return Some(amount),
@@ -177,14 +199,14 @@ impl Draft {
         );
     }
 
-    /// The metadata that makes statements show the description, or null.
-    pub(super) fn metadata(&mut self) -> Value {
+    /// The metadata that makes statements show the description.
+    pub(super) fn metadata(&mut self) -> Option<Value> {
         match self.get("description") {
-            "" => Value::Null,
-            text if text.chars().count() <= DESCRIPTION_CHARS_MAX => json!({ "remittance": text }),
+            "" => None,
+            text if text.chars().count() <= DESCRIPTION_CHARS_MAX => Some(json!({ "remittance": text })),
             _ => {
                 let message = t!(self.v, "money-error-too-long", max = DESCRIPTION_CHARS_MAX);
-                self.reject("description", message).unwrap_or_default()
+                self.reject("description", message)
             }
         }
     }
@@ -192,7 +214,7 @@ impl Draft {
     /// Fills an account field from the id in a link.
     pub(super) async fn prefill_account(&mut self, name: &str, id: &str) {
         let Ok(id) = id.parse::<u128>() else { return };
-        if let Ok(account) = self.v.get(&format!("/v1/accounts/{id}")).await {
+        if let Ok(account) = self.v.get_as(&format!("/v1/accounts/{id}")).await {
             self.params.set(name, account_name(&self.v, &account));
             self.pin(name, account);
         }
@@ -200,10 +222,10 @@ impl Draft {
 
     /// Remembers which account the field's current text means, so that the confirmation books what the preview
     /// showed even if a name changes in between.
-    fn pin(&mut self, name: &str, account: Value) {
+    fn pin(&mut self, name: &str, account: StoredAccount) {
         self.params
             .set(&format!("{name}_text"), self.get(name).to_owned());
-        self.params.set(&format!("{name}_id"), account.text("id"));
+        self.params.set(&format!("{name}_id"), account.id.to_string());
         self.directory.add(account);
     }
 
@@ -216,7 +238,7 @@ impl Draft {
     }
 
     /// The account that a field names. `ledger` narrows several matches down to those that could be booked.
-    pub(super) async fn account(&mut self, name: &str, ledger: Option<&Value>) -> Option<Value> {
+    pub(super) async fn account(&mut self, name: &str, ledger: Option<u32>) -> Option<StoredAccount> {
         let text = self.get(name).to_owned();
         if text.is_empty() {
             return self.reject(name, t!(self.v, "account-error-missing"));
@@ -224,36 +246,36 @@ impl Draft {
         let found = match self.pinned_id(name) {
             Some(id) => {
                 self.v
-                    .query("/v1/accounts/lookup", &json!({ "ids": [id.to_string()] }))
+                    .query_as("/v1/accounts/lookup", &Lookup { ids: vec![Id(id)] })
                     .await
             }
             None => {
                 self.v
-                    .query(
+                    .query_as(
                         "/v1/accounts/search",
-                        &json!({ "query": text, "limit": CHOICES_MAX }),
+                        &SearchAccounts {
+                            query: text.as_str().into(),
+                            ledger: None,
+                            limit: Some(CHOICES_MAX),
+                        },
                     )
                     .await
             }
         };
-        let found = match found {
+        let found: AccountPage = match found {
             Ok(found) => found,
             Err(problem) => return self.reject(name, problem.message(self.v.language)),
         };
-        let mut candidates = found.list("accounts").to_vec();
-        let is_complete = found["has_more"] != true;
-        if let Some(exact) = candidates.iter().find(|account| account["id"] == text) {
+        let mut candidates = found.accounts;
+        let is_complete = found.has_more != Some(true);
+        if let Some(exact) = candidates.iter().find(|account| account.id.to_string() == text) {
             candidates = vec![exact.clone()];
-        } else if is_complete
-            && candidates
-                .iter()
-                .any(|account| Some(&account["ledger"]) == ledger)
-        {
-            candidates.retain(|account| Some(&account["ledger"]) == ledger);
+        } else if is_complete && candidates.iter().any(|account| Some(account.ledger) == ledger) {
+            candidates.retain(|account| Some(account.ledger) == ledger);
         }
         match candidates.as_slice() {
             [] => self.reject(name, t!(self.v, "account-error-unknown")),
-            [account] if is_complete || account["id"] == text => {
+            [account] if is_complete || account.id.to_string() == text => {
                 self.pin(name, account.clone());
                 Some(account.clone())
             }
@@ -277,11 +299,11 @@ impl Draft {
                         @for account in candidates {
                             @let number = Some(account_number(account).to_owned()).filter(|number| !number.is_empty());
                             label.choice {
-                                input type="radio" name=(id_name) value=(account.text("id"));
+                                input type="radio" name=(id_name) value=(account.id);
                                 span {
                                     bdi { (account_name(v, account)) } " "
-                                    bdi.id.muted { (number.unwrap_or_else(|| short_id(account.text("id")))) } " "
-                                    (self.directory.money(v, account, account.text("available")))
+                                    bdi.id.muted { (number.unwrap_or_else(|| short_id(account.id))) } " "
+                                    (self.directory.money(v, account.ledger, account.net.available))
                                 }
                             }
                         }

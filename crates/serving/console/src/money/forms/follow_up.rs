@@ -1,22 +1,22 @@
 //! The forms that act on an earlier transfer: capture, void, refund, reversal and cancellation.
 
-use super::payment::{put_transfer, summary};
-use super::{Check, Draft, MoneyForm, Plan};
-use crate::json::Json as _;
-use crate::money::directory::Directory;
-use crate::money::schedule;
+use super::payment::{new_transfer, put_transfer, summary};
+use super::subject::Scheduled;
+use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::transfer::party_facts;
-use crate::money::transfers::description_text;
+use crate::money::transfers::{Payment, description_text};
 use crate::ui;
 use crate::visitor::Visitor;
-use axum::http::Method;
+use api_types::queries::Lookup;
+use api_types::transfers::{CreateRefund, CreateReversal, NewTransfer, StoredTransfer};
+use api_types::values::{Decimal, Id, Metadata, MinorUnits};
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The transfer that the form acts on, with the amount that is still at stake.
-fn subject_facts(draft: &Draft, label: String, amount: u128) -> Markup {
-    let mut facts = party_facts(&draft.v, &draft.directory, &draft.subject);
-    facts.push((label, draft.directory.money(&draft.v, &draft.subject, amount)));
+fn subject_facts(draft: &Draft, subject: &StoredTransfer, label: String, amount: u128) -> Markup {
+    let mut facts = party_facts(&draft.v, &draft.directory, &subject.into());
+    facts.push((label, draft.directory.money(&draft.v, subject.ledger, amount)));
     ui::facts(&facts)
 }
 
@@ -29,72 +29,81 @@ fn amount_field(draft: &Draft, hint: String) -> ui::Field {
 }
 
 /// Suggests a description such as "Refund: Invoice 17".
-pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str) {
-    match description_text(&draft.subject).as_str() {
+pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str, metadata: &Option<Value>) {
+    match description_text(metadata).as_str() {
         "" => draft.suggest_description(prefix),
         original => draft.suggest_description(&format!("{prefix}: {original}")),
     }
 }
 
 /// Whether a hold was captured, released or has expired.
-fn is_resolved(hold: &Value) -> bool {
-    hold["hold"]["state"]
-        .as_str()
-        .is_some_and(|state| state != "open")
+fn is_resolved(hold: &StoredTransfer) -> bool {
+    hold.hold.as_ref().is_some_and(|hold| hold.state != "open")
 }
 
 /// The plan that captures or voids the subject.
-fn resolve_hold(draft: &Draft, flag: &str, amount: u128, metadata: Value, done: &'static str) -> Plan {
-    let transfer = json!({
-        "id": draft.get("id"),
-        "pending_id": draft.subject["id"],
-        "amount": amount.to_string(),
-        "flags": [flag],
-        "metadata": metadata,
-    });
-    let mut shown = draft.subject.clone();
-    shown["amount"] = transfer["amount"].clone();
-    shown["metadata"] = transfer["metadata"].clone();
+fn resolve_hold(
+    draft: &Draft,
+    hold: &StoredTransfer,
+    flag: &str,
+    amount: u128,
+    metadata: Option<Value>,
+    done: &'static str,
+) -> Plan {
+    let transfer = NewTransfer {
+        pending_id: Some(hold.id.into()),
+        amount: MinorUnits(amount),
+        flags: vec![flag.to_owned()],
+        metadata: metadata.clone(),
+        ..NewTransfer::default()
+    };
+    let shown = Payment {
+        amount,
+        metadata,
+        ..hold.into()
+    };
     put_transfer(draft, transfer, summary(draft, &shown, None), done)
 }
 
 pub(super) struct Capture;
 
 impl MoneyForm for Capture {
+    type Subject = StoredTransfer;
+
     const OPERATION: &'static str = "putTransfer";
-    const SUBJECT: Option<&'static str> = Some("transfers");
 
     fn title(v: &Visitor) -> String {
         t!(v, "capture-hold")
     }
 
-    fn is_finished(hold: &Value) -> bool {
+    fn is_finished(hold: &StoredTransfer) -> bool {
         is_resolved(hold)
     }
 
-    fn prefill(draft: &mut Draft) {
-        let held = match draft.directory.scale(&draft.subject) {
+    fn prefill(draft: &mut Draft, hold: &StoredTransfer) {
+        let held = match draft.directory.scale(hold.ledger) {
             // A lone group separator would be refused as ambiguous.
-            0 => draft.subject.text("amount").to_owned(),
-            scale => draft.v.amount(draft.subject.number("amount"), scale),
+            0 => hold.amount.to_string(),
+            scale => draft.v.amount(hold.amount.0, scale),
         };
         draft.params.set("amount", held);
-        draft.suggest_description(&description_text(&draft.subject));
+        draft.suggest_description(&description_text(&hold.metadata));
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, hold: &StoredTransfer) -> Markup {
         html! {
-            (subject_facts(draft, t!(draft.v, "hold-open"), draft.subject.number("amount")))
+            (subject_facts(draft, hold, t!(draft.v, "hold-open"), hold.amount.0))
             (amount_field(draft, t!(draft.v, "capture-hint")))
             (draft.description_field())
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
-        let (metadata, hold) = (draft.metadata(), draft.subject.clone());
-        let amount = draft.amount("amount", &hold)?;
+    async fn plan(draft: &mut Draft, hold: &StoredTransfer) -> Option<Plan> {
+        let metadata = draft.metadata();
+        let amount = draft.amount("amount", hold.ledger)?;
         Some(resolve_hold(
             draft,
+            hold,
             "post_pending_transfer",
             amount,
             metadata,
@@ -106,72 +115,72 @@ impl MoneyForm for Capture {
 pub(super) struct Void;
 
 impl MoneyForm for Void {
+    type Subject = StoredTransfer;
+
     const OPERATION: &'static str = "putTransfer";
-    const SUBJECT: Option<&'static str> = Some("transfers");
     const HAS_FIELDS: bool = false;
 
     fn title(v: &Visitor) -> String {
         t!(v, "void-hold")
     }
 
-    fn is_finished(hold: &Value) -> bool {
+    fn is_finished(hold: &StoredTransfer) -> bool {
         is_resolved(hold)
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, hold: &StoredTransfer) -> Option<Plan> {
         Some(resolve_hold(
             draft,
+            hold,
             "void_pending_transfer",
-            draft.subject.number("amount"),
-            Value::Null,
+            hold.amount.0,
+            None,
             "released",
         ))
     }
 }
 
-fn is_fully_refunded(transfer: &Value) -> bool {
-    transfer["refunds"]["refundable"] == "0"
+fn is_fully_refunded(transfer: &StoredTransfer) -> bool {
+    transfer.refunds.as_ref().is_some_and(|it| it.refundable.0 == 0)
 }
 
-fn refundable(draft: &Draft) -> u128 {
-    draft.subject["refunds"].number("refundable")
+/// A transfer that cannot be refunded, such as a hold, has no `refunds`.
+fn refundable(transfer: &StoredTransfer) -> u128 {
+    transfer.refunds.as_ref().map_or(0, |it| it.refundable.0)
 }
 
 /// The plan that refunds `amount` of the subject, or all that remains.
-fn refund(draft: &mut Draft, amount: Option<u128>) -> Plan {
-    let mut body = json!({ "id": draft.get("id").to_owned(), "metadata": draft.metadata() });
-    let (original, remaining) = (&draft.subject, refundable(draft));
+fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) -> Plan {
+    let remaining = refundable(original);
     // The API previews only ordinary transfers, so the preview is of the transfer that the refund will book.
-    let opposite = json!({
-        "debit_account_id": original["credit_account_id"],
-        "credit_account_id": original["debit_account_id"],
-        "amount": amount.unwrap_or(remaining).to_string(),
-        "ledger": original["ledger"],
-        "code": original["code"],
-        "metadata": body["metadata"],
-    });
+    let opposite = Payment {
+        debit_account_id: original.credit_account_id,
+        credit_account_id: original.debit_account_id,
+        amount: amount.unwrap_or(remaining),
+        ledger: original.ledger,
+        metadata: draft.metadata(),
+        metadata_withheld: None,
+    };
     let summary = summary(draft, &opposite, None);
-    let check = if original["refund_of"].is_string() {
+    let check = if original.refund_of.is_some() {
         Check::Refused("transfer_is_a_refund")
-    } else if original["refunds"].is_null() {
+    } else if original.refunds.is_none() {
         Check::Refused("transfer_not_refundable")
     } else if amount.unwrap_or(1) > remaining {
         Check::Refused("exceeds_refundable_amount")
     } else {
-        Check::Transfer(opposite)
+        Check::Transfer(Box::new(new_transfer(&opposite, original.code)))
     };
-    if let Some(amount) = amount {
-        body["amount"] = amount.to_string().into();
-    }
-    let operation = if amount.is_some() { "refunds" } else { "reversal" };
+    let id = Id(draft.id());
+    let metadata = opposite.metadata.map(|json| Metadata(json.to_string()));
+    let request = match amount.map(MinorUnits) {
+        Some(amount) => Change::Refund(original.id.0, CreateRefund { id, amount, metadata }),
+        None => Change::ReverseTransfer(original.id.0, CreateReversal { id, metadata }),
+    };
     Plan {
         summary,
         check,
-        requests: vec![(
-            Method::POST,
-            format!("/v1/transfers/{}/{operation}", original.text("id")),
-            body,
-        )],
+        requests: vec![request],
         result: format!("transfers/{}", draft.get("id")),
         done: "booked",
     }
@@ -180,76 +189,80 @@ fn refund(draft: &mut Draft, amount: Option<u128>) -> Plan {
 pub(super) struct Refund;
 
 impl MoneyForm for Refund {
+    type Subject = StoredTransfer;
+
     const OPERATION: &'static str = "refundTransfer";
-    const SUBJECT: Option<&'static str> = Some("transfers");
 
     fn title(v: &Visitor) -> String {
         t!(v, "refund")
     }
 
-    fn is_finished(transfer: &Value) -> bool {
+    fn is_finished(transfer: &StoredTransfer) -> bool {
         is_fully_refunded(transfer)
     }
 
-    fn prefill(draft: &mut Draft) {
-        suggest_prefixed(draft, &t!(draft.v, "refund"));
+    fn prefill(draft: &mut Draft, original: &StoredTransfer) {
+        suggest_prefixed(draft, &t!(draft.v, "refund"), &original.metadata);
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
         html! {
-            (subject_facts(draft, t!(draft.v, "refundable"), refundable(draft)))
+            (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
             (amount_field(draft, t!(draft.v, "amount-hint")))
             (draft.description_field())
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
-        let original = draft.subject.clone();
-        let amount = draft.amount("amount", &original)?;
-        Some(refund(draft, Some(amount)))
+    async fn plan(draft: &mut Draft, original: &StoredTransfer) -> Option<Plan> {
+        let amount = draft.amount("amount", original.ledger)?;
+        Some(refund(draft, original, Some(amount)))
     }
 }
 
 pub(super) struct Reversal;
 
 impl MoneyForm for Reversal {
+    type Subject = StoredTransfer;
+
     const OPERATION: &'static str = "reverseTransfer";
-    const SUBJECT: Option<&'static str> = Some("transfers");
 
     fn title(v: &Visitor) -> String {
         t!(v, "reversal")
     }
 
-    fn is_finished(transfer: &Value) -> bool {
+    fn is_finished(transfer: &StoredTransfer) -> bool {
         is_fully_refunded(transfer)
     }
 
-    fn prefill(draft: &mut Draft) {
-        suggest_prefixed(draft, &t!(draft.v, "reversal"));
+    fn prefill(draft: &mut Draft, original: &StoredTransfer) {
+        suggest_prefixed(draft, &t!(draft.v, "reversal"), &original.metadata);
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
         html! {
             p { (t!(draft.v, "reversal-hint")) }
-            (subject_facts(draft, t!(draft.v, "refundable"), refundable(draft)))
+            (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
             (draft.description_field())
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
-        let is_repeat = draft.subject["refunds"]
-            .list("ids")
-            .contains(&draft.get("id").into());
+    async fn plan(draft: &mut Draft, original: &StoredTransfer) -> Option<Plan> {
+        let is_repeat = original
+            .refunds
+            .as_ref()
+            .is_some_and(|it| it.ids.contains(&Decimal(draft.id())));
         if !is_repeat {
-            draft.preview_again_if_changed(refundable(draft).to_string());
+            draft.preview_again_if_changed(refundable(original).to_string());
         }
-        Some(refund(draft, None))
+        Some(refund(draft, original, None))
     }
 }
 
 pub(super) struct Cancellation;
 
 impl MoneyForm for Cancellation {
+    type Subject = Scheduled;
+
     const OPERATION: &'static str = "cancelTransfers";
     const HAS_FIELDS: bool = false;
 
@@ -257,32 +270,20 @@ impl MoneyForm for Cancellation {
         t!(v, "schedule-cancel")
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
-        let id = draft.subject.number("id");
-        let summary = match schedule::find(&draft.v, id).await {
-            Some(row) => {
-                draft.directory = Directory::load(&draft.v, std::slice::from_ref(&row))
-                    .await
-                    .unwrap_or_default();
-                summary(
-                    draft,
-                    &row,
-                    Some((
-                        t!(draft.v, "schedule-due"),
-                        draft.v.time(row.number("not_before")),
-                    )),
-                )
-            }
+    async fn plan(draft: &mut Draft, scheduled: &Scheduled) -> Option<Plan> {
+        let id = scheduled.id;
+        let summary = match &scheduled.details {
+            Some(row) => summary(
+                draft,
+                &row.into(),
+                Some((t!(draft.v, "schedule-due"), draft.v.time(row.not_before))),
+            ),
             None => ui::facts(&[(t!(draft.v, "money-id"), html! { span.id { (id) } })]),
         };
         Some(Plan {
             summary,
             check: Check::Nothing,
-            requests: vec![(
-                Method::POST,
-                "/v1/transfers/cancel".to_owned(),
-                json!({ "ids": [id.to_string()] }),
-            )],
+            requests: vec![Change::Cancel(Lookup { ids: vec![Id(id)] })],
             result: format!("transfers/{id}"),
             done: "cancelled",
         })

@@ -4,27 +4,32 @@
 //! A form gets its id when it is first rendered, so a repeated submission books once. The id is replaced only
 //! when the ledger says that it can never succeed, and so never after an unknown outcome.
 
+mod change;
 mod draft;
 mod follow_up;
 mod open_account;
 mod payment;
+mod subject;
 mod transaction;
 
 use super::{directory::Directory, parse_id};
-use crate::json::Json as _;
 use crate::layout::{PageResult, redirect};
 use crate::params::Params;
 use crate::problem::{Problem, refusal};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::transactions::CreateTransaction;
+use api_types::transfers::{NewTransfer, Preview, PreviewedAccount};
 use axum::Router;
 use axum::extract::Path;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, get};
+use change::Change;
 use draft::Draft;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::json;
+use subject::Subject;
 
 pub(super) fn routes() -> Router {
     Router::new()
@@ -48,37 +53,36 @@ pub(super) fn routes() -> Router {
 
 /// One kind of form.
 trait MoneyForm: 'static {
+    type Subject: Subject;
+
     /// The operation that a visitor needs.
     const OPERATION: &'static str;
-    /// The collection, such as `transfers`, that the id in the form's path is read from as the draft's subject.
-    const SUBJECT: Option<&'static str> = None;
     /// A form without fields starts at its preview.
     const HAS_FIELDS: bool = true;
 
     fn title(v: &Visitor) -> String;
 
     /// Whether nothing is left to do with the subject. A link to the form then leads to the subject's page.
-    fn is_finished(_subject: &Value) -> bool {
+    fn is_finished(_: &Self::Subject) -> bool {
         false
     }
 
     /// Sets the initial values.
-    fn prefill(_: &mut Draft) {}
+    fn prefill(_: &mut Draft, _: &Self::Subject) {}
 
-    fn fields(_: &Draft) -> Markup {
+    fn fields(_: &Draft, _: &Self::Subject) -> Markup {
         html! {}
     }
 
     /// Turns the fields into requests. If a field is invalid, it records the error and may return `None`.
-    fn plan(draft: &mut Draft) -> impl Future<Output = Option<Plan>> + Send;
+    fn plan(draft: &mut Draft, subject: &Self::Subject) -> impl Future<Output = Option<Plan>> + Send;
 }
 
 /// What a confirmation will do.
 struct Plan {
     summary: Markup,
     check: Check,
-    /// Each of these is safe to repeat.
-    requests: Vec<(Method, String, Value)>,
+    requests: Vec<Change>,
     /// What to show afterwards, as a path below both `/v1/` and `/console/`.
     result: String,
     /// The last part of the key of the confirmation message.
@@ -88,8 +92,8 @@ struct Plan {
 /// How to predict the outcome of a plan.
 enum Check {
     Nothing,
-    Transfer(Value),
-    Transaction(Value),
+    Transfer(Box<NewTransfer>),
+    Transaction(CreateTransaction),
     /// The result code of a refusal that is already certain.
     Refused(&'static str),
 }
@@ -106,45 +110,40 @@ async fn handle<F: MoneyForm>(
     params: Params,
 ) -> PageResult {
     v.require(F::OPERATION)?;
+    let has_subject = subject_id.is_some();
     let subject_id = subject_id.map_or(Ok(0), |Path(id)| parse_id(&id))?;
-    let subject = match F::SUBJECT {
-        Some(collection) => v.get(&format!("/v1/{collection}/{subject_id}")).await?,
-        None => json!({ "id": subject_id.to_string() }),
-    };
-    if method.is_safe() && F::is_finished(&subject) {
+    let subject = &F::Subject::load(&v, subject_id).await?;
+    if method.is_safe() && F::is_finished(subject) {
         return Ok(redirect(&format!("/console/transfers/{subject_id}")));
     }
-    let rows = subject["postings"]
-        .as_array()
-        .map_or(std::slice::from_ref(&subject), Vec::as_slice);
-    let directory = Directory::load(&v, rows).await?;
-    let mut draft = Draft::new(v, uri.path(), subject, directory);
+    let directory = Directory::load(&v, &subject.accounts()).await?;
+    let mut draft = Draft::new(v, uri.path(), directory);
     if method.is_safe() {
         // A link may name the accounts, but not the id, the amount or the step.
         for name in ["from", "to"] {
             draft.prefill_account(name, params.get(name)).await;
         }
-        F::prefill(&mut draft);
+        F::prefill(&mut draft, subject);
     } else {
         draft.restore(params)?;
     }
     if F::HAS_FIELDS && (method.is_safe() || matches!(draft.get("step"), "edit" | "more")) {
-        return Ok(edit_page::<F>(&draft, html! {}));
+        return Ok(edit_page::<F>(&draft, subject, html! {}));
     }
-    let mut plan = F::plan(&mut draft).await;
+    let mut plan = F::plan(&mut draft, subject).await;
     let sibling = match plan.as_ref().map(|plan| &plan.check) {
-        Some(Check::Transfer(transfer)) if F::SUBJECT.is_none() => transfer.number("debit_account_id"),
+        Some(Check::Transfer(transfer)) if !has_subject => transfer.debit_account_id.map_or(0, |id| id.0),
         _ => subject_id,
     };
     if draft.move_id_beside(sibling).await? {
-        plan = F::plan(&mut draft).await;
+        plan = F::plan(&mut draft, subject).await;
     }
     match plan.filter(|_| draft.is_valid()) {
-        Some(plan) if draft.is_confirmed() => Ok(commit::<F>(&mut draft, &plan).await),
-        Some(plan) => Ok(preview::<F>(&mut draft, &plan).await),
+        Some(plan) if draft.is_confirmed() => Ok(commit::<F>(&mut draft, subject, &plan).await),
+        Some(plan) => Ok(preview::<F>(&mut draft, subject, &plan).await),
         None => Ok((
             StatusCode::UNPROCESSABLE_ENTITY,
-            edit_page::<F>(&draft, draft.error_notice()),
+            edit_page::<F>(&draft, subject, draft.error_notice()),
         )
             .into_response()),
     }
@@ -159,40 +158,36 @@ fn refused(result: &str, new_id_required: bool) -> Problem {
     }
 }
 
-async fn preview<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
+async fn preview<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, plan: &Plan) -> Response {
     let v = draft.v.clone();
-    let prediction = match &plan.check {
-        Check::Nothing => Ok(json!({ "accepted": true })),
+    let prediction: Result<Preview, Problem> = match &plan.check {
+        Check::Nothing => return confirmation_page::<F>(draft, plan, html! {}, F::HAS_FIELDS),
         Check::Refused(result) => Err(refused(result, false)),
-        Check::Transfer(body) => v.query("/v1/transfers/preview", body).await,
-        Check::Transaction(body) => v.query("/v1/transactions/preview", body).await,
+        Check::Transfer(body) => v.query_as("/v1/transfers/preview", body).await,
+        Check::Transaction(body) => v.query_as("/v1/transactions/preview", body).await,
     };
     let outlook = match prediction {
-        Ok(preview) if preview["result"] == "exists" => ui::notice(Tone::Warn, t!(v, "preview-exists")),
-        Ok(preview) if preview["accepted"] == true => balances_after(draft, preview.list("accounts")),
+        Ok(preview) if preview.result == "exists" => ui::notice(Tone::Warn, t!(v, "preview-exists")),
+        Ok(preview) if preview.accepted => balances_after(draft, &preview.accounts),
         Ok(preview) => {
-            let result = preview["refused_by"].as_str().unwrap_or(preview.text("result"));
+            let result = preview.refused_by.as_deref().unwrap_or(&preview.result);
             let is_used = result == "id_already_failed" || result.starts_with("exists_with_different");
-            return refusal_page::<F>(draft, &refused(result, is_used));
+            return refusal_page::<F>(draft, subject, &refused(result, is_used));
         }
         // Posting does not need the right to read, so only the ledger's answer to the booking is final.
         Err(problem) if problem.is_forbidden() => ui::notice(Tone::Warn, t!(v, "preview-forbidden")),
         Err(problem) if problem.code() == "API-0072" => {
             ui::notice(Tone::Warn, t!(v, "preview-across-shards"))
         }
-        Err(problem) => return refusal_page::<F>(draft, &problem),
+        Err(problem) => return refusal_page::<F>(draft, subject, &problem),
     };
     confirmation_page::<F>(draft, plan, outlook, F::HAS_FIELDS)
 }
 
-async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
+async fn commit<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, plan: &Plan) -> Response {
     let v = draft.v.clone();
-    for (index, (method, path, body)) in plan.requests.iter().enumerate() {
-        let response = match *method {
-            Method::PUT => v.put(path, body).await,
-            _ => v.post(path, body).await,
-        };
-        let Err(problem) = response.and_then(|response| check_result(&response)) else {
+    for (index, request) in plan.requests.iter().enumerate() {
+        let Err(problem) = request.send(&v).await else {
             continue;
         };
         if problem.proposal().is_some() {
@@ -203,18 +198,18 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, plan: &Plan) -> Response {
                 .into_response();
         }
         // "Nothing was done" is true only of this attempt. Only the ledger's refusal settles an earlier one.
-        let is_still_unknown = draft.get("outcome") == "unknown" && problem.document["result"].is_null();
+        let is_still_unknown = draft.get("outcome") == "unknown" && problem.result().is_none();
         if problem.is_outcome_unknown() || is_still_unknown {
             draft.params.set("outcome", "unknown");
             let notice = ui::notice(Tone::Bad, t!(v, "confirm-unknown"));
             return (problem.status, confirmation_page::<F>(draft, plan, notice, false)).into_response();
         }
         draft.is_partly_done = index > 0;
-        return refusal_page::<F>(draft, &problem);
+        return refusal_page::<F>(draft, subject, &problem);
     }
     match v.get(&format!("/v1/{}", plan.result)).await {
         // The result may be cancelled, or hidden by a policy. Neither must look like a failure.
-        Err(problem) if problem.document["state"] != "scheduled" => {
+        Err(problem) if problem.scheduled_for().is_none() => {
             let notice = ui::notice(Tone::Good, t!(v, &format!("money-done-{}", plan.done)));
             summary_page::<F>(&v, plan, notice)
         }
@@ -229,41 +224,27 @@ fn summary_page<F: MoneyForm>(v: &Visitor, plan: &Plan, notice: Markup) -> Respo
     )
 }
 
-/// Batch operations answer 200 and put the outcome in the body.
-fn check_result(response: &Value) -> Result<(), Problem> {
-    let mut results = response.list("transfers").iter().chain(response.list("results"));
-    match results
-        .find_map(|result| result["refused_by"].as_str())
-        .or(response["result"].as_str())
-        .or(response["results"][0]["result"].as_str())
-    {
-        None | Some("created" | "exists" | "committed" | "already_committed") => Ok(()),
-        Some("described" | "unchanged" | "cancelled" | "already_cancelled") => Ok(()),
-        Some(result) => Err(refused(result, true)),
-    }
-}
-
-fn refusal_page<F: MoneyForm>(draft: &mut Draft, problem: &Problem) -> Response {
-    if problem.document["new_id_required"] == true {
+fn refusal_page<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, problem: &Problem) -> Response {
+    if problem.requires_new_id() {
         draft.replace_id();
     }
     let v = &draft.v;
     let notice = html! {
-        @if let Some(result) = problem.document["result"].as_str() {
+        @if let Some(result) = problem.result() {
             (ui::notice(Tone::Bad, html! { strong { (refusal(v.language, result)) } }))
         } @else {
             (ui::problem_notice(v, problem))
         }
         @if draft.is_partly_done { (ui::notice(Tone::Warn, t!(v, "confirm-partly-done"))) }
     };
-    (problem.status, edit_page::<F>(draft, notice)).into_response()
+    (problem.status, edit_page::<F>(draft, subject, notice)).into_response()
 }
 
-fn edit_page<F: MoneyForm>(draft: &Draft, notice: Markup) -> Response {
+fn edit_page<F: MoneyForm>(draft: &Draft, subject: &F::Subject, notice: Markup) -> Response {
     let v = &draft.v;
     let fields = html! {
         (ui::hidden("id", draft.get("id")))
-        (F::fields(draft))
+        (F::fields(draft, subject))
         p.actions {
             button.primary name="step" value="preview" { (t!(v, "preview")) }
             @if !draft.get("rows").is_empty() {
@@ -299,17 +280,17 @@ fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Markup, 
     v.page(&F::title(v), content)
 }
 
-fn balances_after(draft: &Draft, accounts: &[Value]) -> Markup {
+fn balances_after(draft: &Draft, accounts: &[PreviewedAccount]) -> Markup {
     let (v, directory) = (&draft.v, &draft.directory);
-    let known = |after: &Value| directory.account(after.text("account_id"));
+    let known = |after: &PreviewedAccount| directory.account(after.account_id);
     let rows = html! {
         @for after in accounts {
             @if let Some(account) = known(after) {
                 tr {
-                    td { (directory.link(v, account.text("id"))) }
-                    td.number.secondary { (directory.money(v, account, account.text("balance"))) }
-                    td.number { (directory.money(v, account, after.text("balance"))) }
-                    td.number { (directory.money(v, account, after.text("available"))) }
+                    td { (directory.link(v, account.id)) }
+                    td.number.secondary { (directory.money(v, account.ledger, account.net.balance)) }
+                    td.number { (directory.money(v, account.ledger, after.net.balance)) }
+                    td.number { (directory.money(v, account.ledger, after.net.available)) }
                 }
             }
         }

@@ -1,17 +1,19 @@
 //! The form that opens an account, and describes its ledger first if the currency is new.
 
 use super::draft::WHOLE_FORM;
-use super::{Check, Draft, MoneyForm, Plan};
-use crate::json::Json as _;
+use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::account::kind_key;
 use crate::money::directory::ledger_name;
 use crate::money::label;
 use crate::problem::refusal;
 use crate::ui;
 use crate::visitor::Visitor;
-use axum::http::{Method, StatusCode};
+use api_types::accounts::{AccountPage, CreateAccounts, NewAccount, StoredAccount};
+use api_types::ledgers::{DescribeLedger, Ledger};
+use api_types::queries::Query;
+use api_types::values::Id;
+use axum::http::StatusCode;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 const NEW_LEDGER: &str = "new";
 const SCALE_MAX: u32 = 18;
@@ -34,7 +36,7 @@ fn new_ledger_fields(draft: &Draft) -> Markup {
 }
 
 /// The description of a new ledger. A description is permanent, so a ledger that is in use is never given one.
-async fn new_ledger(draft: &mut Draft) -> Option<Value> {
+async fn new_ledger(draft: &mut Draft) -> Option<Ledger> {
     let (number, scale) = (
         draft.integer("number", 1..=u32::MAX),
         draft.integer("scale", 0..=SCALE_MAX),
@@ -43,18 +45,28 @@ async fn new_ledger(draft: &mut Draft) -> Option<Value> {
     if !(1..=12).contains(&currency.len()) || !currency.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return draft.reject("currency", t!(draft.v, "ledger-error-currency"));
     }
-    let ledger = json!({ "ledger": number?, "name": currency, "currency": currency, "scale": scale? });
-    let is_free = match draft.directory.ledger(&ledger) {
-        Value::Null => match draft
+    let ledger = Ledger {
+        ledger: number?,
+        name: currency.clone(),
+        currency,
+        scale: scale?.try_into().ok()?,
+    };
+    let any_account = Query {
+        ledger: number,
+        limit: Some(1),
+        ..Query::default()
+    };
+    let is_free = match draft.directory.ledger(ledger.ledger) {
+        None => match draft
             .v
-            .query("/v1/accounts/query", &json!({ "ledger": number, "limit": 1 }))
+            .query_as::<AccountPage>("/v1/accounts/query", &any_account)
             .await
         {
-            Ok(page) => page.list("accounts").is_empty(),
+            Ok(page) => page.accounts.is_empty(),
             Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
         },
         // An earlier submission of this form may have described it.
-        described => *described == ledger,
+        Some(it) => it.name == ledger.name && it.currency == ledger.currency && it.scale == ledger.scale,
     };
     match is_free {
         true => Some(ledger),
@@ -62,7 +74,7 @@ async fn new_ledger(draft: &mut Draft) -> Option<Value> {
     }
 }
 
-async fn chosen_ledger(draft: &mut Draft) -> Option<Value> {
+async fn chosen_ledger(draft: &mut Draft) -> Option<Ledger> {
     if draft.get("ledger") == NEW_LEDGER {
         return new_ledger(draft).await;
     }
@@ -71,7 +83,7 @@ async fn chosen_ledger(draft: &mut Draft) -> Option<Value> {
         .directory
         .ledgers
         .iter()
-        .find(|ledger| Some(ledger.number("ledger")) == number);
+        .find(|ledger| Some(ledger.ledger) == number);
     ledger
         .cloned()
         .or_else(|| draft.reject("ledger", t!(draft.v, "ledgers-empty")))
@@ -80,43 +92,41 @@ async fn chosen_ledger(draft: &mut Draft) -> Option<Value> {
 /// Whether an earlier submission of this form opened an account that now has another name or other aliases. The
 /// ledger does not compare labels, so going back to open the next customer's account would rename the first.
 async fn has_other_label(draft: &mut Draft) -> Option<bool> {
-    let stored = match draft.v.get(&format!("/v1/accounts/{}", draft.get("id"))).await {
+    let stored: StoredAccount = match draft.v.get_as(&format!("/v1/accounts/{}", draft.get("id"))).await {
         Ok(account) => account,
         Err(problem) if problem.status == StatusCode::NOT_FOUND || problem.is_forbidden() => {
             return Some(false);
         }
         Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
     };
-    let entered = label::body(&draft.params);
-    let [stored, entered] = [&stored, &entered].map(|label| (label.text("name"), label.list("aliases")));
-    Some(stored != entered && stored != ("", &[][..]))
+    let is_labeled = stored.name.is_some() || !stored.aliases.is_empty();
+    let is_same = stored.name.as_deref() == draft.params.given("name")
+        && stored.aliases == label::aliases(&draft.params);
+    Some(is_labeled && !is_same)
 }
 
 impl MoneyForm for OpenAccount {
+    type Subject = ();
+
     const OPERATION: &'static str = "createAccounts";
 
     fn title(v: &Visitor) -> String {
         t!(v, "open-account")
     }
 
-    fn prefill(draft: &mut Draft) {
-        let last = draft
-            .directory
-            .ledgers
-            .iter()
-            .map(|ledger| ledger.number("ledger"))
-            .max();
+    fn prefill(draft: &mut Draft, _: &()) {
+        let last = draft.directory.ledgers.iter().map(|ledger| ledger.ledger).max();
         draft.params.set("number", (last.unwrap_or(0) + 1).to_string());
         draft.params.set("scale", "2");
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Markup {
         let v = &draft.v;
         let known = draft
             .directory
             .ledgers
             .iter()
-            .map(|ledger| (ledger["ledger"].to_string(), ledger_name(ledger)));
+            .map(|ledger| (ledger.ledger.to_string(), ledger_name(ledger)));
         let new = v
             .can("describeLedger")
             .then(|| (NEW_LEDGER.to_owned(), t!(v, "ledger-new")));
@@ -133,7 +143,7 @@ impl MoneyForm for OpenAccount {
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, _: &()) -> Option<Plan> {
         let (code, ledger) = (draft.code(), chosen_ledger(draft).await?);
         if label::validity(&draft.params) != [true; 2] {
             return None;
@@ -150,44 +160,44 @@ impl MoneyForm for OpenAccount {
             "unlimited" => &[],
             _ => &["debits_must_not_exceed_credits"],
         };
-        let (v, id, label) = (&draft.v, draft.get("id"), label::body(&draft.params));
-        let account = json!({ "id": id, "ledger": ledger["ledger"], "code": code?, "flags": flags });
-        let is_new_ledger = draft.directory.ledger(&ledger).is_null();
-        let aliases = label.list("aliases").iter().filter_map(Value::as_str);
+        let (v, id, label) = (&draft.v, draft.id(), label::body(&draft.params));
+        let account = NewAccount {
+            id: Some(Id(id)),
+            ledger: ledger.ledger,
+            code: code?,
+            flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+            ..NewAccount::default()
+        };
+        let is_new_ledger = draft.directory.ledger(ledger.ledger).is_none();
+        let aliases = label::aliases(&draft.params);
         let summary = ui::facts(&[
-            (
-                t!(v, "account-name"),
-                html! { @if let Some(name) = label["name"].as_str() { bdi { (name) } } },
-            ),
+            (t!(v, "account-name"), ui::user_text(draft.params.given("name"))),
             (
                 t!(v, "account-aliases"),
-                html! { @for alias in aliases { div { bdi { (alias) } } } },
+                html! { @for alias in &aliases { div { bdi { (alias) } } } },
             ),
             (t!(v, "ledger-currency"), html! { bdi { (ledger_name(&ledger)) } }),
             (
                 t!(v, "ledger-scale"),
-                html! { @if is_new_ledger { (ledger["scale"]) } },
+                html! { @if is_new_ledger { (ledger.scale) } },
             ),
-            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account))) }),
-            (t!(v, "money-code"), html! { (account["code"]) }),
+            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account.flags))) }),
+            (t!(v, "money-code"), html! { (account.code) }),
         ]);
         let mut requests = Vec::new();
         if is_new_ledger {
-            let description =
-                json!({ "name": ledger["name"], "currency": ledger["currency"], "scale": ledger["scale"] });
-            requests.push((
-                Method::PUT,
-                format!("/v1/ledgers/{}", ledger["ledger"]),
-                description,
-            ));
+            let description = DescribeLedger {
+                name: Some(ledger.name),
+                currency: Some(ledger.currency),
+                scale: Some(ledger.scale),
+            };
+            requests.push(Change::DescribeLedger(ledger.ledger, description));
         }
-        requests.push((
-            Method::POST,
-            "/v1/accounts".to_owned(),
-            json!({ "accounts": [account] }),
-        ));
-        if label["name"].is_string() || !label.list("aliases").is_empty() {
-            requests.push((Method::PUT, format!("/v1/accounts/{id}/label"), label));
+        requests.push(Change::CreateAccount(CreateAccounts {
+            accounts: vec![account],
+        }));
+        if label.name.is_some() || !aliases.is_empty() {
+            requests.push(Change::DescribeAccount(id, label));
         }
         Some(Plan {
             summary,

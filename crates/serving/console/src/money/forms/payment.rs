@@ -1,16 +1,16 @@
 //! The forms for a transfer and for a hold.
 
-use super::{Check, Draft, MoneyForm, Plan};
-use crate::json::Json as _;
+use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::transfer::{figure, party_facts};
+use crate::money::transfers::Payment;
 use crate::ui;
 use crate::visitor::Visitor;
-use axum::http::Method;
+use api_types::transfers::NewTransfer;
+use api_types::values::{Decimal, Id, MinorUnits};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 const DAY_S: u32 = 86_400;
 const HOLD_DAYS_MAX: u32 = 3_650;
@@ -31,39 +31,59 @@ fn common_fields(draft: &Draft) -> Markup {
     }
 }
 
-/// The body of `putTransfer`, from the fields that both forms have.
-async fn common_body(draft: &mut Draft) -> Option<Value> {
+/// The payment and the body of `putTransfer`, from the fields that both forms have.
+async fn common_body(draft: &mut Draft) -> Option<(Payment, NewTransfer)> {
     let from = draft.account("from", None).await;
     let to = draft
-        .account("to", from.as_ref().map(|account| &account["ledger"]))
+        .account("to", from.as_ref().map(|account| account.ledger))
         .await;
     let (code, metadata, from) = (draft.code(), draft.metadata(), from?);
-    let amount = draft.amount("amount", &from)?;
-    Some(json!({
-        "id": draft.get("id"),
-        "debit_account_id": from["id"],
-        "credit_account_id": to?["id"],
-        "amount": amount.to_string(),
-        "ledger": from["ledger"],
-        "code": code?,
-        "metadata": metadata,
-    }))
+    let amount = draft.amount("amount", from.ledger)?;
+    let payment = Payment {
+        debit_account_id: from.id,
+        credit_account_id: to?.id,
+        amount,
+        ledger: from.ledger,
+        metadata,
+        metadata_withheld: None,
+    };
+    let transfer = new_transfer(&payment, code?);
+    Some((payment, transfer))
+}
+
+/// The transfer that books a payment, without an id.
+pub(super) fn new_transfer(payment: &Payment, code: u16) -> NewTransfer {
+    NewTransfer {
+        debit_account_id: Some(payment.debit_account_id.into()),
+        credit_account_id: Some(payment.credit_account_id.into()),
+        amount: MinorUnits(payment.amount),
+        ledger: Some(payment.ledger),
+        code: Some(code),
+        metadata: payment.metadata.clone(),
+        ..NewTransfer::default()
+    }
 }
 
 /// Shows a transfer's amount, accounts and description, followed by `more`.
-pub(super) fn summary(draft: &Draft, transfer: &Value, more: Option<(String, Markup)>) -> Markup {
+pub(super) fn summary(draft: &Draft, transfer: &Payment, more: Option<(String, Markup)>) -> Markup {
     let mut facts = party_facts(&draft.v, &draft.directory, transfer);
     facts.extend(more);
     html! { (figure(&draft.v, &draft.directory, transfer)) (ui::facts(&facts)) }
 }
 
 /// The plan that books `transfer` under the draft's id.
-pub(super) fn put_transfer(draft: &Draft, transfer: Value, summary: Markup, done: &'static str) -> Plan {
+pub(super) fn put_transfer(
+    draft: &Draft,
+    mut transfer: NewTransfer,
+    summary: Markup,
+    done: &'static str,
+) -> Plan {
+    transfer.id = Some(Id(draft.id()));
     let result = format!("transfers/{}", draft.get("id"));
     Plan {
         summary,
-        check: Check::Transfer(transfer.clone()),
-        requests: vec![(Method::PUT, format!("/v1/{result}"), transfer)],
+        check: Check::Transfer(Box::new(transfer.clone())),
+        requests: vec![Change::Transfer(draft.id(), transfer)],
         result,
         done,
     }
@@ -85,13 +105,15 @@ fn due_time(draft: &mut Draft) -> Option<u128> {
 }
 
 impl MoneyForm for Transfer {
+    type Subject = ();
+
     const OPERATION: &'static str = "putTransfer";
 
     fn title(v: &Visitor) -> String {
         t!(v, "new-transfer")
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Markup {
         let v = &draft.v;
         html! {
             (common_fields(draft))
@@ -102,15 +124,15 @@ impl MoneyForm for Transfer {
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, _: &()) -> Option<Plan> {
         let due = due_time(draft);
-        let mut transfer = common_body(draft).await?;
+        let (payment, mut transfer) = common_body(draft).await?;
         if let Some(due) = due {
-            transfer["flags"] = json!(["scheduled"]);
-            transfer["not_before"] = due.to_string().into();
+            transfer.flags = vec!["scheduled".to_owned()];
+            transfer.not_before = Some(Decimal(due));
         }
         let due_row = due.map(|due| (t!(draft.v, "schedule-due"), html! { (draft.v.time(due)) " UTC" }));
-        let summary = summary(draft, &transfer, due_row);
+        let summary = summary(draft, &payment, due_row);
         Some(put_transfer(
             draft,
             transfer,
@@ -123,17 +145,19 @@ impl MoneyForm for Transfer {
 pub(super) struct Hold;
 
 impl MoneyForm for Hold {
+    type Subject = ();
+
     const OPERATION: &'static str = "putTransfer";
 
     fn title(v: &Visitor) -> String {
         t!(v, "place-hold")
     }
 
-    fn prefill(draft: &mut Draft) {
+    fn prefill(draft: &mut Draft, _: &()) {
         draft.params.set("days", "7");
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Markup {
         let v = &draft.v;
         html! {
             (common_fields(draft))
@@ -144,18 +168,18 @@ impl MoneyForm for Hold {
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, _: &()) -> Option<Plan> {
         let days = draft.integer("days", 0..=HOLD_DAYS_MAX);
-        let mut hold = common_body(draft).await?;
-        hold["flags"] = json!(["pending"]);
-        hold["timeout"] = (days? * DAY_S).into();
-        let expiry = match hold.number("timeout") {
+        let (payment, mut hold) = common_body(draft).await?;
+        hold.flags = vec!["pending".to_owned()];
+        hold.timeout = Some(days? * DAY_S);
+        let expiry = match days? {
             0 => t!(draft.v, "hold-never-expires"),
             _ => t!(draft.v, "hold-expires-in", days = days?),
         };
         let summary = summary(
             draft,
-            &hold,
+            &payment,
             Some((t!(draft.v, "hold-expires"), html! { (expiry) })),
         );
         Some(put_transfer(draft, hold, summary, "held"))

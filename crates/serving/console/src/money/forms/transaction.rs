@@ -2,15 +2,17 @@
 
 use super::draft::WHOLE_FORM;
 use super::follow_up::suggest_prefixed;
-use super::{Check, Draft, MoneyForm, Plan};
-use crate::json::Json as _;
+use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::transfer::postings_table;
 use crate::money::transfers::description;
 use crate::ui;
 use crate::visitor::Visitor;
-use axum::http::Method;
+use api_types::accounts::Side;
+use api_types::transactions::{CreateTransaction, Posting, StoredTransaction};
+use api_types::transfers::{CreateReversal, StoredTransfer};
+use api_types::values::{Decimal, Id, Metadata};
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const ROWS_MIN: usize = 3;
 const ROWS_MAX: usize = 40;
@@ -26,51 +28,63 @@ fn field_names(row: usize) -> [String; 3] {
 }
 
 /// The posting in one row. An empty row has none, and no error.
-async fn posting(draft: &mut Draft, row: usize) -> Option<Value> {
+async fn posting(draft: &mut Draft, row: usize) -> Option<Posting> {
     let [account, debit, credit] = field_names(row);
     let (side, amount) = match [&account, &debit, &credit].map(|name| draft.get(name).is_empty()) {
         [true, true, true] => return None,
-        [_, false, true] => ("debit", debit),
-        [_, true, false] => ("credit", credit),
+        [_, false, true] => (Side::Debit, debit),
+        [_, true, false] => (Side::Credit, credit),
         _ => return draft.reject(&debit, t!(draft.v, "posting-error-side")),
     };
     let account = draft.account(&account, None).await?;
-    let amount = draft.amount(&amount, &account)?.to_string();
-    Some(json!({ "account_id": account["id"], "ledger": account["ledger"], "side": side, "amount": amount }))
+    let amount = Decimal(draft.amount(&amount, account.ledger)?);
+    Some(Posting {
+        account_id: account.id,
+        ledger: account.ledger,
+        side,
+        amount,
+    })
 }
 
-fn is_balanced(postings: &[Value]) -> bool {
-    let total = |ledger: &Value, side: &str| {
+fn is_balanced(postings: &[Posting]) -> bool {
+    let total = |ledger: u32, side: Side| {
         let mut matching = postings
             .iter()
-            .filter(|posting| posting["ledger"] == *ledger && posting["side"] == side);
-        matching.try_fold(0_u128, |sum, posting| sum.checked_add(posting.number("amount")))
+            .filter(|posting| posting.ledger == ledger && posting.side == side);
+        matching.try_fold(0_u128, |sum, posting| sum.checked_add(posting.amount.0))
     };
-    let mut ledgers = postings.iter().map(|posting| &posting["ledger"]);
-    !postings.is_empty() && ledgers.all(|ledger| total(ledger, "debit") == total(ledger, "credit"))
+    let mut ledgers = postings.iter().map(|posting| posting.ledger);
+    !postings.is_empty() && ledgers.all(|ledger| total(ledger, Side::Debit) == total(ledger, Side::Credit))
 }
 
-fn summary(draft: &Draft, transaction: &Value) -> Markup {
+fn summary(
+    draft: &Draft,
+    postings: &[Posting],
+    metadata: &Option<Value>,
+    withheld: &Option<String>,
+) -> Markup {
     html! {
-        (postings_table(&draft.v, &draft.directory, transaction.list("postings")))
-        p { (description(&draft.v, transaction)) }
+        (postings_table(&draft.v, &draft.directory, postings))
+        p { (description(&draft.v, metadata, withheld)) }
     }
 }
 
 pub(super) struct Transaction;
 
 impl MoneyForm for Transaction {
+    type Subject = ();
+
     const OPERATION: &'static str = "createTransaction";
 
     fn title(v: &Visitor) -> String {
         t!(v, "new-transaction")
     }
 
-    fn prefill(draft: &mut Draft) {
+    fn prefill(draft: &mut Draft, _: &()) {
         draft.params.set("rows", ROWS_MIN.to_string());
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Markup {
         let (v, rows) = (&draft.v, row_count(draft));
         html! {
             p { (t!(v, "transaction-hint")) }
@@ -89,7 +103,7 @@ impl MoneyForm for Transaction {
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, _: &()) -> Option<Plan> {
         let mut postings = Vec::new();
         for row in 1..=row_count(draft) {
             postings.extend(posting(draft, row).await);
@@ -98,14 +112,17 @@ impl MoneyForm for Transaction {
             return draft.reject(WHOLE_FORM, t!(draft.v, "transaction-error-unbalanced"));
         }
         let metadata = draft.metadata();
-        let mut transaction = json!({ "code": draft.code()?, "id": draft.get("id"), "postings": postings });
-        if !metadata.is_null() {
-            transaction["metadata"] = metadata;
-        }
+        let transaction = CreateTransaction {
+            id: Some(Id(draft.id())),
+            code: draft.code()?,
+            postings,
+            metadata,
+            ..CreateTransaction::default()
+        };
         Some(Plan {
-            summary: summary(draft, &transaction),
+            summary: summary(draft, &transaction.postings, &transaction.metadata, &None),
             check: Check::Transaction(transaction.clone()),
-            requests: vec![(Method::POST, "/v1/transactions".to_owned(), transaction)],
+            requests: vec![Change::Transaction(transaction)],
             result: format!("transactions/{}", draft.get("id")),
             done: "booked",
         })
@@ -115,25 +132,24 @@ impl MoneyForm for Transaction {
 pub(super) struct Reversal;
 
 /// The postings that would refund what remains of each of the subject's transfers.
-async fn opposite_postings(draft: &mut Draft) -> Option<Vec<Value>> {
+async fn opposite_postings(draft: &mut Draft, original: &StoredTransaction) -> Option<Vec<Posting>> {
     let mut postings = Vec::new();
-    let ids: Vec<u128> = draft
-        .subject
-        .list("transfers")
-        .iter()
-        .map(|leg| leg.number("id"))
-        .collect();
-    for id in ids.into_iter().rev() {
-        let leg = match draft.v.get(&format!("/v1/transfers/{id}")).await {
+    for StoredTransfer { id, .. } in original.transfers.iter().rev() {
+        let leg: StoredTransfer = match draft.v.get_as(&format!("/v1/transfers/{id}")).await {
             Ok(leg) => leg,
             Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
         };
-        let remaining = leg["refunds"].number("refundable");
-        if remaining > 0 {
-            for (side, account) in [("debit", "credit_account_id"), ("credit", "debit_account_id")] {
-                postings.push(json!({
-                    "account_id": leg[account], "ledger": leg["ledger"], "side": side, "amount": remaining.to_string(),
-                }));
+        if let Some(refunds) = leg.refunds.filter(|it| it.refundable.0 > 0) {
+            for (side, account_id) in [
+                (Side::Debit, leg.credit_account_id),
+                (Side::Credit, leg.debit_account_id),
+            ] {
+                postings.push(Posting {
+                    account_id,
+                    ledger: leg.ledger,
+                    side,
+                    amount: refunds.refundable,
+                });
             }
         }
     }
@@ -141,22 +157,13 @@ async fn opposite_postings(draft: &mut Draft) -> Option<Vec<Value>> {
 }
 
 /// Adds up the postings to the same side of the same account.
-fn merge(postings: Vec<Value>) -> Vec<Value> {
-    let mut merged: Vec<Value> = Vec::new();
+fn merge(postings: Vec<Posting>) -> Vec<Posting> {
+    let mut merged: Vec<Posting> = Vec::new();
     for posting in postings {
-        let is_same = |other: &&mut Value| {
-            ["account_id", "side"]
-                .iter()
-                .all(|field| other[field] == posting[field])
-        };
+        let is_same =
+            |other: &&mut Posting| other.account_id == posting.account_id && other.side == posting.side;
         match merged.iter_mut().find(is_same) {
-            Some(other) => {
-                other["amount"] = other
-                    .number("amount")
-                    .saturating_add(posting.number("amount"))
-                    .to_string()
-                    .into()
-            }
+            Some(other) => other.amount.0 = other.amount.0.saturating_add(posting.amount.0),
             None => merged.push(posting),
         }
     }
@@ -164,45 +171,52 @@ fn merge(postings: Vec<Value>) -> Vec<Value> {
 }
 
 impl MoneyForm for Reversal {
+    type Subject = StoredTransaction;
+
     const OPERATION: &'static str = "reverseTransaction";
-    const SUBJECT: Option<&'static str> = Some("transactions");
 
     fn title(v: &Visitor) -> String {
         t!(v, "reversal")
     }
 
-    fn prefill(draft: &mut Draft) {
-        suggest_prefixed(draft, &t!(draft.v, "reversal"));
+    fn prefill(draft: &mut Draft, original: &StoredTransaction) {
+        suggest_prefixed(draft, &t!(draft.v, "reversal"), &original.metadata);
     }
 
-    fn fields(draft: &Draft) -> Markup {
+    fn fields(draft: &Draft, original: &StoredTransaction) -> Markup {
         html! {
             p { (t!(draft.v, "reversal-hint")) }
-            (summary(draft, &draft.subject))
+            (summary(draft, &original.postings, &original.metadata, &original.metadata_withheld))
             (draft.description_field())
         }
     }
 
-    async fn plan(draft: &mut Draft) -> Option<Plan> {
-        let (postings, metadata) = (opposite_postings(draft).await?, draft.metadata());
+    async fn plan(draft: &mut Draft, original: &StoredTransaction) -> Option<Plan> {
+        let (postings, metadata) = (opposite_postings(draft, original).await?, draft.metadata());
         // Without postings, this is a repeat or will be refused. Otherwise the amounts must be the previewed ones.
         if !postings.is_empty() {
-            let amounts: Vec<_> = postings.iter().map(|posting| posting.text("amount")).collect();
+            let amounts: Vec<_> = postings
+                .iter()
+                .map(|posting| posting.amount.to_string())
+                .collect();
             draft.preview_again_if_changed(amounts.join(" "));
         }
-        let opposite = json!({ "code": draft.subject["code"], "postings": postings, "metadata": metadata });
-        let path = format!("/v1/transactions/{}/reversal", draft.subject.text("id"));
+        let reversal = CreateReversal {
+            id: Id(draft.id()),
+            metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
+        };
         Some(Plan {
-            summary: summary(draft, &opposite),
+            summary: summary(draft, &postings, &metadata, &None),
             check: match postings.is_empty() {
                 true => Check::Refused("exceeds_refundable_amount"),
-                false => Check::Transaction(opposite),
+                false => Check::Transaction(CreateTransaction {
+                    code: original.code,
+                    postings,
+                    metadata,
+                    ..CreateTransaction::default()
+                }),
             },
-            requests: vec![(
-                Method::POST,
-                path,
-                json!({ "id": draft.get("id"), "metadata": metadata }),
-            )],
+            requests: vec![Change::ReverseTransaction(original.id.0, reversal)],
             result: format!("transactions/{}", draft.get("id")),
             done: "booked",
         })

@@ -1,0 +1,98 @@
+//! The requests that a confirmed form sends, and what their responses mean.
+
+use super::refused;
+use crate::json::parse_outcome;
+use crate::problem::Problem;
+use crate::visitor::Visitor;
+use api_types::accounts::{AccountResults, AccountsDescribed, CreateAccounts, DescribeAccount};
+use api_types::ledgers::{DescribeLedger, DescribeLedgerResult};
+use api_types::queries::Lookup;
+use api_types::schedule::CancelResults;
+use api_types::transactions::{CreateTransaction, TransactionResult};
+use api_types::transfers::{Booking, CreateRefund, CreateReversal, NewTransfer};
+use serde_json::Value;
+
+/// A request that is safe to repeat. The number is the id or the ledger in its path.
+pub(super) enum Change {
+    Transfer(u128, NewTransfer),
+    Refund(u128, CreateRefund),
+    ReverseTransfer(u128, CreateReversal),
+    Transaction(CreateTransaction),
+    ReverseTransaction(u128, CreateReversal),
+    Cancel(Lookup),
+    DescribeLedger(u32, DescribeLedger),
+    CreateAccount(CreateAccounts),
+    DescribeAccount(u128, DescribeAccount),
+}
+
+impl Change {
+    /// Succeeds only if the response says that the change is made, by this request or an earlier one.
+    pub(super) async fn send(&self, v: &Visitor) -> Result<(), Problem> {
+        let response = match self {
+            Self::Transfer(id, body) => v.put(&format!("/v1/transfers/{id}"), body).await,
+            Self::Refund(id, body) => v.post(&format!("/v1/transfers/{id}/refunds"), body).await,
+            Self::ReverseTransfer(id, body) => v.post(&format!("/v1/transfers/{id}/reversal"), body).await,
+            Self::Transaction(body) => v.post("/v1/transactions", body).await,
+            Self::ReverseTransaction(id, body) => {
+                v.post(&format!("/v1/transactions/{id}/reversal"), body).await
+            }
+            Self::Cancel(body) => v.post("/v1/transfers/cancel", body).await,
+            Self::DescribeLedger(ledger, body) => v.put(&format!("/v1/ledgers/{ledger}"), body).await,
+            Self::CreateAccount(body) => v.post("/v1/accounts", body).await,
+            Self::DescribeAccount(id, body) => v.put(&format!("/v1/accounts/{id}/label"), body).await,
+        };
+        self.check(response?)
+    }
+
+    /// Batch operations answer 200 and put the outcome in the body.
+    fn check(&self, response: Value) -> Result<(), Problem> {
+        let result = match self {
+            Self::Transfer(..)
+            | Self::Refund(..)
+            | Self::ReverseTransfer(..)
+            | Self::ReverseTransaction(..) => return parse_outcome::<Booking>(response).map(drop),
+            Self::DescribeAccount(..) => return parse_outcome::<AccountsDescribed>(response).map(drop),
+            Self::Transaction(_) => {
+                let TransactionResult {
+                    result, transfers, ..
+                } = parse_outcome(response)?;
+                transfers
+                    .into_iter()
+                    .find_map(|it| it.refused_by)
+                    .or(Some(result))
+            }
+            Self::Cancel(_) => {
+                let CancelResults { mut results } = parse_outcome(response)?;
+                results.pop().map(|it| it.result)
+            }
+            Self::CreateAccount(_) => {
+                let AccountResults { mut results } = parse_outcome(response)?;
+                results.pop().map(|it| it.result)
+            }
+            Self::DescribeLedger(..) => Some(parse_outcome::<DescribeLedgerResult>(response)?.result),
+        };
+        match result.as_deref() {
+            Some("created" | "exists" | "committed" | "already_committed") => Ok(()),
+            Some("described" | "unchanged" | "cancelled" | "already_cancelled") => Ok(()),
+            Some(result) => Err(refused(result, true)),
+            None => Err(Problem::unreadable_outcome()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_response_leaves_the_outcome_unknown_and_keeps_the_id() {
+        for change in [
+            Change::Transfer(1, NewTransfer::default()),
+            Change::Transaction(CreateTransaction::default()),
+            Change::Cancel(Lookup { ids: Vec::new() }),
+        ] {
+            let problem = change.check(serde_json::json!({ "results": [] })).unwrap_err();
+            assert!(problem.is_outcome_unknown() && !problem.requires_new_id());
+        }
+    }
+}

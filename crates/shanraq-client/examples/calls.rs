@@ -42,6 +42,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let endpoint = format!("http://{}", listener.local_addr()?);
         let served_node = node.clone();
         tokio::spawn(api::serve(
+            admin_api::complete_api(),
             served_node,
             listener,
             ApiConfig::default(),

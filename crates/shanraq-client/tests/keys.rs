@@ -57,6 +57,7 @@ async fn with_authentication_enabled_a_valid_key_works_and_others_are_rejected_i
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address: Address = listener.local_addr().unwrap().to_string().parse().unwrap();
     let server = api::serve(
+        admin_api::complete_api(),
         node.clone(),
         listener,
         ApiConfig::default(),

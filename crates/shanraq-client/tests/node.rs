@@ -59,6 +59,7 @@ impl Fixture {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = listener.local_addr().unwrap();
         tokio::spawn(api::serve(
+            admin_api::complete_api(),
             node.clone(),
             listener,
             ApiConfig::default(),

@@ -31,7 +31,13 @@ async fn unary_and_streamed_calls_carry_the_callers_trace() {
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(api::serve(node.clone(), listener, config, std::future::pending()));
+    tokio::spawn(api::serve(
+        admin_api::complete_api(),
+        node.clone(),
+        listener,
+        config,
+        std::future::pending(),
+    ));
 
     let client = Client::connect(&format!("http://{address}")).await.unwrap();
     let (write_trace, read_trace) = (Trace::begin(), Trace::begin());

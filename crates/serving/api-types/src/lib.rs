@@ -36,6 +36,7 @@ pub mod approvals;
 pub mod cases;
 pub mod compliance;
 pub mod diagnostics;
+pub mod hand_written;
 pub mod incidents;
 pub mod ledgers;
 pub mod payment_files;

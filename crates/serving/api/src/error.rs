@@ -334,7 +334,7 @@ impl ApiError {
     /// The answer about alerts and logs from a node without `cluster.monitors`.
     pub const NO_MONITOR: Self = Self::NotFound("monitoring host that would report alerts and logs");
 
-    pub(crate) fn invalid_field(location: ErrorLocation, detail: impl Into<String>) -> Self {
+    pub fn invalid_field(location: ErrorLocation, detail: impl Into<String>) -> Self {
         Self::Invalid {
             location,
             detail: detail.into(),
@@ -431,7 +431,7 @@ impl ApiError {
     }
 
     /// Whether the request may have taken effect.
-    pub(crate) fn is_outcome_unknown(&self) -> bool {
+    pub fn is_outcome_unknown(&self) -> bool {
         matches!(
             self,
             Self::OutcomeUnknown | Self::ResponseLost | Self::UploadInterrupted { .. }

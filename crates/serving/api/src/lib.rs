@@ -1,26 +1,28 @@
-//! A node's client API: gRPC and REST on one port.
+//! A node's client API: gRPC and REST on one port, and the operations of the money path. `admin-api` has the others.
 //!
 //! This crate defines the REST format, the request metrics, and the errors that clients see. The gRPC types
 //! are in `crates/shanraq-wire`. It must not depend on the ledger's rules or the journal format, or make
 //! authorization decisions. It reaches the node only through [`auth::Gateway`].
 //!
 //! The modules form layers, and each uses only those before it: `error`, `operations` and `net`, then
-//! `service`, `middleware`, `rest` and `grpc`, and finally `server`.
+//! `service`, `views`, `middleware` and `events`, `rest` and `grpc`, and finally `server`.
 
-mod error;
+pub mod error;
+pub mod events;
 mod grpc;
-mod middleware;
+pub mod middleware;
 mod net;
-mod operations;
-mod rest;
+pub mod operations;
+pub mod rest;
 mod server;
-mod service;
+pub mod service;
+pub mod views;
 
 pub use api_types::values::Uint64;
 pub use error::{ApiError, ErrorLocation};
 pub use identity::local::RelyingParty;
-pub use operations::{actions, policy_actions};
-pub use server::{Listeners, serve, serve_embedded, serve_member, serve_router};
+
+pub use server::{Api, Listeners, serve, serve_embedded, serve_member, serve_router};
 pub use service::bounds::{LiveBounds, RequestBounds};
 pub use service::config::{ApiConfig, EmbeddedShards, ServerTls, ShardsConfig};
 pub use service::settings::{SettingsStatus, SharedSettingsStatus};
@@ -30,27 +32,16 @@ pub use service::webhooks::WebhookConfig;
 pub use service::{monitoring, region_map};
 pub use traces::TraceOptions;
 
-/// The OpenAPI 3.1 specification of the REST API, as served at `/openapi.json`.
-#[must_use]
-pub fn openapi_json() -> &'static str {
-    rest::openapi::json_text()
-}
-
-/// Fuzzing entry point: parses a REST body as the routes do. `kind` selects the parser and may be any number.
-/// It returns for any input.
-pub fn fuzz_rest_body(kind: u8, bytes: &[u8]) {
-    rest::fuzz(kind, bytes);
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     /// Modules in one group must not use each other.
-    const LAYERS: [&[&str]; 5] = [
+    const LAYERS: [&[&str]; 6] = [
         &["error", "operations", "net"],
         &["service"],
-        &["middleware"],
+        &["views"],
+        &["middleware", "events"],
         &["rest", "grpc"],
         &["server"],
     ];

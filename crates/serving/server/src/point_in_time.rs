@@ -149,7 +149,12 @@ pub fn serve(
     };
     build_runtime()?.block_on(async {
         for node in &nodes[1..] {
-            let task = tokio::spawn(api::serve_embedded(node.clone(), api(), std::future::pending()));
+            let task = tokio::spawn(api::serve_embedded(
+                admin_api::complete_api(),
+                node.clone(),
+                api(),
+                std::future::pending(),
+            ));
             while !shards.serves(node.shard().0) && !task.is_finished() {
                 tokio::task::yield_now().await;
             }
@@ -159,7 +164,7 @@ pub fn serve(
         let stop = stop_signal()?;
         startup_cleanup.shutdown_background();
         announce(listener.local_addr()?, first)?;
-        api::serve(first.clone(), listener, api(), stop).await?;
+        api::serve(admin_api::complete_api(), first.clone(), listener, api(), stop).await?;
         anyhow::Ok(())
     })?;
     nodes.iter().for_each(Node::stop);

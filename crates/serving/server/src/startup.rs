@@ -198,7 +198,7 @@ impl Server {
         let (node, api_config) = (self.node.clone(), std::mem::take(&mut self.api_config));
         self.runtime.block_on(async {
             let Some(member) = &self.member else {
-                return api::serve(node, listeners.api, api_config, stop).await;
+                return api::serve(admin_api::complete_api(), node, listeners.api, api_config, stop).await;
             };
             let is_reader = self
                 .config
@@ -215,7 +215,15 @@ impl Server {
                     exit = member.wait_for_exit() => cluster::on_member_exit(&exit),
                 }
             };
-            api::serve_member(node, member.clone(), listeners, api_config, stop).await?;
+            api::serve_member(
+                admin_api::complete_api(),
+                node,
+                member.clone(),
+                listeners,
+                api_config,
+                stop,
+            )
+            .await?;
             if let Err(error) = member.hand_over(None).await {
                 tracing::info!(%error, "leadership was not handed over");
             }
@@ -229,7 +237,12 @@ impl Server {
     /// Like [`Server::serve`], for an added shard in the process of shard 0.
     pub(crate) fn serve_embedded(mut self, stop: impl Future<Output = ()> + Send) -> Result<()> {
         let api_config = std::mem::take(&mut self.api_config);
-        (self.runtime).block_on(api::serve_embedded(self.node.clone(), api_config, stop))?;
+        (self.runtime).block_on(api::serve_embedded(
+            admin_api::complete_api(),
+            self.node.clone(),
+            api_config,
+            stop,
+        ))?;
         self.shut_down();
         Ok(())
     }

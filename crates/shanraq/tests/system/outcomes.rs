@@ -103,7 +103,13 @@ impl Fixture {
             load_balancers: vec![Ipv4Addr::LOCALHOST.into()],
             ..ApiConfig::default()
         };
-        tokio::spawn(api::serve(node.clone(), listener, config, std::future::pending()));
+        tokio::spawn(api::serve(
+            admin_api::complete_api(),
+            node.clone(),
+            listener,
+            config,
+            std::future::pending(),
+        ));
         let (link, link_state) = watch::channel(LinkState::Open);
         let listen = host_port(host, topology.ports.node)
             .parse::<SocketAddr>()

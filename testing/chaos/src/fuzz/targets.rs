@@ -217,7 +217,7 @@ fn read_snapshot(bytes: &[u8]) {
 
 /// Accepted policies must also load and evaluate.
 fn read_policies(bytes: &[u8]) {
-    let (text, actions) = (String::from_utf8_lossy(bytes), api::policy_actions());
+    let (text, actions) = (String::from_utf8_lossy(bytes), admin_api::policy_actions());
     if policy::Policies::validate(&text, &actions).is_err() {
         return;
     }
@@ -243,6 +243,6 @@ fn read_policies(bytes: &[u8]) {
 /// The first byte chooses the route.
 fn read_rest_body(bytes: &[u8]) {
     if let Some((route, body)) = bytes.split_first() {
-        api::fuzz_rest_body(*route, body);
+        admin_api::fuzz_rest_body(*route, body);
     }
 }

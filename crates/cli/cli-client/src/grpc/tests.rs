@@ -47,6 +47,7 @@ impl NodeBehindRelay {
             ..bounds
         });
         runtime.spawn(api::serve(
+            admin_api::complete_api(),
             node.clone(),
             node_listener,
             config,

@@ -5,6 +5,7 @@ mod feed;
 mod health;
 mod imports;
 mod members;
+pub(crate) mod operations;
 mod reads;
 mod reflection;
 mod schedule;

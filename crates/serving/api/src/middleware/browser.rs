@@ -6,9 +6,6 @@
 
 use crate::error::{ApiError, ErrorLocation};
 use crate::operations::Operation;
-use crate::service::state::ApiState;
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
 use axum::http::uri::Uri;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use std::net::IpAddr;
@@ -22,7 +19,7 @@ const PLAINTEXT_COOKIE: &str = "shanraq-session";
 
 /// How a client wants to receive its session at login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SessionDelivery {
+pub enum SessionDelivery {
     /// In the response body, for clients that store it themselves.
     ResponseBody,
     /// Only in a browser cookie.
@@ -33,7 +30,7 @@ pub(crate) enum SessionDelivery {
 }
 
 impl SessionDelivery {
-    fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
+    pub fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
         match headers.get(SESSION_HEADER).map(HeaderValue::as_bytes) {
             None => Ok(Self::ResponseBody),
             Some(b"cookie") => {
@@ -50,7 +47,7 @@ impl SessionDelivery {
     }
 
     /// Selects a cookie for pages at this URL.
-    pub(crate) fn cookie_for_url(url: &str) -> Result<Self, ApiError> {
+    pub fn cookie_for_url(url: &str) -> Result<Self, ApiError> {
         let is_secure = !url.starts_with("http://");
         if !is_secure && !is_localhost(url) {
             let detail =
@@ -61,7 +58,7 @@ impl SessionDelivery {
     }
 
     /// Returns the `Set-Cookie` value that stores a session for `max_age_s` seconds. 0 deletes the cookie.
-    pub(crate) fn set_cookie_header(self, key: &str, max_age_s: u64) -> Option<HeaderValue> {
+    pub fn set_cookie_header(self, key: &str, max_age_s: u64) -> Option<HeaderValue> {
         let Self::Cookie { is_secure } = self else {
             return None;
         };
@@ -72,14 +69,6 @@ impl SessionDelivery {
         let text =
             format!("{name}={key}; Path=/; Max-Age={max_age_s}; HttpOnly; SameSite=Strict{secure_attribute}");
         HeaderValue::from_str(&text).ok()
-    }
-}
-
-impl FromRequestParts<ApiState> for SessionDelivery {
-    type Rejection = ApiError;
-
-    async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, ApiError> {
-        Self::from_headers(&parts.headers)
     }
 }
 
@@ -114,7 +103,7 @@ pub(crate) fn authorize_from_cookie(operation: Option<&Operation>, headers: &mut
 }
 
 /// Returns the value of the named cookie.
-pub(crate) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let cookies = headers.get_all(header::COOKIE).into_iter();
     let mut pairs = cookies
         .filter_map(|it| it.to_str().ok())

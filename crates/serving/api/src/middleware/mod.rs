@@ -1,7 +1,7 @@
 //! Checks and rewrites that wrap the handlers of both protocols.
 
 pub(crate) mod body_deadline;
-pub(crate) mod browser;
+pub mod browser;
 pub(crate) mod console;
 pub(crate) mod cross_site;
 pub(crate) mod headers;

@@ -1,11 +1,10 @@
 //! The types of a row of the operation table, and the builders that the table uses.
 
-use super::OPERATIONS;
 use auth::action::{Action, Permission, SpecialCredential, Target};
 
 /// Which kind of node can serve an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequiredNode {
+pub enum RequiredNode {
     /// Any node serves the request locally.
     AnyNode,
     /// A node whose ledger state and history are as fresh as the request requires.
@@ -15,7 +14,7 @@ pub(crate) enum RequiredNode {
 
 /// Which shard's nodes can serve an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequiredShard {
+pub enum RequiredShard {
     /// Shard 0, which holds the users, the controls and the documents.
     First,
     /// The shard that the request names, or else the one that receives it.
@@ -26,36 +25,17 @@ pub(crate) enum RequiredShard {
     OwnerOfTransfer,
 }
 
-/// The kind of response that an operation returns over REST.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResponseKind {
-    /// JSON that follows the named schema.
-    Schema(&'static str),
-    /// Arbitrary JSON, with a description.
-    AnyObject(&'static str),
-    /// The Prometheus text format.
-    Metrics,
-    /// A browser redirect.
-    Redirect,
-    /// HTML.
-    Page,
-    /// A file to download, whose type depends on the parameters.
-    File,
-}
-
 /// The REST binding of an operation.
-pub(crate) struct RestBinding {
+#[derive(Clone)]
+pub struct RestBinding {
     /// `GET`, `POST` or `PUT`.
     pub method: &'static str,
     /// The path template, as used by the router and the OpenAPI specification.
     pub path: &'static str,
-    /// The schema name of the request body, if there is one.
-    pub body_schema: Option<&'static str>,
-    /// Whether the request body is a file instead of JSON.
-    pub takes_file: bool,
+
     /// The maximum body size, if it is lower than the node's general limit.
     pub body_bytes_max: Option<usize>,
-    pub response: ResponseKind,
+
     /// Parameter names in the OpenAPI specification.
     pub parameters: &'static [&'static str],
     /// Success statuses in addition to 200, each with its meaning.
@@ -65,7 +45,8 @@ pub(crate) struct RestBinding {
 }
 
 /// One row of the operation table.
-pub(crate) struct Operation {
+#[derive(Clone)]
+pub struct Operation {
     /// The operation's name, which generated clients use, and its authorization properties.
     pub action: Action,
     pub summary: &'static str,
@@ -80,10 +61,12 @@ pub(crate) struct Operation {
     pub rest: Option<RestBinding>,
     /// The method name in `shanraq.v1.Ledger`.
     pub grpc_method: Option<&'static str>,
+    /// The position in the table.
+    pub(crate) index: usize,
 }
 
 impl Operation {
-    pub(super) const fn new(
+    pub const fn new(
         required_node: RequiredNode,
         permission: Permission,
         name: &'static str,
@@ -92,11 +75,7 @@ impl Operation {
         Self::from_action(required_node, Action::new(permission, name), summary)
     }
 
-    pub(super) const fn from_action(
-        required_node: RequiredNode,
-        action: Action,
-        summary: &'static str,
-    ) -> Self {
+    pub const fn from_action(required_node: RequiredNode, action: Action, summary: &'static str) -> Self {
         Self {
             action,
             summary,
@@ -107,6 +86,7 @@ impl Operation {
             identifies_caller: !matches!(action.permission, Permission::Nothing),
             rest: None,
             grpc_method: None,
+            index: 0,
         }
     }
 
@@ -116,94 +96,86 @@ impl Operation {
     }
 
     /// Whether every call gets an audit record. Otherwise only refusals do.
-    pub(crate) fn is_audited(&self) -> bool {
+    pub fn is_audited(&self) -> bool {
         let is_routine = matches!(self.action.permission, Permission::Nothing | Permission::Watch);
         self.changes_state || !is_routine
     }
 
     /// Whether the operation reads or writes accounts, transfers or ledgers.
-    pub(crate) fn is_ledger_operation(&self) -> bool {
+    pub fn is_ledger_operation(&self) -> bool {
         !self.action.targets.is_empty()
     }
 
-    pub(super) const fn with_targets(self, targets: &'static [Target]) -> Self {
+    pub const fn with_targets(self, targets: &'static [Target]) -> Self {
         Self {
             action: self.action.with_targets(targets),
             ..self
         }
     }
 
-    pub(super) const fn open_to(self, credential: SpecialCredential) -> Self {
+    pub const fn open_to(self, credential: SpecialCredential) -> Self {
         Self {
             action: self.action.open_to(credential),
             ..self
         }
     }
 
-    pub(super) const fn equivalent_to(self, other: &'static Action) -> Self {
+    pub const fn equivalent_to(self, other: &'static Action) -> Self {
         Self {
             action: self.action.equivalent_to(other),
             ..self
         }
     }
 
-    pub(super) const fn on_shard(self, required_shard: RequiredShard) -> Self {
+    pub const fn on_shard(self, required_shard: RequiredShard) -> Self {
         Self {
             required_shard,
             ..self
         }
     }
 
-    pub(super) const fn changes_state(self) -> Self {
+    pub const fn changes_state(self) -> Self {
         Self {
             changes_state: true,
             ..self
         }
     }
 
-    pub(super) const fn identifies_caller(self) -> Self {
+    pub const fn identifies_caller(self) -> Self {
         Self {
             identifies_caller: true,
             ..self
         }
     }
 
-    pub(super) const fn long_running(self) -> Self {
+    pub const fn long_running(self) -> Self {
         Self {
             is_long_running: true,
             ..self
         }
     }
 
-    pub(super) const fn rest(self, rest: RestBinding) -> Self {
+    pub const fn rest(self, rest: RestBinding) -> Self {
         Self {
             rest: Some(rest),
             ..self
         }
     }
 
-    pub(super) const fn grpc(self, method: &'static str) -> Self {
+    pub const fn grpc(self, method: &'static str) -> Self {
         Self {
             grpc_method: Some(method),
             ..self
         }
     }
-
-    /// The operation's index in [`OPERATIONS`].
-    pub(crate) fn index(&self) -> usize {
-        let row = OPERATIONS.iter().position(|row| std::ptr::eq(row, self));
-        row.expect("every operation is a row of the table")
-    }
 }
 
 impl RestBinding {
-    pub(super) const fn new(method: &'static str, path: &'static str, response: ResponseKind) -> Self {
+    pub const fn new(method: &'static str, path: &'static str) -> Self {
         Self {
             method,
             path,
-            response,
-            body_schema: None,
-            takes_file: false,
+
             body_bytes_max: None,
             parameters: &[],
             success_statuses: &[],
@@ -211,33 +183,19 @@ impl RestBinding {
         }
     }
 
-    pub(super) const fn request_body(self, body_schema: &'static str) -> Self {
-        Self {
-            body_schema: Some(body_schema),
-            ..self
-        }
-    }
-
-    pub(super) const fn file_body(self) -> Self {
-        Self {
-            takes_file: true,
-            ..self.max_body_bytes(payments::UPLOAD_BYTES_MAX)
-        }
-    }
-
-    pub(super) const fn max_body_bytes(self, bytes: usize) -> Self {
+    pub const fn max_body_bytes(self, bytes: usize) -> Self {
         Self {
             body_bytes_max: Some(bytes),
             ..self
         }
     }
 
-    pub(super) const fn parameters(self, parameters: &'static [&'static str]) -> Self {
+    pub const fn parameters(self, parameters: &'static [&'static str]) -> Self {
         Self { parameters, ..self }
     }
 
     /// For an operation that books one transfer or transaction, and reports the outcome in its status.
-    pub(super) const fn books(self, success_statuses: &'static [(u16, &'static str)]) -> Self {
+    pub const fn books(self, success_statuses: &'static [(u16, &'static str)]) -> Self {
         Self {
             success_statuses,
             error_statuses: &[404, 409, 422],
@@ -245,7 +203,7 @@ impl RestBinding {
         }
     }
 
-    pub(super) const fn error_statuses(self, error_statuses: &'static [u16]) -> Self {
+    pub const fn error_statuses(self, error_statuses: &'static [u16]) -> Self {
         Self {
             error_statuses,
             ..self

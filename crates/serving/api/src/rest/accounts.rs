@@ -1,21 +1,24 @@
 //! Handlers that make accounts usable by people: labels, search, balance series and open holds.
 
-use super::body::Path as BodyPath;
-use super::deserializer::from_body_with_nulls;
-use super::handlers::{BufferedRequest, RestResult, json_response};
-use super::params;
-use super::views::{self, decimal64, net_balance};
 use crate::error::ApiError;
+use crate::operations::RequiredNode::{Reader, Writer};
+use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::body::Path as BodyPath;
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::params;
+use crate::rest::reply::{RestResult, json_response, rendered_response};
 use crate::service::call::Call;
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::state::ApiState;
+use crate::views::{self, decimal64, net_balance};
 use api_types::accounts::{
-    ALIASES_MAX, AccountsDescribed, BalancePoint, BalanceSeries, DescribeAccount, DescribeAccounts,
-    SearchAccounts,
+    ALIASES_MAX, AccountPage, AccountsDescribed, BalancePoint, BalanceSeries, DescribeAccount,
+    DescribeAccounts, SearchAccounts,
 };
+use api_types::transfers::TransferPage;
 use api_types::values::{AccountName, Alias, Decimal, List};
-use auth::{AccountLabel, AccountQuery, PageToken};
-use axum::extract::{Path, RawQuery, Request, State};
+use auth::{AccountLabel, AccountQuery, PageToken, Permission, action};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::SystemClock;
 use payments::{AccountKind, AccountRef};
@@ -27,6 +30,35 @@ const SERIES_POINTS_DEFAULT: u32 = 31;
 const SERIES_POINTS_MAX: u32 = 200;
 const SERIES_SPAN_DEFAULT_NS: u64 = 30 * 86_400 * 1_000_000_000;
 
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::ManageAccounts, "describeAccount", "Replace an account's name and aliases.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
+            .rest(RestBinding::new("PUT", "/v1/accounts/{id}/label")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422]))
+            .handler(describe_account),
+        Operation::new(Writer, Permission::ManageAccounts, "describeAccounts", "Replace the names and aliases of up to 1,000 accounts.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/accounts/labels").error_statuses(&[404, 422]))
+            .handler(describe_accounts),
+        Operation::new(Reader, Permission::ReadBooks, "searchAccounts", "Find accounts by id, IBAN, name or alias, best match first.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS)
+            .rest(RestBinding::new("POST", "/v1/accounts/search").max_body_bytes(SMALL_BODY_BYTES_MAX))
+            .handler(search_accounts),
+        Operation::new(Reader, Permission::ReadBooks, "getBalanceSeries", "Get an account's balance at evenly spaced times.")
+            .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS).equivalent_to(&action::GET_ACCOUNT_BALANCE)
+            .rest(RestBinding::new("GET", "/v1/accounts/{id}/balances")
+                .parameters(&["AccountId", "SeriesFrom", "SeriesTo", "SeriesPoints"]).error_statuses(&[404]))
+            .handler(balance_series),
+        Operation::new(Reader, Permission::ReadBooks, "listHolds", "List the open holds of an account, newest first.")
+            .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS_AND_TRANSFERS).equivalent_to(&action::GET_ACCOUNT_TRANSFERS)
+            .rest(RestBinding::new("GET", "/v1/accounts/{id}/holds")
+                .parameters(&["AccountId", "Limit", "Page"]).error_statuses(&[404]))
+            .handler(list_holds),
+    ]
+}
+
 fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIASES_MAX>>) -> AccountLabel {
     let aliases: Vec<String> = aliases.map(List::collect).unwrap_or_default();
     AccountLabel {
@@ -35,28 +67,25 @@ fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIASES_MAX>>) -
     }
 }
 
-pub(super) async fn describe_account(
-    State(state): State<ApiState>,
+async fn describe_account(
+    state: ApiState,
     call: Call,
-    Path(id): Path<String>,
-    request: Request,
-) -> RestResult {
-    let id = AccountId(params::path_id(&id)?);
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let DescribeAccount { name, aliases } = from_body_with_nulls(&input.body)?;
+    mut input: Input<DescribeAccount>,
+) -> RestResult<AccountsDescribed> {
+    let id = AccountId(params::path_id(&input.path_value)?);
+    let DescribeAccount { name, aliases } = input.read(&state, &call).await?.parse_with_nulls()?;
     set_labels(&state, &call, &[(id, label(name, aliases))], |_| {
         ApiError::AccountNotFound
     })
     .await
 }
 
-pub(super) async fn describe_accounts(
-    State(state): State<ApiState>,
+async fn describe_accounts(
+    state: ApiState,
     call: Call,
-    request: Request,
-) -> RestResult {
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let DescribeAccounts { accounts } = from_body_with_nulls(&input.body)?;
+    mut input: Input<DescribeAccounts>,
+) -> RestResult<AccountsDescribed> {
+    let DescribeAccounts { accounts } = input.read(&state, &call).await?.parse_with_nulls()?;
     if !(1..=DOCUMENTS_PER_COMMAND_MAX).contains(&accounts.len()) {
         return Err(BodyPath::Key(&BodyPath::Root, "accounts").invalid("must have from 1 to 1000 items"));
     }
@@ -75,7 +104,7 @@ async fn set_labels(
     call: &Call,
     labels: &[(AccountId, AccountLabel)],
     unknown_account: impl FnOnce(usize) -> ApiError,
-) -> RestResult {
+) -> RestResult<AccountsDescribed> {
     let result = state.gateway.set_labels(call.auth_request(), labels).await?;
     result.map_err(unknown_account)?;
     tokio::spawn(state.gateway.update_search_index());
@@ -84,13 +113,12 @@ async fn set_labels(
     })
 }
 
-pub(super) async fn search_accounts(
-    State(state): State<ApiState>,
+async fn search_accounts(
+    state: ApiState,
     call: Call,
-    request: Request,
-) -> RestResult {
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let SearchAccounts { query, ledger, limit } = from_body_with_nulls(&input.body)?;
+    mut input: Input<SearchAccounts>,
+) -> RestResult<AccountPage> {
+    let SearchAccounts { query, ledger, limit } = input.read(&state, &call).await?.parse_with_nulls()?;
     let limit = limit.unwrap_or(SEARCH_LIMIT_DEFAULT);
     if !(1..=SEARCH_LIMIT_MAX).contains(&limit) {
         return Err(BodyPath::Key(&BodyPath::Root, "limit").invalid("must be from 1 to 200"));
@@ -114,33 +142,12 @@ pub(super) async fn search_accounts(
     let results = state.gateway.search_accounts(call.auth_request(), query).await?;
     let mut page = views::account_page(results.accounts)?;
     page.has_more = Some(results.has_more);
-    json_response(&page)
+    rendered_response(&page)
 }
 
-/// Parses a count from `min` to `max`.
-pub(super) fn count_parameter(
-    name: &str,
-    text: Option<&str>,
-    [min, default, max]: [u32; 3],
-) -> Result<u32, ApiError> {
-    let count = text.map_or(Ok(default), |text| params::small_integer(name, text, u32::MAX))?;
-    match (min..=max).contains(&count) {
-        true => Ok(count),
-        false => Err(ApiError::invalid_parameter(
-            name,
-            format!("must be from {min} to {max}"),
-        )),
-    }
-}
-
-pub(super) async fn balance_series(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
-    let id = params::path_id(&id)?;
-    let [from, to, points] = params::parse_query(query.as_deref(), &["from", "to", "points"])?;
+async fn balance_series(state: ApiState, call: Call, input: Input) -> RestResult<BalanceSeries> {
+    let id = params::path_id(&input.path_value)?;
+    let [from, to, points] = params::parse_query(input.uri.query(), &["from", "to", "points"])?;
     let now = || SystemClock::wall_clock_now().max(state.gateway.ledger_time());
     let to = params::timestamp("to", to.as_deref())?.unwrap_or_else(now).0;
     let from = params::timestamp("from", from.as_deref())?;
@@ -172,14 +179,9 @@ pub(super) async fn balance_series(
     })
 }
 
-pub(super) async fn list_holds(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
-    let account = AccountId(params::path_id(&id)?);
-    let [limit, token] = params::parse_query(query.as_deref(), &["limit", "page"])?;
+async fn list_holds(state: ApiState, call: Call, input: Input) -> RestResult<TransferPage> {
+    let account = AccountId(params::path_id(&input.path_value)?);
+    let [limit, token] = params::parse_query(input.uri.query(), &["limit", "page"])?;
     let limit = count_parameter(
         "limit",
         limit.as_deref(),
@@ -194,5 +196,5 @@ pub(super) async fn list_holds(
         .gateway
         .open_holds(call.auth_request(), account, before, limit as usize)
         .await?;
-    json_response(&views::transfer_page(holds)?)
+    rendered_response(&views::transfer_page(holds)?)
 }

@@ -13,14 +13,14 @@ use std::fmt;
 
 /// The location of a value in the body. It is rendered as a JSON pointer only on error.
 #[derive(Clone, Copy)]
-pub(crate) enum Path<'p> {
+pub enum Path<'p> {
     Root,
     Key(&'p Path<'p>, &'p str),
     Index(&'p Path<'p>, usize),
 }
 
 impl Path<'_> {
-    pub(crate) fn invalid(&self, detail: impl Into<String>) -> ApiError {
+    pub fn invalid(&self, detail: impl Into<String>) -> ApiError {
         let mut pointer = String::new();
         self.write_pointer(&mut pointer);
         ApiError::invalid_field(ErrorLocation::Pointer(pointer), detail)
@@ -45,10 +45,10 @@ impl Path<'_> {
 
 /// A JSON value that has not been parsed yet.
 #[derive(Clone, Copy)]
-pub(crate) struct Value<'a>(&'a RawValue);
+pub struct Value<'a>(&'a RawValue);
 
 /// Checks the whole body's syntax.
-pub(crate) fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
+pub fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
     let text = std::str::from_utf8(body).map_err(|error| {
         let valid_prefix = &body[..error.valid_up_to()];
         let line_start = valid_prefix
@@ -86,7 +86,7 @@ fn without_position(error: &serde_json::Error) -> String {
 }
 
 impl<'a> Value<'a> {
-    pub(crate) fn text(self) -> &'a str {
+    pub fn text(self) -> &'a str {
         self.0.get()
     }
 
@@ -95,7 +95,7 @@ impl<'a> Value<'a> {
     }
 
     /// The fields of an object, in the order of `known_fields`. Unknown and duplicate fields are rejected.
-    pub(crate) fn object<const N: usize>(
+    pub fn object<const N: usize>(
         self,
         path: &Path<'_>,
         known_fields: &[&'static str; N],
@@ -131,7 +131,7 @@ impl<'a> Value<'a> {
     }
 
     /// The fields of an object with arbitrary keys, in order.
-    pub(crate) fn entries(self, path: &Path<'_>) -> Result<Vec<(Cow<'a, str>, Value<'a>)>, ApiError> {
+    pub fn entries(self, path: &Path<'_>) -> Result<Vec<(Cow<'a, str>, Value<'a>)>, ApiError> {
         if self.first_byte() != b'{' {
             return Err(path.invalid("must be an object"));
         }
@@ -143,7 +143,7 @@ impl<'a> Value<'a> {
             .collect())
     }
 
-    pub(crate) fn boolean(self, path: &Path<'_>) -> Result<bool, ApiError> {
+    pub fn boolean(self, path: &Path<'_>) -> Result<bool, ApiError> {
         match self.text() {
             "true" => Ok(true),
             "false" => Ok(false),
@@ -152,7 +152,7 @@ impl<'a> Value<'a> {
     }
 
     /// The elements of an array.
-    pub(crate) fn array(self, path: &Path<'_>) -> Result<Vec<Value<'a>>, ApiError> {
+    pub fn array(self, path: &Path<'_>) -> Result<Vec<Value<'a>>, ApiError> {
         if self.first_byte() != b'[' {
             return Err(path.invalid("must be an array"));
         }
@@ -161,7 +161,7 @@ impl<'a> Value<'a> {
         Ok(raw.into_iter().map(Value).collect())
     }
 
-    pub(crate) fn string(self, path: &Path<'_>) -> Result<Cow<'a, str>, ApiError> {
+    pub fn string(self, path: &Path<'_>) -> Result<Cow<'a, str>, ApiError> {
         if self.first_byte() != b'"' {
             return Err(path.invalid("must be a string"));
         }
@@ -182,17 +182,17 @@ impl<'a> Value<'a> {
     }
 
     /// An id: a decimal string, an integer or a UUID.
-    pub(crate) fn id(self, path: &Path<'_>) -> Result<u128, ApiError> {
+    pub fn id(self, path: &Path<'_>) -> Result<u128, ApiError> {
         self.parse_with(path, parse_id)
     }
 
     /// An amount in minor units.
-    pub(crate) fn amount(self, path: &Path<'_>) -> Result<u128, ApiError> {
+    pub fn amount(self, path: &Path<'_>) -> Result<u128, ApiError> {
         self.parse_with(path, parse_amount)
     }
 
     /// Nanoseconds as a decimal string or an integer.
-    pub(crate) fn nanoseconds(self, path: &Path<'_>) -> Result<u64, ApiError> {
+    pub fn nanoseconds(self, path: &Path<'_>) -> Result<u64, ApiError> {
         let nanoseconds = self.big_integer(path, u64::MAX.into())?;
         Ok(u64::try_from(nanoseconds).expect("the value is at most u64::MAX"))
     }
@@ -215,7 +215,7 @@ impl<'a> Value<'a> {
     }
 
     /// An integer of at most `max`. Strings are rejected.
-    pub(crate) fn small_integer(self, path: &Path<'_>, max: u32) -> Result<u32, ApiError> {
+    pub fn small_integer(self, path: &Path<'_>, max: u32) -> Result<u32, ApiError> {
         let error_detail = "must be a non-negative integer";
         if !self.first_byte().is_ascii_digit() {
             return Err(path.invalid(error_detail));
@@ -226,7 +226,7 @@ impl<'a> Value<'a> {
     }
 
     /// Parses an array of distinct flag names from `names` into a bit mask.
-    pub(crate) fn flags(
+    pub fn flags(
         self,
         path: &Path<'_>,
         names: impl Iterator<Item = (&'static str, u16)> + Clone,
@@ -251,7 +251,7 @@ impl<'a> Value<'a> {
     }
 
     /// Metadata in its stored form.
-    pub(crate) fn metadata(self, path: &Path<'_>) -> Result<String, ApiError> {
+    pub fn metadata(self, path: &Path<'_>) -> Result<String, ApiError> {
         wire::metadata::compact_valid(self.text()).map_err(|detail| path.invalid(detail))
     }
 }

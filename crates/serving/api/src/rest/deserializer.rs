@@ -7,26 +7,26 @@
 //! - A struct must be an object without unknown or duplicate fields.
 //! - A `u64` may be an integer or a decimal string.
 
-use super::body::{Path, Value, parse, without_nulls};
 use crate::error::ApiError;
+use crate::rest::body::{Path, Value, parse, without_nulls};
 use api_types::values::RawJson;
-use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
+use serde::de::{self, DeserializeOwned, DeserializeSeed, Visitor};
 use serde::forward_to_deserialize_any;
 use std::borrow::Cow;
 use std::marker::PhantomData;
 
 /// Parses and validates a whole body.
-pub(super) fn from_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+pub fn from_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     deserialize_value(PhantomData, Some(parse(body)?), Path::Root)
 }
 
 /// Like [`from_body`], but a field that is `null` counts as omitted.
-pub(super) fn from_body_with_nulls<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+pub fn from_body_with_nulls<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     from_body(&without_nulls(body)?)
 }
 
 /// Parses a value that was found at `path`.
-pub(super) fn from_raw<T: DeserializeOwned>(json: &RawJson, path: Path<'_>) -> Result<T, ApiError> {
+pub fn from_raw<T: DeserializeOwned>(json: &RawJson, path: Path<'_>) -> Result<T, ApiError> {
     deserialize_value(PhantomData, Some(parse(json.0.as_bytes())?), path)
 }
 
@@ -240,7 +240,3 @@ impl<'de> de::MapAccess<'de> for Members<'de, '_> {
         Some(self.remaining.len())
     }
 }
-
-#[cfg(test)]
-#[path = "deserializer_tests.rs"]
-mod tests;

@@ -1,56 +1,55 @@
-//! The REST API: paths, headers and parameters. For ledger operations, `requests` parses the JSON bodies by
-//! hand and `views` renders the responses. The other bodies derive their parser and their schema, and most
-//! of their types are in `api_types`.
+//! REST: how an operation is declared, parsed and answered, and the operations that move or show money.
+//!
+//! On the batch path, `requests` parses the JSON bodies by hand. Other bodies are types that derive their parser and their schema.
 
-pub(crate) mod access;
 mod accounts;
-mod approvals;
-mod audit;
-mod body;
-mod cases;
-mod compliance;
-mod deserializer;
-mod diagnostics;
+mod batches;
+pub mod body;
+pub mod deserializer;
+pub mod endpoint;
 mod events;
-pub(crate) mod handlers;
-mod incidents;
-pub(crate) mod login;
-mod monitoring;
-pub(crate) mod openapi;
-pub(crate) mod params;
-mod payment_files;
-mod privacy;
-mod recovery;
-mod regions;
-pub(crate) mod requests;
-mod routes;
-pub(crate) mod schedule;
-mod shards;
-mod statements;
+pub mod input;
+pub mod params;
+pub mod reply;
+pub mod requests;
+mod schedule;
 mod transfers;
-mod views;
-pub(crate) mod webhooks;
 
-use crate::error::ApiError;
-use crate::error::is_grpc;
-use crate::operations::OPERATIONS;
-use crate::service::page;
+use crate::error::{ApiError, is_grpc};
 use crate::service::state::ApiState;
 use axum::Router;
-use axum::http::HeaderMap;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use endpoint::Endpoint;
 
-/// Builds the router for all REST operations.
-pub(crate) fn router(state: ApiState) -> Router {
-    let rows = OPERATIONS
-        .iter()
-        .filter_map(|row| Some((row, row.rest.as_ref()?)));
-    rows.fold(Router::new(), |router, (row, rest)| {
-        router.route(rest.path, routes::route(row, rest))
-    })
-    .method_not_allowed_fallback(|| async { ApiError::MethodNotAllowed })
-    .fallback(no_such_path)
-    .with_state(state)
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    [
+        batches::endpoints(),
+        transfers::endpoints(),
+        accounts::endpoints(),
+        schedule::endpoints(),
+        events::endpoints(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+pub(crate) fn router(endpoints: &'static [Endpoint], state: ApiState) -> Router {
+    let mut router = Router::new();
+    for endpoint in endpoints {
+        let binding = endpoint.binding();
+        let method: Method = binding.method.parse().expect("the table has valid methods");
+        let method = MethodFilter::try_from(method).expect("the table has standard methods");
+        let serve = move |State(state): State<ApiState>, request: Request| endpoint.serve(state, request);
+        router = router.route(binding.path, on(method, serve));
+    }
+    router
+        .method_not_allowed_fallback(|| async { ApiError::MethodNotAllowed })
+        .fallback(no_such_path)
+        .with_state(state)
 }
 
 /// A gRPC client that calls an unknown service expects a gRPC response.
@@ -59,37 +58,4 @@ async fn no_such_path(headers: HeaderMap) -> Response {
         return tonic::Status::unimplemented("unknown service").into_http();
     }
     ApiError::NoSuchPath.into_response()
-}
-
-/// Fuzzing entry point: parses a body as the routes do. `kind` selects the route and may have any value. Must
-/// not panic on any input.
-pub(crate) fn fuzz(kind: u8, bytes: &[u8]) {
-    let _: Option<ApiError> = match kind % 9 {
-        0 => requests::parse_accounts(bytes).err(),
-        1 => requests::parse_transfers(bytes).err(),
-        2 => requests::parse_ids(bytes).err(),
-        3 => requests::parse_transaction(bytes)
-            .map(|parsed| split_transaction(&parsed))
-            .err(),
-        4 => requests::parse_filter(bytes, page::Kind::Transfers).err(),
-        5 => requests::parse_description(ledger::LedgerId(1), bytes)
-            .and_then(|update| update.fill_omitted(None))
-            .err(),
-        7 => requests::parse_transfer(bytes).err(),
-        8 => {
-            for line in String::from_utf8_lossy(bytes).lines() {
-                events::fuzz(line);
-                webhooks::fuzz(line);
-            }
-            None
-        }
-        _ => params::fuzz(bytes),
-    }
-    .inspect(|error| {
-        let _ = error.to_string();
-    });
-}
-
-fn split_transaction(parsed: &requests::ParsedTransaction) {
-    let _ = ledger::split(&parsed.head, &parsed.postings, wire::derive_leg_id);
 }

@@ -1,7 +1,7 @@
 //! Parses path, query and header parameters, and rejects unknown ones. Performs no I/O.
 
-use super::requests;
 use crate::error::{ApiError, ErrorLocation};
+use crate::rest::requests;
 use crate::service::number::parse_decimal;
 use crate::service::page::{self, Kind};
 use crate::service::time;
@@ -23,26 +23,26 @@ fn number(name: &str, text: &str, max: u128) -> Result<u128, ApiError> {
 }
 
 /// A number of at most 32 bits.
-pub(crate) fn small_integer(name: &str, text: &str, max: u32) -> Result<u32, ApiError> {
+pub fn small_integer(name: &str, text: &str, max: u32) -> Result<u32, ApiError> {
     Ok(u32::try_from(number(name, text, u128::from(max))?).expect("`max` is a u32"))
 }
 
 /// An id in the path.
-pub(crate) fn uint64(name: &str, text: Option<&str>) -> Result<u64, ApiError> {
+pub fn uint64(name: &str, text: Option<&str>) -> Result<u64, ApiError> {
     let text = text.ok_or_else(|| ApiError::invalid_parameter(name, "is missing"))?;
     Ok(number(name, text, u64::MAX.into())? as u64)
 }
 
-pub(crate) fn path_id(text: &str) -> Result<u128, ApiError> {
+pub fn path_id(text: &str) -> Result<u128, ApiError> {
     parse_id("id", text)
 }
 
-pub(crate) fn parse_id(name: &str, text: &str) -> Result<u128, ApiError> {
+pub fn parse_id(name: &str, text: &str) -> Result<u128, ApiError> {
     crate::service::number::parse_id(text).map_err(|detail| ApiError::invalid_parameter(name, detail))
 }
 
 /// Parses a query string into the order of `known_names`. Unknown and duplicate parameters are rejected.
-pub(crate) fn parse_query<'a, const N: usize>(
+pub fn parse_query<'a, const N: usize>(
     query: Option<&'a str>,
     known_names: &[&str; N],
 ) -> Result<[Option<Cow<'a, str>>; N], ApiError> {
@@ -68,19 +68,19 @@ pub(crate) fn parse_query<'a, const N: usize>(
 }
 
 /// Borrows the values. An empty one is kept, so that its parser rejects it.
-pub(crate) fn given<'a, const N: usize>(values: &'a [Option<Cow<'_, str>>; N]) -> [Option<&'a str>; N] {
+pub fn given<'a, const N: usize>(values: &'a [Option<Cow<'_, str>>; N]) -> [Option<&'a str>; N] {
     values.each_ref().map(Option::as_deref)
 }
 
 /// Treats empty values as absent, because a form sends its empty fields.
-pub(crate) fn present<'a, const N: usize>(values: &'a [Option<Cow<'_, str>>; N]) -> [Option<&'a str>; N] {
+pub fn present<'a, const N: usize>(values: &'a [Option<Cow<'_, str>>; N]) -> [Option<&'a str>; N] {
     values
         .each_ref()
         .map(|value| value.as_deref().filter(|text| !text.is_empty()))
 }
 
 /// The value that `text` names, or the first of `choices` without a text.
-pub(crate) fn choice<T: Copy>(name: &str, text: Option<&str>, choices: &[(&str, T)]) -> Result<T, ApiError> {
+pub fn choice<T: Copy>(name: &str, text: Option<&str>, choices: &[(&str, T)]) -> Result<T, ApiError> {
     let found = choices
         .iter()
         .find(|(known, _)| text.is_none_or(|text| text == *known));
@@ -91,7 +91,7 @@ pub(crate) fn choice<T: Copy>(name: &str, text: Option<&str>, choices: &[(&str, 
 }
 
 /// A boolean that is false by default.
-pub(crate) fn flag(name: &str, text: Option<&str>) -> Result<bool, ApiError> {
+pub fn flag(name: &str, text: Option<&str>) -> Result<bool, ApiError> {
     choice(name, text, &[("false", false), ("true", true)])
 }
 
@@ -117,7 +117,7 @@ fn percent_decode(text: &str) -> Option<Cow<'_, str>> {
 }
 
 /// The query parameters for listing an account's transfers.
-pub(crate) const ACCOUNT_TRANSFERS_PARAMETERS: [&str; 12] = [
+pub const ACCOUNT_TRANSFERS_PARAMETERS: [&str; 12] = [
     "debits",
     "credits",
     "user_data_128",
@@ -195,13 +195,13 @@ pub(crate) fn account_transfers_query(text: Option<&str>) -> Result<(bool, bool,
 }
 
 /// Parses an optional timestamp.
-pub(crate) fn timestamp(name: &str, text: Option<&str>) -> Result<Option<TimestampNs>, ApiError> {
+pub fn timestamp(name: &str, text: Option<&str>) -> Result<Option<TimestampNs>, ApiError> {
     text.map(|text| time::parse(text).map_err(|detail| ApiError::invalid_parameter(name, detail)))
         .transpose()
 }
 
 /// How long the client will wait.
-pub(crate) fn timeout(headers: &HeaderMap, max: Duration) -> Result<Option<Duration>, ApiError> {
+pub fn timeout(headers: &HeaderMap, max: Duration) -> Result<Option<Duration>, ApiError> {
     let Some(value) = headers.get(REQUEST_TIMEOUT) else {
         return Ok(None);
     };
@@ -252,8 +252,24 @@ fn has_media_type(headers: &HeaderMap, expected: &str) -> bool {
         .is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(expected))
 }
 
-/// See [`super::fuzz`].
-pub(crate) fn fuzz(bytes: &[u8]) -> Option<ApiError> {
+/// Parses a count from `min` to `max`.
+pub fn count_parameter(
+    name: &str,
+    text: Option<&str>,
+    [min, default, max]: [u32; 3],
+) -> Result<u32, ApiError> {
+    let count = text.map_or(Ok(default), |text| small_integer(name, text, u32::MAX))?;
+    match (min..=max).contains(&count) {
+        true => Ok(count),
+        false => Err(ApiError::invalid_parameter(
+            name,
+            format!("must be from {min} to {max}"),
+        )),
+    }
+}
+
+/// Fuzzing entry point for query strings.
+pub fn fuzz(bytes: &[u8]) -> Option<ApiError> {
     let text = std::str::from_utf8(bytes).ok()?;
     account_transfers_query(Some(text)).err()
 }

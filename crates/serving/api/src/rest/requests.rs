@@ -1,9 +1,8 @@
 //! Parses and validates REST request bodies into ledger types. Performs no I/O.
 
-use super::body::{Path, Value, parse, without_nulls};
 use crate::error::ApiError;
-use crate::service::page::LIMIT_DEFAULT;
-use crate::service::page::{self, Kind};
+use crate::rest::body::{Path, Value, parse, without_nulls};
+use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::time;
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
@@ -12,7 +11,7 @@ use ledger::{
 use wire::flags;
 
 /// Fields of an account.
-pub(crate) const ACCOUNT_FIELDS: [&str; 13] = [
+pub const ACCOUNT_FIELDS: [&str; 13] = [
     "id",
     "debits_pending",
     "debits_posted",
@@ -29,7 +28,7 @@ pub(crate) const ACCOUNT_FIELDS: [&str; 13] = [
 ];
 
 /// Fields of a transfer.
-pub(crate) const TRANSFER_FIELDS: [&str; 15] = [
+pub const TRANSFER_FIELDS: [&str; 15] = [
     "id",
     "debit_account_id",
     "credit_account_id",
@@ -48,7 +47,7 @@ pub(crate) const TRANSFER_FIELDS: [&str; 15] = [
 ];
 
 /// Fields of a transaction.
-pub(crate) const TRANSACTION_FIELDS: [&str; 7] = [
+pub const TRANSACTION_FIELDS: [&str; 7] = [
     "id",
     "postings",
     "code",
@@ -59,10 +58,10 @@ pub(crate) const TRANSACTION_FIELDS: [&str; 7] = [
 ];
 
 /// Fields of a posting.
-pub(crate) const POSTING_FIELDS: [&str; 4] = ["account_id", "ledger", "side", "amount"];
+pub const POSTING_FIELDS: [&str; 4] = ["account_id", "ledger", "side", "amount"];
 
 /// Fields of a query.
-pub(crate) const QUERY_FIELDS: [&str; 10] = [
+pub const QUERY_FIELDS: [&str; 10] = [
     "user_data_128",
     "user_data_64",
     "user_data_32",
@@ -76,11 +75,11 @@ pub(crate) const QUERY_FIELDS: [&str; 10] = [
 ];
 
 /// Fields of a ledger's description.
-pub(crate) const DESCRIPTION_FIELDS: [&str; 3] = ["name", "currency", "scale"];
+pub const DESCRIPTION_FIELDS: [&str; 3] = ["name", "currency", "scale"];
 
 /// The events of a request, plus the data that only some of them have.
 #[derive(Debug)]
-pub(crate) struct Batch<E> {
+pub struct Batch<E> {
     /// In request order.
     pub events: Vec<E>,
     /// Event index and metadata in stored form, in ascending index order.
@@ -91,7 +90,7 @@ pub(crate) struct Batch<E> {
 
 /// A transaction before it is split.
 #[derive(Debug)]
-pub(crate) struct ParsedTransaction {
+pub struct ParsedTransaction {
     /// `id` is 0 if the request has none.
     pub head: TransactionHead,
     pub has_id: bool,
@@ -226,7 +225,7 @@ fn parse_batch<'a, const N: usize, E>(
 }
 
 /// `{"accounts": […]}`
-pub(crate) fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
+pub fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
     parse_batch(body, "accounts", &ACCOUNT_FIELDS, |fields| {
         Ok(Account {
             id: AccountId(fields.id("id")?),
@@ -252,12 +251,12 @@ pub(crate) fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
 }
 
 /// `{"transfers": […]}`
-pub(crate) fn parse_transfers(body: &[u8]) -> Result<Batch<Transfer>, ApiError> {
+pub fn parse_transfers(body: &[u8]) -> Result<Batch<Transfer>, ApiError> {
     parse_batch(body, "transfers", &TRANSFER_FIELDS, read_transfer)
 }
 
 /// One transfer, with its metadata. `null` counts as absent, and the id is 0 if there is none.
-pub(crate) fn parse_transfer(body: &[u8]) -> Result<(Transfer, Option<String>), ApiError> {
+pub fn parse_transfer(body: &[u8]) -> Result<(Transfer, Option<String>), ApiError> {
     let body = without_nulls(body)?;
     let fields = FieldReader::new(parse(&body)?, Path::Root, &TRANSFER_FIELDS)?;
     let transfer = read_transfer(&fields)?;
@@ -333,7 +332,7 @@ fn requested_amount<const N: usize>(
 }
 
 /// `{"ids": […]}`
-pub(crate) fn parse_ids(body: &[u8]) -> Result<Vec<u128>, ApiError> {
+pub fn parse_ids(body: &[u8]) -> Result<Vec<u128>, ApiError> {
     let array_path = Path::Key(&Path::Root, "ids");
     let elements = parse_array_body(body, "ids")?;
     elements
@@ -344,7 +343,7 @@ pub(crate) fn parse_ids(body: &[u8]) -> Result<Vec<u128>, ApiError> {
 }
 
 /// `{"id": …, "postings": […], …}`
-pub(crate) fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
+pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
     let fields = FieldReader::new(parse(body)?, Path::Root, &TRANSACTION_FIELDS)?;
     let (value, path) = fields.required("postings")?;
     let elements = value.array(&path)?;
@@ -396,7 +395,7 @@ fn parse_posting(value: Value<'_>, path: Path<'_>) -> Result<Posting, ApiError> 
 }
 
 /// `{"name": …, "currency": …, "scale": …}`
-pub(crate) fn parse_description(ledger: LedgerId, body: &[u8]) -> Result<DescriptionUpdate, ApiError> {
+pub fn parse_description(ledger: LedgerId, body: &[u8]) -> Result<DescriptionUpdate, ApiError> {
     let fields = FieldReader::new(parse(body)?, Path::Root, &DESCRIPTION_FIELDS)?;
     let scale = fields
         .value("scale")
@@ -421,16 +420,13 @@ pub(crate) struct DescriptionUpdate {
 
 impl DescriptionUpdate {
     /// Whether all fields are present.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.name.is_some() && self.currency.is_some() && self.scale.is_some()
     }
 
     /// Fills omitted fields from the stored description. The scale is immutable; if the ledger has none yet,
     /// it defaults from the currency.
-    pub(crate) fn fill_omitted(
-        self,
-        stored: Option<LedgerDescription>,
-    ) -> Result<LedgerDescription, ApiError> {
+    pub fn fill_omitted(self, stored: Option<LedgerDescription>) -> Result<LedgerDescription, ApiError> {
         let (stored_scale, stored) = (
             stored.as_ref().map(|stored| stored.scale),
             stored.unwrap_or_default(),
@@ -461,7 +457,7 @@ impl DescriptionUpdate {
 }
 
 /// `{"ledger": …, "limit": …, …}`
-pub(crate) fn parse_filter(body: &[u8], kind: Kind) -> Result<history::Filter, ApiError> {
+pub fn parse_filter(body: &[u8], kind: Kind) -> Result<history::Filter, ApiError> {
     let fields = FieldReader::new(parse(body)?, Path::Root, &QUERY_FIELDS)?;
     let limit = match fields.value("limit") {
         Some((value, path)) => value.small_integer(&path, u32::MAX)?,

@@ -1,40 +1,60 @@
-//! REST handlers for scheduled transfers, transfer states and rules activation.
+//! REST handlers for scheduled transfers and transfer states.
 
-use super::handlers;
-use super::handlers::{BufferedRequest, RestResult, json_response};
-use super::params;
-use super::requests;
-use super::views::{FlagNames, decimal64, raw_metadata};
 use crate::error::{ApiError, ErrorLocation};
+use crate::operations::RequiredNode::{Reader, Writer};
+use crate::operations::{Operation, RequiredShard, RestBinding};
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::reply::{RestResult, json_response, rendered_response};
+use crate::rest::{params, requests};
 use crate::service::call::Call;
 use crate::service::page;
 use crate::service::state::{ApiState, check_count};
-use api_types::schedule::{CancelResult, CancelResults, TransferState, TransferStates};
+use crate::views::{FlagNames, decimal64, raw_metadata};
+use api_types::queries::Lookup;
+use api_types::schedule::{
+    CancelResult, CancelResults, ScheduledTransferPage, TransferState, TransferStates,
+};
 use api_types::values::Decimal;
-use auth::VisibleScheduledTransfer;
-use axum::extract::{RawQuery, Request, State};
+use auth::{Permission, VisibleScheduledTransfer, action};
 use ledger::{AccountId, TransferId};
 use node::ScheduledQuery;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use wire::flags;
 
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::Post, "cancelTransfers", "Cancel scheduled transfers, in order; one result per id.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transfers/cancel"))
+            .grpc("CancelTransfers")
+            .handler(cancel_transfers),
+        Operation::new(Reader, Permission::ReadBooks, "transferStates", "Look up transfer states by id: scheduled, applied, or failed with a reason.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS)
+            .rest(RestBinding::new("POST", "/v1/transfers/states"))
+            .grpc("TransferStates")
+            .handler(transfer_states),
+        Operation::from_action(Reader, action::SCHEDULED_TRANSFERS, "List scheduled transfers, earliest due first.")
+            .rest(RestBinding::new("GET", "/v1/transfers/scheduled").parameters(&["OfAccount", "Limit", "SchedulePage"]))
+            .grpc("ScheduledTransfers")
+            .handler(list_scheduled),
+    ]
+}
+
 async fn read_transfer_ids(
     state: &ApiState,
     call: &Call,
-    request: Request,
+    mut input: Input<Lookup>,
 ) -> Result<Vec<TransferId>, ApiError> {
-    let input = BufferedRequest::read(state, call, request).await?;
-    let ids = requests::parse_ids(&input.body)?;
+    let body = input.read(state, call).await?;
+    let ids = requests::parse_ids(&body.bytes)?;
     Ok(ids.into_iter().map(TransferId).collect())
 }
 
-pub(crate) async fn cancel_transfers(
-    State(state): State<ApiState>,
-    call: Call,
-    request: Request,
-) -> RestResult {
-    let ids = read_transfer_ids(&state, &call, request).await?;
+async fn cancel_transfers(state: ApiState, call: Call, input: Input<Lookup>) -> RestResult<CancelResults> {
+    let ids = read_transfer_ids(&state, &call, input).await?;
     let results = state
         .gateway
         .cancel_transfers(call.auth_request(), ids.clone())
@@ -49,12 +69,8 @@ pub(crate) async fn cancel_transfers(
     })
 }
 
-pub(crate) async fn transfer_states(
-    State(state): State<ApiState>,
-    call: Call,
-    request: Request,
-) -> RestResult {
-    let ids = read_transfer_ids(&state, &call, request).await?;
+async fn transfer_states(state: ApiState, call: Call, input: Input<Lookup>) -> RestResult<TransferStates> {
+    let ids = read_transfer_ids(&state, &call, input).await?;
     let states = state
         .gateway
         .transfer_states(call.auth_request(), &ids)
@@ -91,11 +107,7 @@ pub(crate) async fn transfer_states(
     })
 }
 
-pub(crate) async fn list_scheduled(
-    State(state): State<ApiState>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
+async fn list_scheduled(state: ApiState, call: Call, input: Input) -> RestResult<ScheduledTransferPage> {
     #[derive(Serialize)]
     struct Page<T> {
         transfers: Vec<T>,
@@ -105,7 +117,7 @@ pub(crate) async fn list_scheduled(
         restricted: bool,
     }
     let [account, limit, page_token] =
-        params::parse_query(query.as_deref(), &["account_id", "limit", "page"])?;
+        params::parse_query(input.uri.query(), &["account_id", "limit", "page"])?;
     let limit = match limit.as_deref() {
         Some(text) => params::small_integer("limit", text, u32::MAX)?,
         None => page::LIMIT_DEFAULT,
@@ -125,7 +137,7 @@ pub(crate) async fn list_scheduled(
         .scheduled_transfers(call.auth_request(), query)
         .await?
         .into_inner();
-    json_response(&Page {
+    rendered_response(&Page {
         transfers: scheduled_page
             .items
             .into_iter()
@@ -134,22 +146,6 @@ pub(crate) async fn list_scheduled(
         next_page: scheduled_page.next.map(page::format_scheduled_token),
         restricted: scheduled_page.is_restricted,
     })
-}
-
-/// Responds once the first block under the new rules is final.
-pub(crate) async fn activate_rules(
-    state: State<ApiState>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
-    let [version] = params::parse_query(query.as_deref(), &["version"])?;
-    let latest_version = ledger::RULES_VERSION;
-    let version = match version.as_deref() {
-        Some(text) => params::small_integer("version", text, latest_version)?,
-        None => latest_version,
-    };
-    state.gateway.activate_rules(call.auth_request(), version).await?;
-    handlers::status(state).await
 }
 
 fn scheduled_view(visible: VisibleScheduledTransfer) -> Result<impl Serialize, ApiError> {

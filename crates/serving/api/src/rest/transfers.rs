@@ -1,21 +1,25 @@
 //! Handlers for one transfer at a time: booking, preview, refund, reversal and details. Unlike in a batch, the
 //! HTTP status says whether money moved.
 
-use super::body::{Path as BodyPath, without_nulls};
-use super::deserializer::from_body_with_nulls;
-use super::handlers::{BufferedRequest, RestResult, json_response};
-use super::views::{self, decimal64, net_balance};
-use super::{params, requests};
 use crate::error::ApiError;
+use crate::operations::RequiredNode::{Reader, Writer};
+use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::body::{Path as BodyPath, without_nulls};
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::reply::{RestResult, json_response, rendered_response};
+use crate::rest::{params, requests};
 use crate::service::call::Call;
 use crate::service::state::{ApiState, split_transaction};
+use crate::views::{self, decimal64, net_balance};
+use api_types::transactions::CreateTransaction;
 use api_types::transfers::{
-    Booking, CreateRefund, CreateReversal, HoldStatus, Preview, PreviewedAccount, RefundStatus,
+    Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, RefundStatus,
+    StoredTransfer,
 };
 use api_types::values::{Decimal, Id};
-use auth::action::{CREATE_TRANSACTION, PUT_TRANSFER};
-use auth::{Action, HoldState, Reversal, TransferDetails};
-use axum::extract::{Path, RawQuery, Request, State};
+use auth::action::{self, CREATE_TRANSACTION, PUT_TRANSFER};
+use auth::{Action, HoldState, Permission, Reversal, TransferDetails};
 use axum::http::StatusCode;
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
@@ -24,7 +28,49 @@ use serde::Serialize;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-fn booking_response(booking: &Booking) -> RestResult {
+const BOOKED: (u16, &str) = (201, "This request booked or held the money.");
+
+const SCHEDULED: (u16, &str) = (202, "This request scheduled the transfer.");
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::from_action(Writer, action::PUT_TRANSFER, "Book, hold or schedule one transfer. The status says whether it was accepted.")
+            .on_shard(RequiredShard::Any).changes_state()
+            .rest(RestBinding::new("PUT", "/v1/transfers/{id}")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId"]).books(&[BOOKED, SCHEDULED]))
+            .handler(put_transfer),
+        Operation::new(Writer, Permission::Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED]))
+            .handler(refund_transfer),
+        Operation::new(Writer, Permission::Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED]))
+            .handler(reverse_transfer),
+        Operation::new(Writer, Permission::Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId"]).books(&[BOOKED]))
+            .handler(reverse_transaction),
+        Operation::new(Reader, Permission::ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
+            .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS)
+            .rest(RestBinding::new("POST", "/v1/transfers/preview").max_body_bytes(SMALL_BODY_BYTES_MAX))
+            .handler(preview_transfer),
+        Operation::new(Reader, Permission::ReadBooks, "previewTransaction", "Evaluate a transaction without booking it. You must also be allowed to book it.")
+            .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS)
+            .rest(RestBinding::new("POST", "/v1/transactions/preview").error_statuses(&[422]))
+            .handler(preview_transaction),
+        Operation::new(Reader, Permission::ReadBooks, "getTransfer", "Get an applied transfer, with its refunds or what became of the hold.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS)
+            .rest(RestBinding::new("GET", "/v1/transfers/{id}").parameters(&["TransferId"]).error_statuses(&[404]))
+            .handler(get_transfer),
+    ]
+}
+
+fn booking_response(booking: &Booking) -> RestResult<Booking> {
     let mut response = json_response(booking)?;
     *response.status_mut() = match booking.status.as_str() {
         _ if booking.repeated => StatusCode::OK,
@@ -55,15 +101,10 @@ fn is_accepted(reply: &TransferReply) -> bool {
     )
 }
 
-pub(super) async fn put_transfer(
-    State(state): State<ApiState>,
-    call: Call,
-    Path(id): Path<String>,
-    request: Request,
-) -> RestResult {
-    let id = TransferId(params::path_id(&id)?);
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let (transfer, metadata) = requests::parse_transfer(&input.body)?;
+async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Booking> {
+    let id = TransferId(params::path_id(&input.path_value)?);
+    let body = input.read(&state, &call).await?;
+    let (transfer, metadata) = requests::parse_transfer(&body.bytes)?;
     if ![TransferId(0), id].contains(&transfer.id) {
         return Err(
             BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
@@ -107,7 +148,7 @@ fn refund_id(Id(id): Id) -> Result<u128, ApiError> {
 }
 
 /// `id` is that of the refund, or of the transaction that the refunds form.
-fn refund_response(id: u128, reversal: &Reversal) -> RestResult {
+fn refund_response(id: u128, reversal: &Reversal) -> RestResult<Booking> {
     let reply_at = |index| reversal.results.iter().nth(index).ok_or(ApiError::Internal);
     if let TransactionOutcome::Refused { index, result } = reversal.outcome {
         return Err(rejection(result, reply_at(index)?));
@@ -122,15 +163,9 @@ fn refund_response(id: u128, reversal: &Reversal) -> RestResult {
     })
 }
 
-pub(super) async fn refund_transfer(
-    State(state): State<ApiState>,
-    call: Call,
-    Path(original): Path<String>,
-    request: Request,
-) -> RestResult {
-    let original = TransferId(params::path_id(&original)?);
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let CreateRefund { id, amount, metadata } = from_body_with_nulls(&input.body)?;
+async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRefund>) -> RestResult<Booking> {
+    let original = TransferId(params::path_id(&input.path_value)?);
+    let CreateRefund { id, amount, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
     if amount.0 == 0 {
         return Err(BodyPath::Key(&BodyPath::Root, "amount").invalid("must be above 0"));
     }
@@ -146,15 +181,13 @@ pub(super) async fn refund_transfer(
     refund_response(id, &refund.await?)
 }
 
-pub(super) async fn reverse_transfer(
-    State(state): State<ApiState>,
+async fn reverse_transfer(
+    state: ApiState,
     call: Call,
-    Path(original): Path<String>,
-    request: Request,
-) -> RestResult {
-    let original = TransferId(params::path_id(&original)?);
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let CreateReversal { id, metadata } = from_body_with_nulls(&input.body)?;
+    mut input: Input<CreateReversal>,
+) -> RestResult<Booking> {
+    let original = TransferId(params::path_id(&input.path_value)?);
+    let CreateReversal { id, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
     let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
     let reversal =
         state
@@ -163,15 +196,13 @@ pub(super) async fn reverse_transfer(
     refund_response(id, &reversal.await?)
 }
 
-pub(super) async fn reverse_transaction(
-    State(state): State<ApiState>,
+async fn reverse_transaction(
+    state: ApiState,
     call: Call,
-    Path(original): Path<String>,
-    request: Request,
-) -> RestResult {
-    let original = params::path_id(&original)?;
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let CreateReversal { id, metadata } = from_body_with_nulls(&input.body)?;
+    mut input: Input<CreateReversal>,
+) -> RestResult<Booking> {
+    let original = params::path_id(&input.path_value)?;
+    let CreateReversal { id, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
     let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
     let reversal = state
         .gateway
@@ -184,13 +215,9 @@ fn unused_id() -> u128 {
     rand::random_range(1 << 64..u128::MAX)
 }
 
-pub(super) async fn preview_transfer(
-    State(state): State<ApiState>,
-    call: Call,
-    request: Request,
-) -> RestResult {
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let (mut transfer, metadata) = requests::parse_transfer(&input.body)?;
+async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Preview> {
+    let body = input.read(&state, &call).await?;
+    let (mut transfer, metadata) = requests::parse_transfer(&body.bytes)?;
     if transfer.id.0 == 0 {
         transfer.id.0 = unused_id();
     }
@@ -201,13 +228,13 @@ pub(super) async fn preview_transfer(
     })
 }
 
-pub(super) async fn preview_transaction(
-    State(state): State<ApiState>,
+async fn preview_transaction(
+    state: ApiState,
     call: Call,
-    request: Request,
-) -> RestResult {
-    let input = BufferedRequest::read(&state, &call, request).await?;
-    let mut parsed = requests::parse_transaction(&without_nulls(&input.body)?)?;
+    mut input: Input<CreateTransaction>,
+) -> RestResult<Preview> {
+    let body = input.read(&state, &call).await?;
+    let mut parsed = requests::parse_transaction(&without_nulls(&body.bytes)?)?;
     if !parsed.has_id {
         parsed.head.id = unused_id();
     }
@@ -263,12 +290,7 @@ fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
     }
 }
 
-pub(super) async fn get_transfer(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    call: Call,
-) -> RestResult {
+async fn get_transfer(state: ApiState, call: Call, input: Input) -> RestResult<StoredTransfer> {
     #[derive(Serialize)]
     struct Details<T> {
         #[serde(flatten)]
@@ -280,8 +302,8 @@ pub(super) async fn get_transfer(
         #[serde(skip_serializing_if = "Option::is_none")]
         refund_of: Option<Decimal>,
     }
-    let id = TransferId(params::path_id(&id)?);
-    params::parse_query(query.as_deref(), &[])?;
+    let id = TransferId(params::path_id(&input.path_value)?);
+    params::parse_query(input.uri.query(), &[])?;
     let Some(details) = state.gateway.transfer_details(call.auth_request(), id).await? else {
         let due_times = state.gateway.due_times(call.auth_request(), &[id]).await?;
         return Err(match due_times.first() {
@@ -296,7 +318,7 @@ pub(super) async fn get_transfer(
         refund_of,
     } = details.into_inner();
     let transfer = visible.transfer;
-    json_response(&Details {
+    rendered_response(&Details {
         transfer: views::transfer(visible)?,
         hold: hold.map(|state| hold_status(&transfer, &state)),
         refunds: refunds.map(|refunds| RefundStatus {

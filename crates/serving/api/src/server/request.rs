@@ -128,7 +128,9 @@ pub(super) async fn request_middleware(
 ) -> Response {
     let mut stages = Stages::new(Instant::now());
     let path_template = matched.as_ref().map_or("", MatchedPath::as_str);
-    let operation = operations::find(request.method(), path_template, request.uri().path());
+    let operation = state
+        .operations
+        .find(request.method(), path_template, request.uri().path());
     let trace_context = TraceContext::from_headers(request.headers());
     let is_grpc = is_grpc(request.headers());
     browser::authorize_from_cookie(operation, request.headers_mut());

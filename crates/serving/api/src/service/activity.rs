@@ -18,7 +18,7 @@ const STEPS_MAX: usize = 720;
 
 /// The writer's recent activity. It is reset when the writer changes or restarts.
 #[derive(Serialize, JsonSchema)]
-pub(crate) struct Activity {
+pub struct Activity {
     /// The length of one step.
     step_seconds: u32,
     /// Up to one hour of steps, oldest first. The last one is still in progress.
@@ -129,7 +129,7 @@ impl ApiState {
         samples.push_back(sample);
     }
 
-    pub(crate) fn recent_activity(&self) -> Activity {
+    pub fn recent_activity(&self) -> Activity {
         let mut samples = Vec::from(self.activity.lock().clone());
         samples.push(Sample::take(self));
         let steps = samples.windows(2).map(|pair| pair[0].step_until(&pair[1]));

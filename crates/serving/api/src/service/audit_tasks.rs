@@ -92,7 +92,7 @@ impl ApiState {
     }
 
     /// Reports the settings and the data key in use. Until the state knows them, it allows any change to them.
-    pub(crate) async fn report_external_values(&self) {
+    pub async fn report_external_values(&self) {
         let state = self.clone();
         self.with_trail(move |trail| state.observe_values_in_use(trail))
             .await;

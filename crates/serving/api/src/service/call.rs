@@ -10,7 +10,7 @@ use std::time::Instant;
 
 /// What the listener knows about a request. It is attached before any other processing.
 #[derive(Clone)]
-pub(crate) struct RequestContext {
+pub struct RequestContext {
     /// `None` if the operation is unknown, or the service is not for clients.
     pub operation: Option<&'static Operation>,
     pub caller: Arc<Caller>,
@@ -38,7 +38,7 @@ impl RequestContext {
 
 /// A request as handlers, writes and reads receive it.
 #[derive(Clone)]
-pub(crate) struct Call {
+pub struct Call {
     pub operation: &'static Operation,
     pub caller: Arc<Caller>,
     pub trace: TraceId,
@@ -47,7 +47,7 @@ pub(crate) struct Call {
 
 impl Call {
     /// Converts the call to a gateway request.
-    pub(crate) fn auth_request(&self) -> auth::Request<'_> {
+    pub fn auth_request(&self) -> auth::Request<'_> {
         auth::Request {
             action: &self.operation.action,
             caller: &self.caller,

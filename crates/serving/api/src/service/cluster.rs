@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     /// Forwards a request and returns the writer's response, streaming both.
-    pub(crate) async fn forward(
+    pub async fn forward(
         &self,
         mut request: Request,
         gateway: &Gateway,

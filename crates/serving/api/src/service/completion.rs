@@ -48,7 +48,7 @@ pub(crate) struct RequestObserver {
 }
 
 impl RequestObserver {
-    pub(crate) fn new(tracer: Option<Tracer>) -> Self {
+    pub fn new(tracer: Option<Tracer>) -> Self {
         Self {
             tracer,
             log_limiter: Arc::new(LogLimiter::new()),

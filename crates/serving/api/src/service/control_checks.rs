@@ -27,7 +27,7 @@ pub(crate) struct ControlChecks {
 }
 
 impl ControlChecks {
-    pub(crate) fn new(is_loopback: bool) -> Self {
+    pub fn new(is_loopback: bool) -> Self {
         Self {
             is_loopback,
             last: Mutex::default(),
@@ -41,7 +41,7 @@ impl ControlChecks {
 
 impl ApiState {
     /// Checks every control now.
-    pub(crate) async fn check_controls(&self) -> Result<Report, ApiError> {
+    pub async fn check_controls(&self) -> Result<Report, ApiError> {
         let (started, state) = (Instant::now(), self.clone());
         let backups = self.config.monitoring.backups().await;
         let report = tokio::task::spawn_blocking(move || controls_report::evaluate(&state.facts(backups)));
@@ -70,7 +70,7 @@ impl ApiState {
     }
 
     /// Writes the last statuses. Only the writer has the evidence, so other nodes write nothing.
-    pub(crate) fn write_control_metrics(&self, exposition: &mut Exposition) {
+    pub fn write_control_metrics(&self, exposition: &mut Exposition) {
         if !self.is_writer() {
             return;
         }

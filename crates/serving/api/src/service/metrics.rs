@@ -1,8 +1,9 @@
 //! Request counts and latencies of the API. Labels must never contain an id, a user or a tenant.
 
-use crate::operations::{OPERATIONS, Operation};
+use crate::operations::{Operation, OperationTable};
 use crate::service::trace::TraceId;
 use ::metrics::{DurationHistogram, Exposition, Family};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -104,33 +105,36 @@ impl<const CODES: usize> Series<CODES> {
     }
 }
 
-pub(crate) struct Metrics {
+pub struct Metrics {
+    operations: &'static OperationTable,
     /// Indexed by operation. The last entry counts requests that match no operation.
-    rest: [Series<{ HTTP_STATUSES.len() }>; OPERATIONS.len() + 1],
+    rest: Vec<Series<{ HTTP_STATUSES.len() }>>,
     /// Indexed by operation. `submit` counts the individual requests in its streams.
-    grpc: [Series<{ GRPC_CODES.len() }>; OPERATIONS.len()],
+    grpc: Vec<Series<{ GRPC_CODES.len() }>>,
     /// From the arrival of a write until it was durable.
     pub time_to_durable: DurationHistogram<{ LATENCY_BOUNDS_US.len() }>,
     /// Currently open connections.
-    pub connections: AtomicU64,
+    pub connections: Arc<AtomicU64>,
     /// Requests that exceeded the slow request threshold, by operation.
-    slow_requests: [AtomicU64; OPERATIONS.len()],
+    slow_requests: Vec<AtomicU64>,
 }
 
 impl Metrics {
-    pub(crate) fn new() -> Self {
+    pub fn new(operations: &'static OperationTable) -> Self {
+        let count = operations.iter().len();
         Self {
-            rest: std::array::from_fn(|_| Series::new()),
-            grpc: std::array::from_fn(|_| Series::new()),
+            operations,
+            rest: (0..=count).map(|_| Series::new()).collect(),
+            grpc: (0..count).map(|_| Series::new()).collect(),
             time_to_durable: DurationHistogram::new(&LATENCY_BOUNDS_US),
-            connections: AtomicU64::new(0),
-            slow_requests: std::array::from_fn(|_| AtomicU64::new(0)),
+            connections: Arc::default(),
+            slow_requests: (0..count).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
     /// Counts one REST request.
     pub(crate) fn record_rest(&self, operation: Option<&Operation>, status: u16, elapsed: Duration) {
-        let index = operation.map_or(OPERATIONS.len(), Operation::index);
+        let index = operation.map_or(self.rest.len() - 1, |it| it.index);
         let mut digits = [0; 3];
         for (digit, power) in digits.iter_mut().zip([100, 10, 1]) {
             *digit = b'0' + u8::try_from(status / power % 10).unwrap_or(0);
@@ -144,12 +148,12 @@ impl Metrics {
 
     /// Counts one gRPC request.
     pub(crate) fn record_grpc(&self, operation: &Operation, code: tonic::Code, elapsed: Duration) {
-        self.grpc[operation.index()].observe(code as usize, elapsed);
+        self.grpc[operation.index].observe(code as usize, elapsed);
     }
 
     /// Counts one slow request.
     pub(crate) fn record_slow(&self, operation: &Operation) {
-        self.slow_requests[operation.index()].fetch_add(1, Ordering::Relaxed);
+        self.slow_requests[operation.index].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Attaches a request's trace id to the latency histogram as an exemplar.
@@ -161,8 +165,8 @@ impl Metrics {
         trace: TraceId,
     ) {
         let durations = match protocol {
-            Protocol::Rest => &self.rest[operation.index()].latency,
-            Protocol::Grpc => &self.grpc[operation.index()].latency,
+            Protocol::Rest => &self.rest[operation.index].latency,
+            Protocol::Grpc => &self.grpc[operation.index].latency,
         };
         durations.set_exemplar(elapsed, trace.0);
     }
@@ -170,7 +174,7 @@ impl Metrics {
     /// The latencies of all requests that write to the ledger.
     pub(crate) fn write_latencies(&self) -> LatencyCounts {
         let mut totals = LatencyCounts::default();
-        for (operation, (rest, grpc)) in OPERATIONS.iter().zip(self.rest.iter().zip(&self.grpc)) {
+        for (operation, (rest, grpc)) in self.operations.iter().zip(self.rest.iter().zip(&self.grpc)) {
             if operation.changes_state && operation.is_ledger_operation() {
                 let counts = rest.latency.counts().zip(grpc.latency.counts());
                 for (total, (rest, grpc)) in totals.iter_mut().zip(counts) {
@@ -189,7 +193,8 @@ impl Metrics {
             let label = format!("{} {}", rest.method, rest.path);
             Some((label, operation.is_ledger_operation()))
         };
-        let labels = OPERATIONS
+        let labels = self
+            .operations
             .iter()
             .map(label)
             .chain([Some(("other".to_owned(), false))]);
@@ -200,12 +205,12 @@ impl Metrics {
     }
 
     fn grpc_series(&self) -> impl Iterator<Item = (&'static str, bool, &Series<{ GRPC_CODES.len() }>)> {
-        let rows = OPERATIONS.iter().zip(&self.grpc);
+        let rows = self.operations.iter().zip(&self.grpc);
         rows.filter_map(|(row, series)| Some((row.grpc_method?, row.is_ledger_operation(), series)))
     }
 
     /// Writes the metrics. Series that are still zero are omitted, except for failures of ledger operations.
-    pub(crate) fn write(&self, exposition: &mut Exposition) {
+    pub fn write(&self, exposition: &mut Exposition) {
         let mut requests = exposition.counter(
             "shanraq_api_requests_total",
             "Requests by protocol, operation and status.",
@@ -235,7 +240,7 @@ impl Metrics {
             "shanraq_slow_requests_total",
             "Requests that exceeded the configured slow request threshold, by operation.",
         );
-        for (operation, count) in OPERATIONS.iter().zip(&self.slow_requests) {
+        for (operation, count) in self.operations.iter().zip(&self.slow_requests) {
             let count = count.load(Ordering::Relaxed);
             if count > 0 {
                 slow_counter.labelled(&[("operation", operation.action.name)], count);
@@ -256,11 +261,19 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operations::{RequiredNode, RestBinding};
+    use auth::action;
 
     #[test]
     fn counts_and_cumulative_buckets_are_written_by_operation() {
-        let metrics = Metrics::new();
-        let operation_named = |name| OPERATIONS.iter().find(|row| row.action.name == name).unwrap();
+        let row = |action| Operation::from_action(RequiredNode::Writer, action, "");
+        let rows = [
+            row(action::CREATE_TRANSFERS).rest(RestBinding::new("POST", "/v1/transfers")),
+            row(action::SUBMIT).grpc("Submit"),
+        ];
+        let operations: &OperationTable = Box::leak(Box::new(OperationTable::new(rows)));
+        let metrics = Metrics::new(operations);
+        let operation_named = |name| operations.iter().find(|row| row.action.name == name).unwrap();
         let transfers = Some(operation_named("createTransfers"));
         metrics.record_rest(transfers, 200, Duration::from_micros(90));
         metrics.record_rest(transfers, 200, Duration::from_micros(300));

@@ -5,16 +5,15 @@ use ledger::{RowNumber, TimestampNs, TransferId};
 
 /// The kind of item in a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Accounts,
     Transfers,
 }
 
 /// The number of results that a query returns if it has no limit.
-pub(crate) const LIMIT_DEFAULT: u32 = 100;
+pub const LIMIT_DEFAULT: u32 = 100;
 
-pub(crate) const INVALID_PAGE_TOKEN: &str =
-    "must be the next_page value from a previous query of the same kind";
+pub const INVALID_PAGE_TOKEN: &str = "must be the next_page value from a previous query of the same kind";
 
 /// The prefixes of row-based and timestamp-based tokens, in that order.
 const fn prefixes(kind: Kind) -> [&'static str; 2] {
@@ -24,14 +23,14 @@ const fn prefixes(kind: Kind) -> [&'static str; 2] {
     }
 }
 
-pub(crate) fn format_token(kind: Kind, after: PageToken) -> String {
+pub fn format_token(kind: Kind, after: PageToken) -> String {
     match (after, prefixes(kind)) {
         (PageToken::Row(row), [prefix, _]) => format!("{prefix}{}", row.0),
         (PageToken::Time(time), [_, prefix]) => format!("{prefix}{}", time.0),
     }
 }
 
-pub(crate) fn parse(token: &str, kind: Kind) -> Option<PageToken> {
+pub fn parse(token: &str, kind: Kind) -> Option<PageToken> {
     let [row, time] = prefixes(kind).map(|prefix| {
         let number =
             crate::service::number::parse_decimal(token.strip_prefix(prefix)?, u128::from(u64::MAX)).ok()?;
@@ -47,7 +46,7 @@ pub(crate) fn parse_continuation(token: &str, kind: Kind) -> Result<PageToken, &
 }
 
 /// A token for the list of scheduled transfers, which is ordered by due time and id.
-pub(crate) fn format_scheduled_token((due, id): (TimestampNs, TransferId)) -> String {
+pub fn format_scheduled_token((due, id): (TimestampNs, TransferId)) -> String {
     format!("s1.{due}.{id}")
 }
 

@@ -59,7 +59,7 @@ struct BalancerState {
 }
 
 impl ReadBalancer {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self {
             created_at: Instant::now(),
             state: Mutex::default(),
@@ -82,7 +82,7 @@ impl ReadBalancer {
         self.lock().read_rate(self.uptime_s())
     }
 
-    pub(crate) fn write_metrics(&self, exposition: &mut Exposition, peer_rates: &[u32]) {
+    pub fn write_metrics(&self, exposition: &mut Exposition, peer_rates: &[u32]) {
         let own_rate = u64::from(self.read_rate());
         let help = "Reads per second with bounded or any consistency that this node serves.";
         exposition

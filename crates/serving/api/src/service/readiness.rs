@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 /// The role that a readiness check asks about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadinessRole {
+pub enum ReadinessRole {
     /// The node can serve or forward any request.
     Any,
     Writer,
@@ -15,7 +15,7 @@ pub(crate) enum ReadinessRole {
 }
 
 /// Whether the node is currently ready for `role`.
-pub(crate) fn is_ready(state: &ApiState, role: ReadinessRole) -> bool {
+pub fn is_ready(state: &ApiState, role: ReadinessRole) -> bool {
     let writer = state.cluster.as_ref().map(|cluster| cluster.members.writer());
     let is_ready = match (role, writer) {
         (ReadinessRole::Reader, _) | (ReadinessRole::Any, Some(WriterLocation::Remote(_))) => {
@@ -36,7 +36,7 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// The failed health checks, each as `component: reason`.
-pub(crate) async fn failed_health_checks(state: &ApiState) -> Vec<String> {
+pub async fn failed_health_checks(state: &ApiState) -> Vec<String> {
     let mut cache = state.health_cache.0.lock().await;
     if let Some((_, failures)) = cache
         .as_ref()

@@ -41,7 +41,7 @@ const CONFLICTS: [(&str, &[&str], &str); 5] = [
 ];
 
 /// Why the user's roles should not be combined.
-pub(crate) fn role_conflicts(user: &Actor) -> impl Iterator<Item = &'static str> {
+pub fn role_conflicts(user: &Actor) -> impl Iterator<Item = &'static str> {
     let has = |role: &str| user.roles.contains(role);
     CONFLICTS
         .into_iter()

@@ -49,7 +49,7 @@ impl SharedSettingsStatus {
         self.approval.lock().expect("the lock is never poisoned")
     }
 
-    pub(crate) fn get(&self) -> Option<SettingsStatus> {
+    pub fn get(&self) -> Option<SettingsStatus> {
         self.status.lock().expect("the lock is never poisoned").clone()
     }
 }

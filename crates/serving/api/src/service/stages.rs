@@ -22,7 +22,7 @@ thread_local! {
 
 /// A phase of request processing. [`Stage::waits_for`] describes each one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub enum Stage {
     Admit,
     Receive,
     Confirm,
@@ -44,7 +44,7 @@ pub fn stage_names() -> impl Iterator<Item = &'static str> {
 }
 
 impl Stage {
-    pub(crate) const ALL: [Self; 13] = [
+    pub const ALL: [Self; 13] = [
         Self::Admit,
         Self::Receive,
         Self::Confirm,
@@ -61,7 +61,7 @@ impl Stage {
     ];
 
     /// The name in spans and logs. It must never change, because nodes of other versions parse it.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Admit => "admit",
             Self::Receive => "receive",
@@ -122,7 +122,7 @@ pub(crate) struct Stages {
 }
 
 impl Stages {
-    pub(crate) fn new(started_at: Instant) -> Self {
+    pub fn new(started_at: Instant) -> Self {
         let empty_slot = StageTiming {
             stage: Stage::Admit,
             start_us: 0,
@@ -173,7 +173,7 @@ impl Stages {
 
     /// Records a stage that starts where the previous one ended, or with the request, and ends at the given
     /// time.
-    pub(crate) fn end(&mut self, stage: Stage, end: Instant) {
+    pub fn end(&mut self, stage: Stage, end: Instant) {
         let previous = self.timings().last();
         let start_us = previous.map_or(0, |last| last.start_us.saturating_add(last.duration_us));
         let end_us = micros(end.saturating_duration_since(self.started_at));
@@ -211,7 +211,7 @@ impl Stages {
     }
 
     /// Runs `work` and returns its output together with the stages recorded meanwhile.
-    pub(crate) async fn scope<F: Future>(mut self, work: F) -> (F::Output, Self) {
+    pub async fn scope<F: Future>(mut self, work: F) -> (F::Output, Self) {
         let mut work = pin!(work);
         let output = std::future::poll_fn(|context| {
             let outer = CURRENT_STAGES.replace(Some(self));
@@ -249,7 +249,7 @@ pub(crate) struct RemoteStages {
 
 impl RemoteStages {
     /// Removes the header from a response and parses it. Stages that this version does not know are skipped.
-    pub(crate) fn take(headers: &mut HeaderMap) -> Option<Self> {
+    pub fn take(headers: &mut HeaderMap) -> Option<Self> {
         let value = headers.remove(STAGES_HEADER)?;
         let mut parts = value.to_str().ok()?.split(' ');
         let duration_us = parts.next()?.parse().ok()?;
@@ -279,7 +279,7 @@ fn update_current(update: impl FnOnce(&mut Stages)) {
 }
 
 /// Records a stage of the current request that lasted from the given time until now.
-pub(crate) fn record(stage: Stage, start: Instant) {
+pub fn record(stage: Stage, start: Instant) {
     update_current(|stages| stages.record(stage, start, Instant::now()));
 }
 

@@ -2,6 +2,7 @@
 //! transactions.
 
 use crate::error::{ApiError, ErrorLocation};
+use crate::operations::OperationTable;
 use crate::service::activity::ActivityRing;
 use crate::service::call::Call;
 use crate::service::cluster::Cluster;
@@ -24,7 +25,7 @@ use wire::keys::RequestKind;
 
 /// Shared by all handlers. Every layer of a request clones it, so it is a single pointer.
 #[derive(Clone)]
-pub(crate) struct ApiState(pub Arc<ApiServices>);
+pub struct ApiState(pub Arc<ApiServices>);
 
 impl std::ops::Deref for ApiState {
     type Target = ApiServices;
@@ -38,6 +39,7 @@ impl std::ops::Deref for ApiState {
 pub(crate) struct ApiServices {
     /// The only path to the node.
     pub gateway: Arc<Gateway>,
+    pub operations: &'static OperationTable,
     pub config: Arc<ApiConfig>,
     pub metrics: Arc<Metrics>,
     pub activity: Arc<ActivityRing>,
@@ -64,7 +66,7 @@ pub(crate) struct HealthCache(pub tokio::sync::Mutex<Option<(Instant, Vec<String
 
 impl ApiState {
     /// The node's status, including the reason why it accepts no writes.
-    pub(crate) fn status(&self) -> NodeStatus {
+    pub fn status(&self) -> NodeStatus {
         let status = self.gateway.status();
         match self.config.is_read_only {
             true => NodeStatus {
@@ -82,7 +84,7 @@ impl ApiState {
     }
 
     /// Returns the deadline of a request that specifies `timeout`.
-    pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Instant {
+    pub fn deadline(&self, timeout: Option<Duration>) -> Instant {
         Instant::now() + self.config.bounds.timeout(timeout)
     }
 
@@ -128,7 +130,7 @@ impl ApiState {
 }
 
 /// Splits postings into linked transfers.
-pub(crate) fn split_transaction(
+pub fn split_transaction(
     gateway: &Gateway,
     head: &TransactionHead,
     postings: &[Posting],

@@ -41,7 +41,7 @@ pub(crate) struct TraceContext {
 }
 
 impl TraceContext {
-    pub(crate) fn from_headers(headers: &HeaderMap) -> Self {
+    pub fn from_headers(headers: &HeaderMap) -> Self {
         Self::parse_headers(headers).unwrap_or_else(Self::generate)
     }
 
@@ -81,7 +81,7 @@ impl TraceContext {
     }
 
     /// Parses `version-trace-parent-flags`. Later versions may append fields.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split('-');
         let mut next_hex_field = |digits: usize| {
             let part = parts.next().filter(|part| part.len() == digits)?;

@@ -25,7 +25,7 @@ pub struct WebhookConfig {
 
 /// One request to an endpoint.
 #[derive(Clone, Serialize, JsonSchema)]
-pub(crate) struct WebhookAttempt {
+pub struct WebhookAttempt {
     /// When it began, in nanoseconds since 1970.
     pub started: Uint64,
     /// Its `webhook-id` header.
@@ -65,15 +65,15 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(crate) fn logs(&self) -> MutexGuard<'_, BTreeMap<u128, DeliveryLog>> {
+    pub fn logs(&self) -> MutexGuard<'_, BTreeMap<u128, DeliveryLog>> {
         self.logs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn with_log<T>(&self, id: u128, use_log: impl FnOnce(&mut DeliveryLog) -> T) -> T {
+    pub fn with_log<T>(&self, id: u128, use_log: impl FnOnce(&mut DeliveryLog) -> T) -> T {
         use_log(self.logs().entry(id).or_default())
     }
 
-    pub(crate) fn record(&self, id: u128, attempt: WebhookAttempt) {
+    pub fn record(&self, id: u128, attempt: WebhookAttempt) {
         self.attempt_counts[usize::from(attempt.error.is_some())].fetch_add(1, Ordering::Relaxed);
         self.with_log(id, |log| {
             log.attempts.truncate(ATTEMPTS_KEPT - 1);
@@ -81,7 +81,7 @@ impl Deliveries {
         });
     }
 
-    pub(crate) fn write_metrics(&self, exposition: &mut Exposition) {
+    pub fn write_metrics(&self, exposition: &mut Exposition) {
         let mut attempts =
             exposition.counter("shanraq_webhook_attempts_total", "Requests to webhook endpoints.");
         for (outcome, count) in ["delivered", "failed"].iter().zip(&self.attempt_counts) {

@@ -29,7 +29,7 @@ impl Default for Workers {
 impl Workers {
     /// Waits for a free worker until `deadline`, and runs the job on it. A job that has started runs to its
     /// end, even if the client disconnects.
-    pub(crate) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
         job: impl FnOnce() -> Result<T, ApiError> + Send + 'static,

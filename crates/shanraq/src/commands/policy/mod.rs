@@ -109,7 +109,7 @@ fn read_policy_file(file: &Path) -> Result<String> {
 }
 
 fn validate_policies(text: &str, file: &Path) -> Result<Policies> {
-    Policies::validate(text, &api::policy_actions()).or_else(|PolicyError(problems)| {
+    Policies::validate(text, &admin_api::policy_actions()).or_else(|PolicyError(problems)| {
         let lines = problems
             .iter()
             .map(|problem| logs::escape_for_terminal(&format!("{}: {problem}", file.display())));
@@ -122,7 +122,7 @@ pub fn stored_policies(client: &AdminClient) -> Result<Policies> {
     let stored = client.get("/v1/access/policies")?;
     Ok(Policies::load(
         stored["policies"].as_str().unwrap_or_default(),
-        &api::policy_actions(),
+        &admin_api::policy_actions(),
     )?)
 }
 
@@ -172,16 +172,18 @@ impl UserSpec {
 }
 
 fn find_operation(name: &str) -> Result<&'static auth::Action> {
-    let found = api::actions().into_iter().find(|action| action.name == name);
+    let found = admin_api::actions()
+        .into_iter()
+        .find(|action| action.name == name);
     found.with_context(|| format!("{name}: there is no such operation; see /openapi.json for the list"))
 }
 
 /// The permissions that a built-in role has without any policy.
 pub fn permissions_of_role(role: &str) -> Result<Vec<&'static str>> {
-    let policies = Policies::load("", &api::policy_actions())?;
+    let policies = Policies::load("", &admin_api::policy_actions())?;
     let user = UserSpec::deserialize(json!({ "roles": [role] }))?.into_actor(1);
     let environment = TrialRequest::default().environment();
-    let allowed = api::actions().into_iter().filter(|action| {
+    let allowed = admin_api::actions().into_iter().filter(|action| {
         action.permission != auth::Permission::Nothing
             && auth::evaluator(&policies, &user, action, environment).verdict() == Verdict::Always
     });
@@ -300,7 +302,7 @@ fn diff(client: &AdminClient, file: &Path, json: bool) -> Result<bool> {
     // The users whose decisions may change for other values of an input, by that input.
     let mut partly_compared: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for user in enabled_users(client)? {
-        for action in api::actions() {
+        for action in admin_api::actions() {
             let [old_evaluator, new_evaluator] = [&old_policies, &new_policies]
                 .map(|policies| auth::evaluator(policies, &user, action, environment));
             let difference = comparer.compare(old_evaluator.grant(), new_evaluator.grant());

@@ -112,7 +112,13 @@ impl Fixture {
             load_balancers: host.address.ip().into_iter().collect(),
             ..ApiConfig::default()
         };
-        let server_task = tokio::spawn(api::serve(node.clone(), listener, config, std::future::pending()));
+        let server_task = tokio::spawn(api::serve(
+            admin_api::complete_api(),
+            node.clone(),
+            listener,
+            config,
+            std::future::pending(),
+        ));
 
         let (secrets, _) = Secrets::open(&directory.path().join("secrets")).unwrap();
         let machine = Machine::measure(directory.path()).unwrap();

@@ -1,0 +1,132 @@
+//! Proposals as the API shows them.
+
+use crate::shared::user_name;
+use api::error::ApiError;
+use api::service::state::ApiState;
+use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, ProposedTransfer, StoredProposal};
+use api_types::values::{Decimal, Uint64};
+use auth::VisibleProposal;
+use controls::{Content, Difference, Reason};
+use ledger::Transfer;
+use serde_json::Value;
+
+const TRANSFERS_PER_PAGE: usize = 100;
+
+pub(super) fn proposal_list(state: &ApiState, proposals: &[VisibleProposal]) -> ProposalList {
+    let proposals = proposals.iter().map(|it| proposal_summary(state, it)).collect();
+    ProposalList { proposals }
+}
+
+fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredProposal {
+    let (proposal, access) = (&visible.proposal, state.gateway.access());
+    let (decision, shown) = (
+        proposal.decision.as_ref(),
+        visible.shows_content.then_some(proposal),
+    );
+    let item = |difference: &Difference| ProposedChange {
+        item: difference.item.clone(),
+        before: String::new(),
+        after: String::new(),
+    };
+    let total = |(ledger, amount): (&u32, &u128)| ProposedTotal {
+        ledger: *ledger,
+        amount: Decimal(*amount),
+    };
+    let (kind, file_sha256) = match &proposal.request.content {
+        Content::Transfers { .. } => ("transfers", None),
+        Content::PaymentFile { sha256, .. } => ("payment_file", shown.map(|_| sha256.clone())),
+        Content::Access(_) => ("access", None),
+        Content::Setting(_) => ("controls", None),
+        Content::External { .. } => ("external", None),
+    };
+    StoredProposal {
+        id: Uint64(proposal.id),
+        status: visible.status.name().to_owned(),
+        kind: kind.to_owned(),
+        reason: match proposal.request.reason {
+            Reason::Amount => "amount",
+            Reason::DailyTotal => "daily_total",
+            Reason::ProtectedChange => "protected_change",
+        }
+        .to_owned(),
+        maker: user_name(&access, proposal.maker).unwrap_or_default(),
+        created: Uint64(proposal.created_at),
+        expires: Uint64(proposal.expires_at()),
+        hash: shown.map(|it| it.request.hash.clone()),
+        obstacle: visible.obstacle.clone(),
+        decided_by: decision.and_then(|it| user_name(&access, it.by)),
+        decided: decision.map(|it| Uint64(it.at)),
+        note: decision.map(|it| it.note.clone()).filter(|note| !note.is_empty()),
+        key_part: visible.approver_part.clone(),
+        file_sha256,
+        changes: shown
+            .into_iter()
+            .flat_map(|it| &it.differences)
+            .map(item)
+            .collect(),
+        transfer_count: shown.map_or(0, |it| it.transfer_count as u32),
+        totals: shown.into_iter().flat_map(|it| &it.totals).map(total).collect(),
+        refused: shown.map(|it| it.refused.clone()).unwrap_or_default(),
+        transfers: Vec::new(),
+    }
+}
+
+pub(super) fn proposal_with_content(
+    state: &ApiState,
+    visible: &VisibleProposal,
+    offset: usize,
+) -> Result<StoredProposal, ApiError> {
+    let mut view = proposal_summary(state, visible);
+    for (change, difference) in view.changes.iter_mut().zip(&visible.proposal.differences) {
+        (change.before, change.after) = (readable(&difference.before), readable(&difference.after));
+    }
+    let transfers = state
+        .gateway
+        .proposed_transfers(visible, offset..offset + TRANSFERS_PER_PAGE)?;
+    let are_refunds = matches!(
+        visible.proposal.request.content,
+        Content::Transfers { is_refund: true, .. }
+    );
+    view.transfers = transfers
+        .into_iter()
+        .map(|it| proposed_transfer(it, are_refunds))
+        .collect();
+    Ok(view)
+}
+
+/// Puts a JSON object on several lines, so that a difference of lines is useful. An identity provider's encrypted
+/// client secret is shortened to its end, which still shows whether it changes.
+fn readable(text: &str) -> String {
+    let Ok(mut value @ Value::Object(_)) = serde_json::from_str(text) else {
+        return text.to_owned();
+    };
+    if let Some(Value::String(secret)) = value.pointer_mut("/sign_on/secret") {
+        *secret = format!(
+            "(encrypted, ends in {})",
+            secret.get(secret.len().saturating_sub(6)..).unwrap_or_default()
+        );
+    }
+    format!("{value:#}")
+}
+
+fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>), is_refund: bool) -> ProposedTransfer {
+    ProposedTransfer {
+        id: Decimal(transfer.id.0),
+        debit_account_id: Decimal(transfer.debit_account_id.0),
+        credit_account_id: Decimal(transfer.credit_account_id.0),
+        amount: Decimal(transfer.amount.0),
+        ledger: transfer.ledger.0,
+        code: transfer.code.0.into(),
+        flags: transfer
+            .flags
+            .iter_names()
+            .map(|(name, _)| name.to_lowercase())
+            .collect(),
+        refund_of: is_refund.then_some(Decimal(transfer.user_data_128)),
+        pending_id: Some(transfer.pending_id)
+            .filter(|id| id.0 != 0)
+            .map(|id| Decimal(id.0)),
+        timestamp: Some(transfer.timestamp.0).filter(|time| *time != 0).map(Uint64),
+        metadata: metadata.map(|json| String::from_utf8_lossy(&json).into_owned()),
+    }
+}

@@ -1,0 +1,280 @@
+//! Handlers for the cases of the compliance staff.
+
+use crate::compliance::screening::{list_edition, sanctions_hit};
+use crate::shared::{invalid_field, user_name};
+use access::Access;
+use api::error::ApiError;
+use api::operations::RequiredNode::Writer;
+use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use api::rest::endpoint::{Endpoint, ResponseKind};
+use api::rest::input::Input;
+use api::rest::params::{self, count_parameter};
+use api::rest::reply::{RestResult, Untyped, json_response, rendered_response};
+use api::service::call::Call;
+use api::service::state::ApiState;
+use api::views;
+use api_types::compliance::cases::{
+    CaseDetails, CaseHistoryItem, CaseObservation, CaseStatus as ApiStatus, CaseSummary, ComplianceCaseList,
+    TakeCaseStep,
+};
+use api_types::values::{CaseNote, Decimal, ShortText, Uint64};
+use auth::Permission;
+use compliance::{Evidence, Service};
+use controls::compliance::{CaseEvent, CaseStatus, CaseStep, ComplianceAction, ComplianceCase};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// The smallest, default and largest size of a page.
+const PAGE_LIMITS: [u32; 3] = [1, 100, 1_000];
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::Compliance, "listComplianceCases", "List the sanctions hits and suspicious patterns, newest first.")
+            .rest(RestBinding::new("GET", "/v1/compliance/cases")
+                .parameters(&["OnlyOpen", "CaseAssignee", "CasesBefore", "CaseLimit"]).error_statuses(&[404]))
+            .handler(list),
+        Operation::new(Writer, Permission::Compliance, "getComplianceCase", "Get a compliance case with its evidence and history.")
+            .rest(RestBinding::new("GET", "/v1/compliance/cases/{id}").parameters(&["CaseId"]).error_statuses(&[404]))
+            .handler(get),
+        Operation::new(Writer, Permission::Compliance, "updateComplianceCase", "Assign, comment on, escalate, clear or confirm a compliance case.")
+            .changes_state()
+            .rest(RestBinding::new("POST", "/v1/compliance/cases/{id}/steps")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["CaseId"]).error_statuses(&[404, 422]))
+            .handler(step),
+        Operation::new(Writer, Permission::Compliance, "exportComplianceCase", "Get a compliance case together with its accounts and booked transfers.")
+            .rest(RestBinding::new("GET", "/v1/compliance/cases/{id}/evidence")
+                .parameters(&["CaseId"]).error_statuses(&[404]))
+            .untyped_handler(ResponseKind::AnyObject("The fields `case`, `accounts`, `transfers`, `exported` and `exported_by`."), export),
+    ]
+}
+
+fn evidence(service: &Service, case: &ComplianceCase) -> Result<Option<Evidence>, ApiError> {
+    let json = case
+        .evidence
+        .as_deref()
+        .map(|encrypted| service.decrypt(case, encrypted))
+        .transpose()?;
+    json.flatten()
+        .map(|json| serde_json::from_slice(&json).or(Err(ApiError::Internal)))
+        .transpose()
+}
+
+fn case_summary(access: &Access, case: &ComplianceCase, evidence: Option<&Evidence>) -> CaseSummary {
+    CaseSummary {
+        id: Uint64(case.id),
+        kind: case.kind.clone(),
+        status: match case.status {
+            CaseStatus::Open => ApiStatus::Open,
+            CaseStatus::Escalated => ApiStatus::Escalated,
+            CaseStatus::Cleared => ApiStatus::Cleared,
+            CaseStatus::Confirmed => ApiStatus::Confirmed,
+        },
+        opened: Uint64(case.opened_at),
+        assignee: case.assignee.and_then(|number| user_name(access, number)),
+        name: evidence.map(|it| it.name.clone()),
+        detail: case
+            .observations
+            .first()
+            .map(|it| it.detail.clone())
+            .unwrap_or_default(),
+        observation_count: Uint64(case.observation_count),
+    }
+}
+
+fn history_item(
+    service: &Service,
+    access: &Access,
+    case: &ComplianceCase,
+    event: &CaseEvent,
+) -> Result<CaseHistoryItem, ApiError> {
+    let (step, assignee) = match event.step {
+        CaseStep::Assign(number) => ("assign", user_name(access, number)),
+        CaseStep::Comment => ("comment", None),
+        CaseStep::Escalate => ("escalate", None),
+        CaseStep::Clear => ("clear", None),
+        CaseStep::Confirm => ("confirm", None),
+    };
+    let note = event
+        .note
+        .as_deref()
+        .map(|note| service.decrypt(case, note))
+        .transpose()?
+        .flatten();
+    Ok(CaseHistoryItem {
+        timestamp: Uint64(event.stamp.at),
+        step: step.to_owned(),
+        user: user_name(access, event.stamp.by),
+        assignee,
+        note: note.map(|note| String::from_utf8_lossy(&note).into_owned()),
+    })
+}
+
+fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiError> {
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    let (controls, access) = (
+        state.gateway.controls(call.auth_request())?,
+        state.gateway.access(),
+    );
+    let case = controls.compliance().case(id).ok_or(ApiError::NotFound("case"))?;
+    let evidence = evidence(service, case)?;
+    let decimals = |ids: &[u128]| ids.iter().copied().map(Decimal).collect();
+    let observations = case.observations.iter().map(|it| CaseObservation {
+        timestamp: Uint64(it.at),
+        detail: it.detail.clone(),
+        account_ids: decimals(&it.accounts),
+        transfer_ids: decimals(&it.transfers),
+    });
+    let history = case
+        .events
+        .iter()
+        .map(|event| history_item(service, &access, case, event));
+    Ok(CaseDetails {
+        summary: case_summary(&access, case, evidence.as_ref()),
+        field: evidence.as_ref().map(|it| it.field.clone()),
+        metadata: evidence.as_ref().map(|it| it.metadata.clone()),
+        hits: evidence
+            .iter()
+            .flat_map(|it| &it.hits)
+            .map(|hit| sanctions_hit(hit.clone(), None))
+            .collect(),
+        lists: evidence
+            .into_iter()
+            .flat_map(|it| it.lists)
+            .map(list_edition)
+            .collect(),
+        observations: observations.collect(),
+        history: history.collect::<Result<_, _>>()?,
+    })
+}
+
+async fn list(state: ApiState, call: Call, input: Input) -> RestResult<ComplianceCaseList> {
+    let values = params::parse_query(input.uri.query(), &["open", "assignee", "before", "limit"])?;
+    let [open, assignee, before, limit] = params::given(&values);
+    let (only_open, limit) = (
+        params::flag("open", open)?,
+        count_parameter("limit", limit, PAGE_LIMITS)? as usize,
+    );
+    let before = before.map_or(Ok(u64::MAX), |text| params::uint64("before", Some(text)))?;
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    let (controls, access) = (
+        state.gateway.controls(call.auth_request())?,
+        state.gateway.access(),
+    );
+    let assignee = assignee.map(|name| {
+        access
+            .actor_by_name(name)
+            .map(|user| user.number)
+            .ok_or(ApiError::NotFound("user"))
+    });
+    let assignee = assignee.transpose()?;
+    let mut matching = controls.compliance().cases_before(before).filter(|case| {
+        !(only_open && case.status.is_closed()) && (assignee.is_none() || case.assignee == assignee)
+    });
+    let summary = |case| Ok(case_summary(&access, case, evidence(service, case)?.as_ref()));
+    let cases: Vec<CaseSummary> = matching
+        .by_ref()
+        .take(limit)
+        .map(summary)
+        .collect::<Result<_, ApiError>>()?;
+    let next_before = matching.next().and(cases.last()).map(|last| Uint64(last.id.0));
+    json_response(&ComplianceCaseList { cases, next_before })
+}
+
+async fn get(state: ApiState, call: Call, input: Input) -> RestResult<CaseDetails> {
+    params::parse_query(input.uri.query(), &[])?;
+    json_response(&details(
+        &state,
+        &call,
+        params::uint64("id", Some(&input.path_value))?,
+    )?)
+}
+
+async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> RestResult<CaseDetails> {
+    let body = input.read(&state, &call).await?;
+    let (case, gateway) = (params::uint64("id", Some(&input.path_value))?, &state.gateway);
+    let TakeCaseStep { step, assignee, note } = body.parse()?;
+    let service = gateway.compliance_service(call.auth_request())?;
+    let step = match (step.as_str(), assignee) {
+        ("assign", Some(ShortText(name))) => {
+            let user = gateway.access().actor_by_name(&name).cloned();
+            let user = user.filter(|user| gateway.could_perform(user, call.auth_request()));
+            let user = user.ok_or_else(|| {
+                invalid_field("assignee", "must be a user who may work on compliance cases")
+            })?;
+            CaseStep::Assign(user.number)
+        }
+        ("assign", None) => return Err(invalid_field("assignee", "is missing")),
+        (_, Some(_)) => return Err(invalid_field("assignee", "is only for the step assign")),
+        ("comment", None) => CaseStep::Comment,
+        ("escalate", None) => CaseStep::Escalate,
+        ("clear", None) => CaseStep::Clear,
+        ("confirm", None) => CaseStep::Confirm,
+        _ => {
+            return Err(invalid_field(
+                "step",
+                "must be assign, comment, escalate, clear or confirm",
+            ));
+        }
+    };
+    if note.is_none() && !matches!(step, CaseStep::Assign(_)) {
+        return Err(invalid_field("note", "is missing"));
+    }
+    let controls = gateway.controls(call.auth_request())?;
+    let stored = controls
+        .compliance()
+        .case(case)
+        .ok_or(ApiError::NotFound("case"))?;
+    note.iter()
+        .try_for_each(|CaseNote(note)| gateway.check_for_card_number("note", note))?;
+    let note = note.map(|CaseNote(note)| service.encrypt(stored, note.as_bytes()));
+    let action = ComplianceAction::UpdateCase { case, step, note };
+    gateway
+        .record_compliance(call.auth_request(), action, Vec::new())
+        .await?;
+    json_response(&details(&state, &call, case)?)
+}
+
+async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped> {
+    let id = input.path_value.clone();
+    params::parse_query(input.uri.query(), &[])?;
+    let (case, gateway) = (
+        details(&state, &call, params::uint64("id", Some(&id))?)?,
+        &state.gateway,
+    );
+    let ids = |of: fn(&CaseObservation) -> &[Decimal]| -> Vec<u128> {
+        let distinct: BTreeSet<u128> = case.observations.iter().flat_map(of).map(|id| id.0).collect();
+        distinct.into_iter().collect()
+    };
+    let as_operation = |name| auth::Request {
+        action: state.operations.action_named(name),
+        ..call.auth_request()
+    };
+    let (mut accounts, mut transfers) = (Vec::<Value>::new(), Vec::<Value>::new());
+    for ids in ids(|it| &it.account_ids).chunks(EVENTS_PER_REQUEST_MAX) {
+        let found = gateway.lookup_accounts(
+            as_operation("lookupAccounts"),
+            ids.iter().copied().map(AccountId).collect(),
+        );
+        for account in gateway.with_labels(found.await?)?.into_inner().items {
+            accounts.push(json!(views::account(account)?));
+        }
+    }
+    for ids in ids(|it| &it.transfer_ids).chunks(EVENTS_PER_REQUEST_MAX) {
+        let found = gateway.lookup_transfers(
+            as_operation("lookupTransfers"),
+            ids.iter().copied().map(TransferId).collect(),
+        );
+        for transfer in found.await?.into_inner().items {
+            transfers.push(json!(views::transfer(transfer)?));
+        }
+    }
+    rendered_response(&json!({
+        "exported": node::SystemClock::wall_clock_now().to_string(),
+        "exported_by": call.caller.actor().map(|user| &user.name),
+        "case": case,
+        "accounts": accounts,
+        "transfers": transfers,
+    }))
+}

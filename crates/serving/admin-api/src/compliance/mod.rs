@@ -1,0 +1,11 @@
+//! Handlers for sanctions screening, limits, freezes, transaction monitoring, their cases, reconciliation, closed
+//! periods and the controls report.
+
+pub(crate) mod cases;
+pub(crate) mod freezes;
+pub(crate) mod limits;
+pub(crate) mod monitoring;
+pub(crate) mod periods;
+pub(crate) mod reconciliation;
+pub(crate) mod report;
+pub(crate) mod screening;

@@ -1,0 +1,94 @@
+//! Handlers for the rules of transaction monitoring.
+
+use crate::shared::{invalid_field, parse_period, within};
+use aml::{AmlError, Rules};
+use api::error::ApiError;
+use api::operations::RequiredNode::{Reader, Writer};
+use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use api::rest::endpoint::{Endpoint, ResponseKind};
+use api::rest::input::Input;
+use api::rest::params;
+use api::rest::reply::{RestResult, Untyped, json_response, rendered_response};
+use api::service::call::Call;
+use api::service::state::ApiState;
+use api_types::compliance::monitoring::{MonitoringStatus, RunBacktest, SetMonitoring};
+use auth::Permission;
+use controls::compliance::ComplianceSetting;
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::Compliance, "getMonitoringRules", "Get the rules of transaction monitoring.")
+            .rest(RestBinding::new("GET", "/v1/aml/rules"))
+            .handler(get),
+        Operation::new(Writer, Permission::Compliance, "setMonitoringRules", "Turn transaction monitoring on or off, and replace its rules.")
+            .changes_state()
+            .rest(RestBinding::new("PUT", "/v1/aml/rules").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
+            .handler(set),
+        Operation::new(Reader, Permission::Compliance, "runBacktest", "Run monitoring rules over history, and report what they would flag.")
+            .long_running()
+            .rest(RestBinding::new("POST", "/v1/aml/backtest").max_body_bytes(SMALL_BODY_BYTES_MAX))
+            .untyped_handler(ResponseKind::AnyObject("The counts, flagged accounts and alerts of each rule."), backtest),
+    ]
+}
+
+/// The given rules or those in force. Every default is filled in, so that an upgrade does not change stored rules.
+fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules, ApiError> {
+    let in_force = || {
+        state
+            .gateway
+            .compliance_service(call.auth_request())?
+            .monitoring_rules()
+            .map_err(ApiError::from)
+    };
+    let rules = match given {
+        Some(rules) => rules,
+        None => in_force()?.unwrap_or_default(),
+    };
+    rules.validate().map_err(|error| match error {
+        AmlError::InvalidSetting { field, reason } => invalid_field(
+            &format!("rules/{}", field.replace(['.', '['], "/").replace(']', "")),
+            reason,
+        ),
+        other => invalid_field("rules", other.to_string()),
+    })?;
+    Ok(rules.with_defaults())
+}
+
+fn status(state: &ApiState, call: &Call) -> RestResult<MonitoringStatus> {
+    let in_force = state
+        .gateway
+        .compliance_service(call.auth_request())?
+        .monitoring_rules()?;
+    json_response(&MonitoringStatus {
+        enabled: in_force.is_some(),
+        rules: in_force.unwrap_or_default().with_defaults(),
+    })
+}
+
+async fn get(state: ApiState, call: Call, input: Input) -> RestResult<MonitoringStatus> {
+    params::parse_query(input.uri.query(), &[])?;
+    status(&state, &call)
+}
+
+async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> RestResult<MonitoringStatus> {
+    let body = input.read(&state, &call).await?;
+    state.gateway.compliance_service(call.auth_request())?;
+    let SetMonitoring { enabled, rules } = body.parse()?;
+    let json = serde_json::to_string(&resolve(&state, &call, rules)?).or(Err(ApiError::Internal))?;
+    let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
+    state.gateway.set_compliance(call.auth_request(), setting).await?;
+    status(&state, &call)
+}
+
+async fn backtest(state: ApiState, call: Call, mut input: Input<RunBacktest>) -> RestResult<Untyped> {
+    let body = input.read(&state, &call).await?;
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    let RunBacktest { rules, from, to } = body.parse()?;
+    let bounds = [from.as_deref(), to.as_deref()];
+    let period = parse_period(&state, bounds, None, |error| {
+        invalid_field(error.parameter, error.text)
+    })?;
+    let rules = resolve(&state, &call, rules)?;
+    rendered_response(&within(&call, service.backtest(&rules, period.from, period.to)).await?)
+}

@@ -1,0 +1,251 @@
+//! Handlers for the reconciliation of clearing accounts with bank statements.
+
+use crate::shared::{page, parse_period, within};
+use api::error::ApiError;
+use api::operations::RequiredNode::Writer;
+use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use api::rest::endpoint::Endpoint;
+use api::rest::input::{FileBody, Input};
+use api::rest::params::{self, count_parameter};
+use api::rest::reply::{RestResult, json_response};
+use api::service::call::Call;
+use api::service::state::ApiState;
+use api_types::compliance::reconciliation::{
+    ClearingAccount, Reconciliation, ReconciliationList, ResolveBreak,
+};
+use api_types::values::Decimal;
+use auth::{Permission, action};
+use compliance::{ComplianceError, StatementImport};
+use controls::compliance::ComplianceSetting;
+use ledger::AccountId;
+use node::SystemClock;
+use reconciliation::{Options, Report};
+
+/// The smallest, default and largest `window_days`.
+pub(crate) const WINDOW_DAYS: [u32; 3] = [0, 3, 366];
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::ReadBooks, "listReconciliations", "List the reconciled clearing accounts. You must be allowed to read all books.")
+            .with_targets(action::ACCOUNTS_AND_TRANSFERS)
+            .rest(RestBinding::new("GET", "/v1/reconciliations"))
+            .handler(list),
+        Operation::new(Writer, Permission::ReadBooks, "getReconciliation", "Get a clearing account's open breaks. You must be allowed to read all books.")
+            .with_targets(action::ACCOUNTS_AND_TRANSFERS)
+            .rest(RestBinding::new("GET", "/v1/reconciliations/{id}")
+                .parameters(&["AccountId", "ItemOffset"]).error_statuses(&[404]))
+            .handler(get),
+        Operation::new(Writer, Permission::CloseBooks, "reconcileStatements", "Match a camt.053 or MT940 file with a clearing account. A repeat changes nothing.")
+            .changes_state().long_running()
+            .rest(RestBinding::new("POST", "/v1/reconciliations/{id}/statements").max_body_bytes(payments::UPLOAD_BYTES_MAX)
+                .parameters(&["AccountId", "BankAccount", "WindowDays", "SameSide", "BookingZone", "DryRun"]).error_statuses(&[404, 422]))
+            .handler(import),
+        Operation::new(Writer, Permission::CloseBooks, "resolveBreak", "Close a break with a note, or match it with another.")
+            .changes_state()
+            .rest(RestBinding::new("POST", "/v1/reconciliations/{id}/resolutions")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422]))
+            .handler(resolve),
+        Operation::new(Writer, Permission::CloseBooks, "resetReconciliation", "Discard a clearing account's statements, matches and breaks, to start again.")
+            .changes_state()
+            .rest(RestBinding::new("POST", "/v1/reconciliations/{id}/reset")
+                .parameters(&["AccountId"]).error_statuses(&[404, 422]))
+            .handler(reset),
+    ]
+}
+
+async fn list(state: ApiState, call: Call, input: Input) -> RestResult<ReconciliationList> {
+    params::parse_query(input.uri.query(), &[])?;
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    let accounts: Vec<u128> = state
+        .gateway
+        .controls(call.auth_request())?
+        .compliance()
+        .clearing_accounts()
+        .collect();
+    let mut reconciliations = Vec::new();
+    for account in accounts {
+        let book = within(&call, service.book(AccountId(account))).await?;
+        reconciliations.push(ClearingAccount {
+            account_id: Decimal(account),
+            summary: book.summary(SystemClock::wall_clock_now().0),
+        });
+    }
+    json_response(&ReconciliationList { reconciliations })
+}
+
+async fn respond(
+    state: &ApiState,
+    call: &Call,
+    account: AccountId,
+    offset: Option<&str>,
+) -> RestResult<Reconciliation> {
+    let book = within(
+        call,
+        state
+            .gateway
+            .compliance_service(call.auth_request())?
+            .book(account),
+    )
+    .await?;
+    let now = SystemClock::wall_clock_now().0;
+    let (mut breaks, next_offset) = page(book.breaks(now).into_iter(), offset)?;
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    within(call, service.withhold_erased_references(&mut breaks)).await?;
+    json_response(&Reconciliation {
+        account: ClearingAccount {
+            account_id: Decimal(account.0),
+            summary: book.summary(now),
+        },
+        breaks,
+        next_offset,
+    })
+}
+
+async fn get(state: ApiState, call: Call, input: Input) -> RestResult<Reconciliation> {
+    let [offset] = params::parse_query(input.uri.query(), &["offset"])?;
+    let account = state
+        .gateway
+        .compliance_account(
+            call.auth_request(),
+            AccountId(params::path_id(&input.path_value)?),
+        )
+        .await?;
+    respond(&state, &call, account.id, offset.as_deref()).await
+}
+
+/// The number of the caller, for a record of the reconciliation.
+fn actor_number(call: &Call) -> u64 {
+    call.caller.actor().map_or(0, |user| user.number)
+}
+
+async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> RestResult<Report> {
+    let query = input.uri.query().map(str::to_owned);
+    let values = params::parse_query(
+        query.as_deref(),
+        &["bank_account", "window_days", "same_side", "time_zone", "dry_run"],
+    )?;
+    let [bank_account, window_days, same_side, zone, dry_run] = params::given(&values);
+    let file = input.read_file(&state, &call).await?;
+    let account = state
+        .gateway
+        .compliance_account(
+            call.auth_request(),
+            AccountId(params::path_id(&input.path_value)?),
+        )
+        .await?;
+    let list_ledgers = auth::Request {
+        action: state.operations.action_named("listLedgers"),
+        ..call.auth_request()
+    };
+    let ledgers = state.gateway.ledgers(list_ledgers).await?;
+    let description = ledgers
+        .iter()
+        .find(|it| it.ledger == account.ledger && !it.currency.is_empty());
+    let description = description.ok_or_else(|| {
+        let ledger = account.ledger.0;
+        ApiError::ComplianceRefused(format!(
+            "ledger {ledger} has no currency and scale; see `shanraq ledger describe`"
+        ))
+    })?;
+    let options = Options {
+        currency: Some(description.currency.clone()),
+        exponent: description.scale,
+        window_days: count_parameter("window_days", window_days, WINDOW_DAYS)?,
+        mirrored: !params::flag("same_side", same_side)?,
+        bank_account: bank_account.map(str::to_owned),
+    };
+    let zone = parse_period(&state, [None, None], zone, |it| {
+        ApiError::invalid_parameter(it.parameter, it.text)
+    })?
+    .zone;
+    let statements = state.import_workers.run(call.deadline, move || {
+        reconciliation::read_statements(&file).map_err(|error| ApiError::InvalidFile {
+            detail: error.to_string(),
+            line: None,
+        })
+    });
+    let mut statements = statements.await?;
+    // A bank's statement cannot be sent back for correction.
+    if state.gateway.refuses_card_numbers() {
+        statements.iter_mut().for_each(redact_card_numbers);
+    }
+    let import = StatementImport {
+        account: account.id,
+        statements,
+        options,
+        zone,
+        actor: actor_number(&call),
+    };
+    let report: Report = state
+        .gateway
+        .reconcile(call.auth_request(), import, params::flag("dry_run", dry_run)?)
+        .await?;
+    json_response(&report)
+}
+
+fn redact_card_numbers(statement: &mut reconciliation::Statement) {
+    for entry in &mut statement.entries {
+        let details = entry.details.iter_mut().flat_map(|it| {
+            let references = it.end_to_end_id.iter_mut().chain(&mut it.owner_reference);
+            references.chain([&mut it.description])
+        });
+        let references = entry.bank_reference.iter_mut().chain(&mut entry.batch_id);
+        for text in details.chain(references).chain([&mut entry.description]) {
+            *text = card_numbers::redact(text).into_owned();
+        }
+    }
+}
+
+async fn resolve(state: ApiState, call: Call, mut input: Input<ResolveBreak>) -> RestResult<Reconciliation> {
+    let ResolveBreak {
+        break_id,
+        match_with,
+        note,
+    } = input.read(&state, &call).await?.parse()?;
+    let account = state
+        .gateway
+        .compliance_account(
+            call.auth_request(),
+            AccountId(params::path_id(&input.path_value)?),
+        )
+        .await?
+        .id;
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    let book = within(&call, service.book(account)).await?;
+    let (note, now, actor) = (
+        note.map(|it| it.0).unwrap_or_default(),
+        SystemClock::wall_clock_now().0,
+        actor_number(&call),
+    );
+    state.gateway.check_for_card_number("note", &note)?;
+    let record = match match_with {
+        None => book.plan_resolve(break_id.0, &note, now, actor),
+        // The two breaks may be given in either order.
+        Some(other) => book
+            .plan_match(break_id.0, other.0, &note, now, actor)
+            .or_else(
+                |first| match (book.plan_match(other.0, break_id.0, &note, now, actor), &first) {
+                    (swapped, reconciliation::ReconcileError::InvalidMatch(_)) => swapped,
+                    _ => Err(first),
+                },
+            ),
+    };
+    let (action, attachment) =
+        service.reconciliation_command(account, &record.map_err(ComplianceError::from)?);
+    state
+        .gateway
+        .record_compliance(call.auth_request(), action, attachment)
+        .await?;
+    respond(&state, &call, account, None).await
+}
+
+async fn reset(state: ApiState, call: Call, input: Input) -> RestResult<Reconciliation> {
+    let (gateway, request) = (&state.gateway, call.auth_request());
+    let account = gateway
+        .compliance_account(request, AccountId(params::path_id(&input.path_value)?))
+        .await?;
+    let setting = ComplianceSetting::ResetReconciliation(account.id.0);
+    gateway.set_compliance(request, setting).await?;
+    respond(&state, &call, account.id, None).await
+}

@@ -1,0 +1,209 @@
+//! Handlers for sanctions lists and the settings of screening.
+
+use crate::shared::{invalid_field, user_name, wait_for_follow_up, within};
+use api::error::ApiError;
+use api::operations::RequiredNode::{Reader, Writer};
+use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use api::rest::endpoint::Endpoint;
+use api::rest::input::{FileBody, Input};
+use api::rest::params;
+use api::rest::reply::{RestResult, json_response};
+use api::service::call::Call;
+use api::service::state::ApiState;
+use api_types::compliance::screening::{
+    ListEdition, ListInForce, SanctionsHit, ScreenName, ScreenedName, ScreeningStatus, SetScreening,
+};
+use api_types::values::{List, Uint64};
+use auth::Permission;
+use controls::compliance::{ComplianceAction, ComplianceSetting, ListSummary, ScreeningSettings};
+use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
+
+/// Below this, almost every name would be a hit.
+const THRESHOLD_PERCENT_MIN: u32 = 60;
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::Compliance, "getScreening", "Get the sanctions lists in force, and the settings of screening.")
+            .rest(RestBinding::new("GET", "/v1/screening"))
+            .handler(get),
+        Operation::new(Writer, Permission::Compliance, "setScreening", "Change the threshold or the screened fields, and rescreen.")
+            .changes_state().long_running()
+            .rest(RestBinding::new("PUT", "/v1/screening").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
+            .handler(set),
+        Operation::new(Writer, Permission::Compliance, "importSanctionsList", "Put a sanctions list into force, and rescreen account holders and waiting payments.")
+            .changes_state().long_running()
+            .rest(RestBinding::new("POST", "/v1/screening/lists")
+                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["ForceList"]).error_statuses(&[422]))
+            .handler(import),
+        Operation::new(Writer, Permission::Compliance, "removeSanctionsList", "Remove a sanctions list. Without any list, screening is off.")
+            .changes_state()
+            .rest(RestBinding::new("POST", "/v1/screening/lists/{source}/end")
+                .parameters(&["ListSource"]).error_statuses(&[404, 422]))
+            .handler(remove),
+        Operation::new(Reader, Permission::Compliance, "screenName", "Screen one name against the lists in force. It opens no case.")
+            .rest(RestBinding::new("POST", "/v1/screening/check")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
+            .handler(check),
+    ]
+}
+
+pub(super) fn list_edition(list: ListSummary) -> ListEdition {
+    ListEdition {
+        source: list.source,
+        published: list.published,
+        entries: list.entries,
+        names: list.names,
+        sha256: list.sha256,
+    }
+}
+
+fn status(state: &ApiState, call: &Call) -> RestResult<ScreeningStatus> {
+    let (controls, access) = (
+        state.gateway.controls(call.auth_request())?,
+        state.gateway.access(),
+    );
+    let screening = controls.compliance().screening();
+    let lists = screening.lists.values().map(|list| ListInForce {
+        edition: list_edition(list.summary.clone()),
+        imported: Uint64(list.imported.at),
+        imported_by: user_name(&access, list.imported.by),
+    });
+    // OFAC's list has more than two names per entry, but its CSV edition keeps the aliases in a second file.
+    let ofac = screening.lists.get(Source::Ofac.name()).map(|list| &list.summary);
+    let lacks_aliases = ofac.filter(|it| it.entries > 1_000 && it.names < it.entries / 2 * 3);
+    let warning = lacks_aliases
+        .map(|_| "the OFAC list has few aliases; import sdn.csv together with alt.csv".to_owned());
+    let default_percent = (DEFAULT_THRESHOLD * 100.0).round() as u32;
+    json_response(&ScreeningStatus {
+        enabled: screening.is_on(),
+        rescreening: screening.is_rescreen_due(),
+        threshold_percent: screening
+            .settings
+            .threshold_percent
+            .map_or(default_percent, u32::from),
+        fields: screening.settings.fields.iter().cloned().collect(),
+        lists: lists.collect(),
+        warnings: warning.into_iter().collect(),
+    })
+}
+
+async fn status_after_rescreen(state: &ApiState, call: &Call) -> RestResult<ScreeningStatus> {
+    let service = state.gateway.screening_service(call.auth_request())?;
+    wait_for_follow_up(call, service.wait_until(|it| !it.screening().is_rescreen_due())).await;
+    status(state, call)
+}
+
+async fn get(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningStatus> {
+    params::parse_query(input.uri.query(), &[])?;
+    status(&state, &call)
+}
+
+async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> RestResult<ScreeningStatus> {
+    let [force] = params::parse_query(input.uri.query(), &["force"])?;
+    let is_forced = params::flag("force", force.as_deref())?;
+    let file = input.read_file(&state, &call).await?;
+    let read = state.import_workers.run(call.deadline, move || {
+        // The command line reads large and multi-file lists itself, and sends their compact encoding.
+        let list = screening::List::decode(&file).or_else(|_| screening::read_list(&[&file]));
+        let list = list.map_err(|error| ApiError::InvalidFile {
+            detail: error.to_string(),
+            line: None,
+        })?;
+        let encoded = list.encode();
+        Ok((compliance::summarize_list(&list, &encoded), encoded))
+    });
+    let (list, encoded) = read.await?;
+    let controls = state.gateway.controls(call.auth_request())?;
+    let in_force = controls.compliance().screening().lists.get(&list.source);
+    if in_force.is_none_or(|it| it.summary != list) {
+        let salt = format!("{:032x}", rand::random::<u128>());
+        let action = ComplianceAction::ImportList {
+            list,
+            salt,
+            is_forced,
+        };
+        state
+            .gateway
+            .record_compliance(call.auth_request(), action, encoded)
+            .await?;
+    }
+    status_after_rescreen(&state, &call).await
+}
+
+async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningStatus> {
+    let source = input.path_value.clone();
+    params::parse_query(input.uri.query(), &[])?;
+    let setting = ComplianceSetting::RemoveList(source.to_ascii_lowercase());
+    state.gateway.set_compliance(call.auth_request(), setting).await?;
+    status(&state, &call)
+}
+
+async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> RestResult<ScreeningStatus> {
+    let SetScreening {
+        threshold_percent,
+        fields,
+    } = input.read(&state, &call).await?.parse()?;
+    if threshold_percent.is_some_and(|percent| !(THRESHOLD_PERCENT_MIN..=100).contains(&percent)) {
+        return Err(invalid_field("threshold_percent", "must be from 60 to 100"));
+    }
+    let current = state
+        .gateway
+        .controls(call.auth_request())?
+        .compliance()
+        .screening()
+        .settings
+        .clone();
+    let settings = ScreeningSettings {
+        threshold_percent: threshold_percent
+            .map(|percent| percent as u8)
+            .or(current.threshold_percent),
+        fields: fields.map_or(current.fields, List::collect),
+    };
+    state
+        .gateway
+        .set_compliance(call.auth_request(), ComplianceSetting::Screening(settings))
+        .await?;
+    status_after_rescreen(&state, &call).await
+}
+
+pub(super) fn sanctions_hit(hit: Hit, cleared: Option<bool>) -> SanctionsHit {
+    SanctionsHit {
+        source: hit.source.name().to_owned(),
+        reference: hit.reference,
+        listed_name: hit.listed_name,
+        kind: hit.kind.name().to_owned(),
+        programs: hit.programs,
+        score: hit.score,
+        explanation: hit.explanation,
+        cleared,
+    }
+}
+
+async fn check(state: ApiState, call: Call, mut input: Input<ScreenName>) -> RestResult<ScreenedName> {
+    let ScreenName { name } = input.read(&state, &call).await?.parse()?;
+    if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {
+        return Err(invalid_field("name", "must be 1 to 4096 bytes long"));
+    }
+    let screener = within(
+        &call,
+        state.gateway.screening_service(call.auth_request())?.screener(),
+    )
+    .await?;
+    let screener = screener.ok_or_else(|| {
+        ApiError::ComplianceRefused(
+            "no sanctions list is in force; see `shanraq screening import`".to_owned(),
+        )
+    })?;
+    let controls = state.gateway.controls(call.auth_request())?;
+    let screened = node::run_query(move || {
+        let hits = screener.search(&name).into_iter();
+        let hits =
+            hits.map(|(hit, salted)| sanctions_hit(hit, Some(controls.compliance().is_cleared(&salted))));
+        Ok(ScreenedName {
+            hits: hits.collect(),
+            name,
+        })
+    });
+    json_response(&screened.await?)
+}

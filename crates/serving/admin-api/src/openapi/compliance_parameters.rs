@@ -1,0 +1,29 @@
+//! The OpenAPI parameters of the compliance operations.
+
+use crate::compliance::reconciliation::WINDOW_DAYS;
+use crate::openapi::fields::{id, int32, into_members, parameter, text, uint64};
+use serde_json::{Map, Value, json};
+
+pub(super) fn all() -> Map<String, Value> {
+    let boolean = |text: &str| json!({ "type": "boolean", "description": text });
+    let query = |name: &str, schema: Value| parameter("query", name, schema);
+    into_members(json!({
+        "ListSource": parameter("path", "source", text("The source of a sanctions list, such as `un`.")),
+        "ForceList": query("force", boolean("Whether the list may be older or much shorter than the one in force.")),
+        "ItemOffset": query("offset", int32(0, i32::MAX as u32, "How many items to skip. A page has 1,000. Default: 0.")),
+        "LimitAccount": query("account_id", id("Show only the limit that applies to this account, with its use.")),
+        "LimitUser": query("user", text("Show only the limits that apply to this user, with their use.")),
+        "CaseAssignee": query("assignee", text("List only the cases that are assigned to this user.")),
+        "CasesBefore": query("before", uint64("List only the cases with a lower number.")),
+        "CaseLimit": query("limit", int32(1, 1_000, "The page size. Default: 100.")),
+        "BankAccount": query("bank_account", text("The bank account to import, if the file has several.")),
+        "WindowDays": query("window_days", int32(WINDOW_DAYS[0], WINDOW_DAYS[2], "How many days apart entries may be to match by amount. Default: 3.")),
+        "SameSide": query("same_side", boolean("Whether a credit on the statement is a credit of the clearing account. By default it is a debit.")),
+        "BookingZone": query("time_zone", text("The zone of the booking days. Default: that of the payment mapping, or UTC.")),
+        "DryRun": query("dry_run", boolean("Whether to report the outcome without storing it.")),
+        "PersonOwner": query("owner", id("The `user_data_128` of the person's accounts.")),
+        "PersonAccounts": query("account_ids", text("Further accounts of the person, separated by commas.")),
+        "ExportPage": query("page", text("The `next_page` of the previous response.")),
+        "PeriodCutoff": parameter("path", "cutoff", uint64("A period's cut-off, in nanoseconds since 1970.")),
+    }))
+}

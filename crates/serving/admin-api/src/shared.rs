@@ -1,0 +1,64 @@
+//! What handlers of several areas share: paging, periods, names of users, and waiting for background work.
+
+use crate::payment_files::stored_mapping;
+use access::Access;
+use api::error::{ApiError, ErrorLocation};
+use api::rest::params;
+use api::service::call::Call;
+use api::service::state::ApiState;
+use ledger::ActorId;
+use node::SystemClock;
+use payments::{Mapping, PeriodError, StatementPeriod};
+use std::time::Instant;
+
+/// The size of a page of limits, freezes or breaks.
+const PAGE_ITEMS: usize = 1_000;
+
+/// The page that starts at the `offset` parameter, and the offset of the next page if there is one.
+pub(crate) fn page<T>(
+    items: impl Iterator<Item = T>,
+    offset: Option<&str>,
+) -> Result<(Vec<T>, Option<u32>), ApiError> {
+    let offset = offset.map_or(Ok(0), |text| {
+        params::small_integer("offset", text, i32::MAX as u32)
+    })?;
+    let mut items = items.skip(offset as usize);
+    let page = items.by_ref().take(PAGE_ITEMS).collect();
+    Ok((page, items.next().map(|_| offset + PAGE_ITEMS as u32)))
+}
+
+pub(crate) fn invalid_field(name: &str, detail: impl Into<String>) -> ApiError {
+    ApiError::invalid_field(ErrorLocation::Pointer(format!("/{name}")), detail)
+}
+
+/// Parses a range of dates or times. The default zone is that of the payment mapping, or else UTC.
+pub(crate) fn parse_period(
+    state: &ApiState,
+    bounds: [Option<&str>; 2],
+    zone: Option<&str>,
+    to_error: impl FnOnce(PeriodError) -> ApiError,
+) -> Result<StatementPeriod, ApiError> {
+    let mapping = stored_mapping(state)?;
+    let zone = zone.or(mapping.as_ref().and_then(Mapping::time_zone_name));
+    let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+    StatementPeriod::parse(bounds, zone, now).map_err(to_error)
+}
+
+/// Waits for compliance work until the request's deadline.
+pub(crate) async fn within<T>(
+    call: &Call,
+    work: impl Future<Output = Result<T, compliance::ComplianceError>>,
+) -> Result<T, ApiError> {
+    let result = tokio::time::timeout_at(call.deadline.into(), work).await;
+    Ok(result.or(Err(ApiError::DeadlineExceeded))??)
+}
+
+/// Waits a while for the background work that a committed change has started. The response says whether it is done.
+pub(crate) async fn wait_for_follow_up(call: &Call, done: impl Future<Output = ()>) {
+    let time_left = call.deadline.saturating_duration_since(Instant::now()) / 2;
+    let _ = tokio::time::timeout(time_left.min(std::time::Duration::from_secs(20)), done).await;
+}
+
+pub(crate) fn user_name(access: &Access, number: u64) -> Option<String> {
+    access.actor(ActorId(number.into())).map(|user| user.name.clone())
+}

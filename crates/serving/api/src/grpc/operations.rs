@@ -1,0 +1,22 @@
+//! The operations that exist only in gRPC. The others are declared beside their REST handlers.
+
+use crate::operations::RequiredNode::{AnyNode, Writer};
+use crate::operations::{Operation, RequiredShard};
+use auth::{Permission, action};
+
+#[rustfmt::skip]
+pub(crate) fn all() -> Vec<Operation> {
+    vec![
+        Operation::new(Writer, Permission::Post, "lockImports", "Acquire, renew or release the locks that prevent two imports from making the same payments.")
+            .with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .grpc("LockImports"),
+        // A stream may also create accounts and describe ledgers. Each request in it needs the same permission as
+        // the standalone operation.
+        Operation::from_action(Writer, action::SUBMIT, "Create accounts and transfers, with any number of requests in flight.")
+            .on_shard(RequiredShard::Any).changes_state()
+            .grpc("Submit"),
+        Operation::from_action(AnyNode, action::FEED, "Stream all final blocks from a given height, then follow new ones.")
+            .on_shard(RequiredShard::Named)
+            .grpc("Feed"),
+    ]
+}

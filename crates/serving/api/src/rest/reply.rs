@@ -1,0 +1,75 @@
+//! What a handler returns: an HTTP response that carries the type of its body.
+
+use crate::error::ApiError;
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::Response;
+use serde::Serialize;
+use std::marker::PhantomData;
+
+pub type RestResult<T> = Result<Reply<T>, ApiError>;
+
+/// The response has no schema.
+pub enum Untyped {}
+
+/// A response whose body is a serialized `T`.
+pub struct Reply<T> {
+    response: Response,
+    /// Contravariant, so that the reply to a view that borrows can be returned as a `Reply<View<'static>>`.
+    body_type: PhantomData<fn(T)>,
+}
+
+impl Reply<Untyped> {
+    pub fn new(response: Response) -> Self {
+        Self {
+            response,
+            body_type: PhantomData,
+        }
+    }
+}
+
+impl<T> Reply<T> {
+    pub fn headers_mut(&mut self) -> &mut HeaderMap {
+        self.response.headers_mut()
+    }
+
+    pub fn status_mut(&mut self) -> &mut StatusCode {
+        self.response.status_mut()
+    }
+
+    pub fn into_inner(self) -> Response {
+        self.response
+    }
+}
+
+/// Serializes the response type itself.
+pub fn json_response<T: Serialize>(value: &T) -> RestResult<T> {
+    rendered_response(value)
+}
+
+/// Serializes a view that has the form of a `T` without being one. Only tests check that the two agree.
+pub fn rendered_response<T>(view: &impl Serialize) -> RestResult<T> {
+    let body = serde_json::to_vec(view).map_err(serialization_error)?;
+    Ok(with_content_type(Body::from(body), "application/json"))
+}
+
+/// Wraps a body that is already encoded.
+pub fn with_content_type<T>(body: Body, content_type: &'static str) -> Reply<T> {
+    Reply {
+        response: build_response(body, content_type),
+        body_type: PhantomData,
+    }
+}
+
+fn build_response(body: Body, content_type: &'static str) -> Response {
+    let mut response = Response::new(body);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+fn serialization_error(error: serde_json::Error) -> ApiError {
+    tracing::error!(%error, "failed to serialize a response as JSON");
+    ApiError::Internal
+}

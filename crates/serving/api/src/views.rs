@@ -1,0 +1,457 @@
+//! Renders ledger data as JSON. Batch results and rows with metadata have their own types here, which allocate
+//! no names and pass metadata on verbatim. Clients read them with the owned types of `api_types`.
+
+use crate::error::ApiError;
+use crate::service::page::{self, Kind};
+use crate::service::settings::SettingsStatus;
+use api_types::accounts::{Balance, NetBalance, Side, Totals};
+use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
+use api_types::transactions::Posting;
+use api_types::values::{Decimal, SignedDecimal};
+use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
+use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
+use node::Withheld;
+use node::{BalanceAt, NodeStatus, WriterLocation};
+use serde::ser::{Serialize, Serializer};
+use serde_json::value::RawValue;
+use std::collections::HashMap;
+use wire::flags;
+
+pub fn decimal64(number: u64) -> Decimal {
+    Decimal(u128::from(number))
+}
+
+fn normal_side(flags: AccountFlags) -> Side {
+    match flags.normal_side() {
+        ledger::Side::Debit => Side::Debit,
+        ledger::Side::Credit => Side::Credit,
+    }
+}
+
+pub(crate) fn net_balance(totals: &Balances, flags: AccountFlags) -> NetBalance {
+    NetBalance {
+        balance: SignedDecimal(totals.balance(flags.normal_side())),
+        available: SignedDecimal(totals.available(flags.normal_side())),
+    }
+}
+
+pub(crate) struct FlagNames<I>(pub I);
+
+impl<I: Iterator<Item = &'static str> + Clone> Serialize for FlagNames<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut names = serializer.serialize_seq(None)?;
+        for name in self.0.clone() {
+            names.serialize_element(name)?;
+        }
+        names.end()
+    }
+}
+
+fn totals(balances: &Balances) -> Totals {
+    Totals {
+        debits_pending: Decimal(balances.debits_pending.0),
+        debits_posted: Decimal(balances.debits_posted.0),
+        credits_pending: Decimal(balances.credits_pending.0),
+        credits_posted: Decimal(balances.credits_posted.0),
+    }
+}
+
+/// The results of a request's events.
+#[derive(serde::Serialize)]
+pub(crate) struct Results {
+    pub results: Vec<EventResult>,
+}
+
+/// The result of one event.
+#[derive(serde::Serialize)]
+pub(crate) struct EventResult {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<Decimal>,
+    result: &'static str,
+    timestamp: Decimal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    debit_account: Option<Totals>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    credit_account: Option<Totals>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused_by: Option<&'static str>,
+}
+
+/// `id` is given only if the client did not choose it.
+pub(crate) fn account_result(reply: &AccountReply, id: Option<u128>) -> EventResult {
+    EventResult {
+        id: id.map(Decimal),
+        result: reply.result.name(),
+        timestamp: decimal64(reply.timestamp.0),
+        debit_account: None,
+        credit_account: None,
+        reason: None,
+        refused_by: None,
+    }
+}
+
+/// Like [`account_result`], for a transfer.
+pub(crate) fn transfer_result(
+    (reply, notes): (&TransferReply, ResultNotes),
+    id: Option<u128>,
+) -> EventResult {
+    use ledger::CreateTransferResult::{Created, Exists};
+    let is_applied = matches!(reply.result, Created | Exists);
+    EventResult {
+        id: id.map(Decimal),
+        result: reply.result.name(),
+        timestamp: decimal64(reply.timestamp.0),
+        debit_account: (is_applied && !notes.hides_debit).then(|| totals(&reply.debit)),
+        credit_account: (is_applied && !notes.hides_credit).then(|| totals(&reply.credit)),
+        reason: reply.reason.map(|reason| reason.name()),
+        refused_by: notes.refused_by.map(ledger::Control::name),
+    }
+}
+
+/// The result of a transaction.
+#[derive(serde::Serialize)]
+pub struct TransactionResult {
+    pub result: &'static str,
+    pub id: Decimal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_transfer: Option<usize>,
+    pub transfers: Vec<EventResult>,
+}
+
+/// Stored metadata as raw JSON.
+pub(crate) fn raw_metadata(json: Option<Vec<u8>>) -> Result<Option<Box<RawValue>>, ApiError> {
+    let to_raw_json = |json| RawValue::from_string(String::from_utf8(json).ok()?).ok();
+    json.map(|json| {
+        to_raw_json(json).ok_or_else(|| {
+            tracing::error!("stored metadata is not JSON");
+            ApiError::Internal
+        })
+    })
+    .transpose()
+}
+
+/// An account as JSON.
+pub fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Serialize, ApiError> {
+    #[derive(serde::Serialize)]
+    struct Account<F: Serialize> {
+        id: Decimal,
+        #[serde(flatten)]
+        totals: Totals,
+        #[serde(flatten)]
+        net: NetBalance,
+        normal_side: Side,
+        #[serde(flatten)]
+        label: auth::AccountLabel,
+        user_data_128: Decimal,
+        user_data_64: Decimal,
+        user_data_32: u32,
+        ledger: u32,
+        code: u16,
+        flags: F,
+        timestamp: Decimal,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata: Option<Box<RawValue>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata_withheld: Option<&'static str>,
+    }
+    let account = &view.account;
+    Ok(Account {
+        id: Decimal(account.id.0),
+        totals: totals(&account.balances),
+        net: net_balance(&account.balances, account.flags),
+        normal_side: normal_side(account.flags),
+        label,
+        user_data_128: Decimal(account.user_data_128),
+        user_data_64: decimal64(account.user_data_64),
+        user_data_32: account.user_data_32,
+        ledger: account.ledger.0,
+        code: account.code.0,
+        flags: FlagNames(flags::names_of(account.flags.bits(), flags::account_names())),
+        timestamp: decimal64(account.timestamp.0),
+        metadata: raw_metadata(view.metadata)?,
+        metadata_withheld: view.withheld.map(Withheld::name),
+    })
+}
+
+/// A history row as JSON.
+pub fn transfer(view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
+    #[derive(serde::Serialize)]
+    struct Transfer<F: Serialize> {
+        kind: &'static str,
+        id: Decimal,
+        debit_account_id: Decimal,
+        credit_account_id: Decimal,
+        amount: Decimal,
+        pending_id: Decimal,
+        user_data_128: Decimal,
+        user_data_64: Decimal,
+        user_data_32: u32,
+        timeout: u32,
+        ledger: u32,
+        code: u16,
+        flags: F,
+        timestamp: Decimal,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        debit_account: Option<Totals>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        credit_account: Option<Totals>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata: Option<Box<RawValue>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata_withheld: Option<&'static str>,
+    }
+    let transfer = &view.transfer;
+    Ok(Transfer {
+        kind: if view.is_expiry { "expiry" } else { "transfer" },
+        id: Decimal(transfer.id.0),
+        debit_account_id: Decimal(transfer.debit_account_id.0),
+        credit_account_id: Decimal(transfer.credit_account_id.0),
+        amount: Decimal(transfer.amount.0),
+        pending_id: Decimal(transfer.pending_id.0),
+        user_data_128: Decimal(transfer.user_data_128),
+        user_data_64: decimal64(transfer.user_data_64),
+        user_data_32: transfer.user_data_32,
+        timeout: transfer.timeout,
+        ledger: transfer.ledger.0,
+        code: transfer.code.0,
+        flags: FlagNames(flags::names_of(transfer.flags.bits(), flags::transfer_names())),
+        timestamp: decimal64(transfer.timestamp.0),
+        debit_account: view.debit_balances.as_ref().map(totals),
+        credit_account: view.credit_balances.as_ref().map(totals),
+        metadata: raw_metadata(view.metadata)?,
+        metadata_withheld: view.withheld.map(Withheld::name),
+    })
+}
+
+/// Sums the transfers' debits and credits by account and side, in order of first appearance.
+fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
+    let mut posting_indexes = HashMap::new();
+    let mut postings: Vec<Posting> = Vec::new();
+    for transfer in legs.iter().map(|leg| &leg.transfer) {
+        let sides = [
+            (Side::Debit, transfer.debit_account_id),
+            (Side::Credit, transfer.credit_account_id),
+        ];
+        for (side, account) in sides {
+            let index = *posting_indexes.entry((side, account)).or_insert_with(|| {
+                postings.push(Posting {
+                    account_id: Decimal(account.0),
+                    ledger: transfer.ledger.0,
+                    side,
+                    amount: Decimal(0),
+                });
+                postings.len() - 1
+            });
+            let amount = &mut postings[index].amount.0;
+            // Each side of a ledger fitted in 128 bits when the transaction was split.
+            *amount = amount.checked_add(transfer.amount.0).ok_or(ApiError::Internal)?;
+        }
+    }
+    Ok(postings)
+}
+
+/// A transaction as JSON. `legs` are its transfers in order, and must not be empty.
+pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<impl Serialize, ApiError> {
+    #[derive(serde::Serialize)]
+    struct Transaction<T> {
+        id: Decimal,
+        timestamp: Decimal,
+        code: u16,
+        user_data_128: Decimal,
+        user_data_64: Decimal,
+        user_data_32: u32,
+        postings: Vec<Posting>,
+        transfers: Vec<T>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata: Option<Box<RawValue>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        metadata_withheld: Option<&'static str>,
+    }
+    let mut legs = legs.into_inner();
+    let postings = postings(&legs)?;
+    // The transaction's metadata is stored with its first transfer.
+    let transaction_metadata = raw_metadata(legs[0].metadata.take())?;
+    let (first_leg, withheld) = (legs[0].transfer, legs[0].withheld.take());
+    Ok(Transaction {
+        id: Decimal(id),
+        timestamp: decimal64(first_leg.timestamp.0),
+        code: first_leg.code.0,
+        user_data_128: Decimal(first_leg.user_data_128),
+        user_data_64: decimal64(first_leg.user_data_64),
+        user_data_32: first_leg.user_data_32,
+        postings,
+        transfers: legs.into_iter().map(transfer).collect::<Result<_, _>>()?,
+        metadata: transaction_metadata,
+        metadata_withheld: withheld.map(Withheld::name),
+    })
+}
+
+/// `{"accounts": […], "next_page": …}`
+#[derive(serde::Serialize)]
+pub struct AccountPage<A> {
+    accounts: Vec<A>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_more: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_page: Option<String>,
+}
+
+/// A page of accounts with its continuation token.
+pub(crate) fn account_page(
+    page: Filtered<Page<LabeledAccount>>,
+) -> Result<AccountPage<impl Serialize>, ApiError> {
+    let page = page.into_inner();
+    let next_page = page.next.map(|after| page::format_token(Kind::Accounts, after));
+    Ok(AccountPage {
+        accounts: page.items.into_iter().map(account).collect::<Result<_, _>>()?,
+        has_more: None,
+        next_page,
+    })
+}
+
+/// `{"transfers": […], "next_page": …}`
+#[derive(serde::Serialize)]
+pub struct TransferPage<T> {
+    transfers: Vec<T>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scheduled: Vec<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_page: Option<String>,
+}
+
+/// A page of transfers with its continuation token.
+pub fn transfer_page(
+    page: Filtered<Page<VisibleTransfer>>,
+) -> Result<TransferPage<impl Serialize>, ApiError> {
+    let page = page.into_inner();
+    let next_page = page.next.map(|after| page::format_token(Kind::Transfers, after));
+    Ok(TransferPage {
+        transfers: page.items.into_iter().map(transfer).collect::<Result<_, _>>()?,
+        scheduled: Vec::new(),
+        next_page,
+    })
+}
+
+pub fn balance(account_id: u128, balance_at: &Filtered<BalanceAt>) -> Balance {
+    Balance {
+        account_id: Decimal(account_id),
+        timestamp: decimal64(balance_at.timestamp.0),
+        totals: totals(&balance_at.balances),
+        net: net_balance(&balance_at.balances, balance_at.flags),
+        normal_side: normal_side(balance_at.flags),
+    }
+}
+
+pub fn ledger(description: LedgerDescription) -> Ledger {
+    Ledger {
+        ledger: description.ledger.0,
+        name: description.name,
+        currency: description.currency,
+        scale: description.scale,
+    }
+}
+
+pub fn trial_balance(visible: Filtered<VisibleTrialBalance>) -> TrialBalance {
+    let VisibleTrialBalance {
+        trial_balance: trial,
+        is_restricted,
+    } = visible.into_inner();
+    let line_view = |line_view: &node::TrialBalanceLine| TrialBalanceLine {
+        code: line_view.code.0,
+        accounts: decimal64(line_view.account_count),
+        totals: totals(&line_view.balances),
+    };
+    TrialBalance {
+        height: decimal64(trial.height.0),
+        timestamp: decimal64(trial.timestamp.0),
+        accounts: decimal64(trial.account_count),
+        totals: totals(&trial.totals),
+        by_code: trial.by_code.iter().map(line_view).collect(),
+        ledger: ledger(trial.description),
+        restricted: is_restricted,
+    }
+}
+
+/// The readiness check response.
+#[derive(serde::Serialize)]
+pub struct Readiness {
+    ready: bool,
+    height: Decimal,
+    indexed: Decimal,
+    epoch: Decimal,
+}
+
+impl From<&NodeStatus> for Readiness {
+    fn from(status: &NodeStatus) -> Self {
+        Self {
+            ready: status.writable,
+            height: decimal64(status.height.0),
+            indexed: decimal64(status.indexed_height.0),
+            epoch: decimal64(status.epoch),
+        }
+    }
+}
+
+/// The node's status, including the writer that it knows of.
+#[derive(serde::Serialize)]
+pub struct StatusView<'a> {
+    name: Option<&'a str>,
+    role: &'static str,
+    writer: Option<&'a str>,
+    epoch: Decimal,
+    height: Decimal,
+    indexed: Decimal,
+    reason: String,
+    process_id: u32,
+    rules_version: u32,
+    rules_known: u32,
+    settings: Option<AppliedSettings>,
+}
+
+/// The settings that a node applies.
+#[derive(serde::Serialize)]
+struct AppliedSettings {
+    version: Option<Decimal>,
+    origin: &'static str,
+    problem: Option<String>,
+}
+
+impl From<SettingsStatus> for AppliedSettings {
+    fn from(settings: SettingsStatus) -> Self {
+        Self {
+            version: settings.version.map(decimal64),
+            origin: settings.origin,
+            problem: settings.problem,
+        }
+    }
+}
+
+impl<'a> StatusView<'a> {
+    pub fn new(
+        status: &NodeStatus,
+        name: Option<&'a str>,
+        writer: &'a WriterLocation,
+        settings: Option<SettingsStatus>,
+    ) -> Self {
+        let (role, writer) = match writer {
+            WriterLocation::Local => ("writer", name),
+            WriterLocation::Remote(writer) => ("follower", Some(writer.name.as_str())),
+            WriterLocation::NoWriter => ("follower", None),
+        };
+        Self {
+            name,
+            role,
+            writer,
+            epoch: decimal64(status.epoch),
+            height: decimal64(status.height.0),
+            indexed: decimal64(status.indexed_height.0),
+            reason: status.unwritable_reason.clone(),
+            process_id: std::process::id(),
+            rules_version: status.rules_version,
+            rules_known: ledger::RULES_VERSION,
+            settings: settings.map(AppliedSettings::from),
+        }
+    }
+}

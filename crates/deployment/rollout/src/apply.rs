@@ -11,6 +11,7 @@ use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
 use crate::firewall;
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::http::{self, Endpoint};
+use crate::plan::{self, Observed, Step};
 use crate::{ClusterError, HostManager, operator_credentials};
 use connect::Tls;
 use serde_json::{Value, json};
@@ -19,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 use storage::KeyFile;
 use topology::{
-    Host, HostSelection, KEYS_FILE, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, Role, Secrets,
-    TlsMode, Topology, host_port, reload_action, render, rollout_order, sole_reader,
+    Host, KEYS_FILE, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, Role, Secrets, TlsMode, Topology,
+    host_port, render, sole_reader,
 };
 
 /// A restarted service catches up before it becomes healthy.
@@ -30,7 +31,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 pub type ProgressCallback<'a> = &'a mut dyn FnMut(&str);
 
 /// The state of one rollout.
-struct Rollout<'a> {
+pub(crate) struct Rollout<'a> {
     topology: &'a Topology,
     host_manager: &'a dyn HostManager,
     tls_mode: TlsMode,
@@ -79,74 +80,47 @@ pub fn roll_out_with(
 ) -> Result<bool, ClusterError> {
     let _lock = lock_secrets_dir(secrets_dir)?;
     let mut topology = topology.clone();
-    let (loaded_secrets, _) = Secrets::open_for(&mut topology, secrets_dir, SystemTime::now())?;
-    let tls_mode = topology.tls.unwrap_or(TlsMode::Off);
+    let (secrets, _) = Secrets::open_for(&mut topology, secrets_dir, SystemTime::now())?;
     let mut announcement =
         Announcement::prepare(&topology, secrets_dir, "A change of the configuration", progress);
     let mut staged_files = Vec::new();
     for host in topology.machines() {
         let machine = Machine::measure(secrets_dir)?;
-        let files = render(&topology, host, machine, &loaded_secrets);
+        let files = render(&topology, host, machine, &secrets);
         host_manager.check_change(&topology, host, &files)?;
         staged_files.push((host, host_manager.stage(host, &files, secrets_dir)?));
     }
-    let tls_for_mode = |tls| -> Result<Tls, ClusterError> {
-        let with_mode = Topology {
-            tls: Some(tls),
-            ..topology.clone()
-        };
-        let credentials = operator_credentials(secrets_dir, &with_mode);
-        let credentials = credentials.map_err(|error| ClusterError::Refused(error.to_string()))?;
-        Ok(credentials.map_or(Tls::Off, Tls::On))
-    };
-    let (etcd_clusters, mut etcd) = (topology.etcd_clusters(), Vec::new());
-    for cluster in etcd_clusters.iter().filter(|_| requires_auth(&topology)) {
-        match EtcdAccess::open(cluster, secrets_dir, loaded_secrets.etcd.as_ref()) {
-            Ok(access) => etcd.extend(Some(access).filter(EtcdAccess::is_auth_enabled)),
-            // Stop, because Patroni would also get a password that etcd does not know.
-            Err(error @ ClusterError::Refused(_)) => return Err(error),
-            // etcd still uses plaintext, is not running yet, or its certificates have expired.
-            Err(_) => {}
-        }
-    }
-    let enables_etcd_auth = requires_auth(&topology) && etcd.len() < etcd_clusters.len();
-    etcd.iter().try_for_each(EtcdAccess::sync_users)?;
-    let rollout = Rollout {
-        topology: &topology,
+    let etcd_clusters = topology.etcd_clusters();
+    let rollout = Rollout::observe(
+        &topology,
+        &etcd_clusters,
+        secrets_dir,
+        &secrets,
         host_manager,
-        tls_mode,
-        tls_before: tls_for_mode(if tls_mode == TlsMode::On {
-            TlsMode::Both
-        } else {
-            tls_mode
-        })?,
-        tls_after: tls_for_mode(tls_mode)?,
-        checker: HealthChecker {
-            topology: &topology,
-            token: operator_token(secrets_dir),
-        },
-        etcd,
-        enables_etcd_auth,
         staged_files,
-    };
+    )?;
+    rollout.etcd.iter().try_for_each(EtcdAccess::sync_users)?;
     let has_pending_changes =
-        enables_etcd_auth || rollout.staged_files.iter().any(|(_, files)| !files.is_empty());
+        rollout.enables_etcd_auth || rollout.staged_files.iter().any(|(_, files)| !files.is_empty());
     let is_changed = rollout.install_shared_files(progress)? || has_pending_changes;
     if has_pending_changes {
         announcement.begin();
-        rollout.run(rollout_order(tls_mode), progress)?;
-        rollout.wait_for_data_keys(&loaded_secrets)?;
+        rollout.set_passwords(progress)?;
+        for step in rollout.steps() {
+            rollout.run(&step, progress)?;
+        }
+        rollout.wait_for_data_keys(&secrets)?;
     }
     for (host, _) in &rollout.staged_files {
         host_manager.finish(host)?;
     }
-    let is_changed = update_pods(&topology, &loaded_secrets, progress)? || is_changed;
+    let is_changed = update_pods(&topology, &secrets, progress)? || is_changed;
     if requires_auth(&topology) {
-        if enables_etcd_auth {
+        if rollout.enables_etcd_auth {
             progress("enabling etcd authentication");
         }
         for cluster in &etcd_clusters {
-            EtcdAccess::open(cluster, secrets_dir, loaded_secrets.etcd.as_ref())?.enforce_auth()?;
+            EtcdAccess::open(cluster, secrets_dir, secrets.etcd.as_ref())?.enforce_auth()?;
         }
     }
     Ok(is_changed)
@@ -168,7 +142,78 @@ pub(crate) fn lock_secrets_dir(secrets_dir: &Path) -> Result<File, ClusterError>
     Ok(lock)
 }
 
-impl Rollout<'_> {
+impl Observed for Rollout<'_> {
+    fn is_writer(&self, host: &Host) -> bool {
+        self.checker.is_writer(host, &self.tls_before)
+    }
+
+    fn needs_restart(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool {
+        if kind == ProcessKind::Patroni {
+            // A running Patroni may not have loaded its password, and would be locked out.
+            return self.enables_etcd_auth && self.etcd_of(host).is_none();
+        }
+        // Earlier releases read the key file only at startup.
+        let holder = self.checker.key_holder(host, kind, &self.tls_before);
+        let holder = holder.filter(|_| files.iter().any(|file| file == Path::new(KEYS_FILE)));
+        holder.is_some_and(|holder| matches!(holder.report(), Err(ReportError::Unsupported)))
+    }
+}
+
+impl<'a> Rollout<'a> {
+    /// Connects to the cluster. It must change nothing, because previews use it too.
+    pub(crate) fn observe(
+        topology: &'a Topology,
+        etcd_clusters: &'a [Topology],
+        secrets_dir: &Path,
+        secrets: &'a Secrets,
+        host_manager: &'a dyn HostManager,
+        staged_files: Vec<(&'a Host, Vec<PathBuf>)>,
+    ) -> Result<Self, ClusterError> {
+        let tls_mode = topology.tls.unwrap_or(TlsMode::Off);
+        let tls_for_mode = |tls| -> Result<Tls, ClusterError> {
+            let with_mode = Topology {
+                tls: Some(tls),
+                ..topology.clone()
+            };
+            let credentials = operator_credentials(secrets_dir, &with_mode);
+            let credentials = credentials.map_err(|error| ClusterError::Refused(error.to_string()))?;
+            Ok(credentials.map_or(Tls::Off, Tls::On))
+        };
+        let mut etcd = Vec::new();
+        for cluster in etcd_clusters.iter().filter(|_| requires_auth(topology)) {
+            match EtcdAccess::open(cluster, secrets_dir, secrets.etcd.as_ref()) {
+                Ok(access) => etcd.extend(Some(access).filter(EtcdAccess::is_auth_enabled)),
+                // Stop, because Patroni would also get a password that etcd does not know.
+                Err(error @ ClusterError::Refused(_)) => return Err(error),
+                // etcd still uses plaintext, is not running yet, or its certificates have expired.
+                Err(_) => {}
+            }
+        }
+        let enables_etcd_auth = requires_auth(topology) && etcd.len() < etcd_clusters.len();
+        Ok(Self {
+            topology,
+            host_manager,
+            tls_mode,
+            tls_before: tls_for_mode(if tls_mode == TlsMode::On {
+                TlsMode::Both
+            } else {
+                tls_mode
+            })?,
+            tls_after: tls_for_mode(tls_mode)?,
+            checker: HealthChecker {
+                topology,
+                token: operator_token(secrets_dir),
+            },
+            etcd,
+            enables_etcd_auth,
+            staged_files,
+        })
+    }
+
+    pub(crate) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
+        plan::configuration(self.topology, &self.staged_files, self)
+    }
+
     /// Installs the files that do not belong to a single service and loads the firewalls, so that a service
     /// that starts on a new port is both reachable and protected. Returns true if a firewall changed, which
     /// can happen without any new file.
@@ -188,55 +233,9 @@ impl Rollout<'_> {
         Ok(is_changed)
     }
 
-    fn run(
-        &self,
-        steps: &[(ProcessKind, HostSelection)],
-        progress: &mut dyn FnMut(&str),
-    ) -> Result<(), ClusterError> {
-        self.set_passwords(progress)?;
-        for (kind, selection) in steps.iter().copied() {
-            let hosts = self.hosts_in_order(kind);
-            let hosts = match selection {
-                HostSelection::All => &hosts[..],
-                HostSelection::First => &hosts[..hosts.len().min(1)],
-                HostSelection::Others => hosts.get(1..).unwrap_or_default(),
-            };
-            for (host, files) in hosts {
-                let action = files.iter().filter_map(|file| reload_action(kind, file));
-                // A running Patroni may not have loaded its password, and would be locked out.
-                let gains_auth = self.enables_etcd_auth && self.etcd_of(host).is_none();
-                let forced_restart =
-                    (gains_auth && kind == ProcessKind::Patroni).then_some(ReloadAction::Restart);
-                let key_restart = self.needs_restart_for_keys(host, kind, files);
-                let action = action
-                    .chain(forced_restart)
-                    .chain(key_restart.then_some(ReloadAction::Restart))
-                    .max();
-                let Some(action) = action else { continue };
-                if action != ReloadAction::Automatic {
-                    let verb = if action == ReloadAction::Reload {
-                        "is reloading"
-                    } else {
-                        "is restarting"
-                    };
-                    progress(&format!("{}/{kind} {verb}", host.name));
-                }
-                self.update_service(host, kind, files, action)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether the key file has changed under a service from a release that reads it only at startup.
-    fn needs_restart_for_keys(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool {
-        let holder = self.checker.key_holder(host, kind, &self.tls_before);
-        let holder = holder.filter(|_| has_key_file(files));
-        holder.is_some_and(|holder| matches!(holder.report(), Err(ReportError::Unsupported)))
-    }
-
     /// Waits until every service has loaded a changed key file, because the next change may rely on its keys.
     fn wait_for_data_keys(&self, secrets: &Secrets) -> Result<(), ClusterError> {
-        if !self.staged_files.iter().any(|(_, files)| has_key_file(files)) {
+        if !plan::changes_file(&self.staged_files, KEYS_FILE) {
             return Ok(());
         }
         let file = KeyFile::parse(&secrets.ledger_keys);
@@ -249,13 +248,7 @@ impl Rollout<'_> {
     /// Sets the passwords before any service gets a new one, so a failure leaves all with the old ones.
     /// Services keep their sessions until their turn.
     fn set_passwords(&self, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
-        let has_new_passwords =
-            |files: &[PathBuf]| files.iter().any(|file| file == Path::new(PASSWORDS_FILE));
-        if !self
-            .staged_files
-            .iter()
-            .any(|(_, files)| has_new_passwords(files))
-        {
+        if !plan::changes_file(&self.staged_files, PASSWORDS_FILE) {
             return Ok(());
         }
         self.topology
@@ -277,42 +270,20 @@ impl Rollout<'_> {
         Err(ClusterError::Refused(problem.to_owned()))
     }
 
-    /// The hosts that run a service, with the writer last so that it moves only once.
-    fn hosts_in_order(&self, kind: ProcessKind) -> Vec<&(&Host, Vec<PathBuf>)> {
-        let runs_service = |host: &Host| self.topology.processes(host).contains(&kind);
-        let mut hosts: Vec<_> = self
-            .staged_files
-            .iter()
-            .filter(|(host, _)| runs_service(host))
-            .collect();
-        if kind == ProcessKind::Node {
-            hosts.sort_by_cached_key(|(host, _)| self.checker.is_writer(host, &self.tls_before));
+    fn run(&self, step: &Step<'_>, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+        let (host, kind) = (step.host, step.kind);
+        match step.action {
+            ReloadAction::Automatic => {}
+            ReloadAction::Reload => progress(&format!("{}/{kind} is reloading", host.name)),
+            ReloadAction::Restart => progress(&format!("{}/{kind} is restarting", host.name)),
         }
-        hosts
-    }
-
-    fn update_service(
-        &self,
-        host: &Host,
-        kind: ProcessKind,
-        files: &[PathBuf],
-        action: ReloadAction,
-    ) -> Result<(), ClusterError> {
-        let service_files: Vec<_> = files
-            .iter()
-            .filter(|file| sole_reader(file) == Some(kind))
-            .collect();
-        if action == ReloadAction::Restart {
-            for (other, _) in self.hosts_in_order(kind).into_iter().filter(|(it, _)| {
-                it.name != host.name
-                    && ((&it.region, it.shard) == (&host.region, host.shard)
-                        || kind == ProcessKind::GlobalEtcd)
-            }) {
-                self.wait_until_healthy(other, kind, &self.tls_before)?;
-            }
+        for peer in &step.peers {
+            self.wait_until_healthy(peer, kind, &self.tls_before)?;
         }
+        let is_own = |file: &&PathBuf| sole_reader(file) == Some(kind);
+        let service_files: Vec<_> = step.files.iter().filter(is_own).collect();
         self.host_manager.install(host, &service_files, self.tls_mode)?;
-        match action {
+        match step.action {
             ReloadAction::Automatic => return Ok(()),
             ReloadAction::Reload => self.host_manager.reload(host, kind)?,
             ReloadAction::Restart => {
@@ -381,10 +352,6 @@ impl Rollout<'_> {
         }
         Ok(())
     }
-}
-
-fn has_key_file(files: &[PathBuf]) -> bool {
-    files.iter().any(|file| file == Path::new(KEYS_FILE))
 }
 
 /// Sends a request to an etcd member that does not require authentication.

@@ -1,19 +1,19 @@
 //! Shows how hosts differ from their topology, and what a command would restart. It must change nothing, neither on
 //! a host nor in the secrets directory.
 
-use crate::apply::lock_secrets_dir;
+use crate::apply::{Rollout, lock_secrets_dir};
 use crate::host_manager::{run_locally, run_to_completion, sha256_hex};
 use crate::remote_status::require_healthy;
-use crate::renew::replaced_services;
-use crate::upgrade::{SHANRAQ_SERVICES, binary_version, hosts_in_order};
-use crate::{ClusterError, FirewallState, HostManager, firewall};
+use crate::upgrade::binary_version;
+use crate::{ClusterError, FirewallState, HostManager, firewall, plan};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
+use tempfile::TempDir;
 use topology::{
-    Host, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, RenderedFile, Secrets, TlsMode, Topology,
-    reload_action, render, rollout_order,
+    Host, HostName, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, RenderedFile, Secrets, Topology,
+    render,
 };
 
 /// Prints one line per file: `missing`, `staged` or `ok`, and its owner, mode and digest. `$1` is the configuration
@@ -52,7 +52,7 @@ pub fn apply(
     host_manager: &dyn HostManager,
 ) -> Result<Vec<String>, ClusterError> {
     let mut topology = topology.clone();
-    let secrets = read_secrets(&mut topology, secrets_dir)?;
+    let (secrets, copy) = copy_secrets(&mut topology, secrets_dir)?;
     let (mut lines, mut changes) = (Vec::new(), Vec::new());
     for host in topology.machines() {
         let files = render(&topology, host, Machine::measure(secrets_dir)?, &secrets);
@@ -68,29 +68,22 @@ pub fn apply(
             lines.extend(firewall_change(&topology, host, host_manager)?);
         }
     }
-    if changes
-        .iter()
-        .any(|(_, paths)| paths.iter().any(|path| path == Path::new(PASSWORDS_FILE)))
-    {
+    if plan::changes_file(&changes, PASSWORDS_FILE) {
         lines.push("the PostgreSQL role passwords would be set".to_owned());
     }
-    let mut kinds: Vec<ProcessKind> = Vec::new();
-    for (kind, _) in rollout_order(topology.tls.unwrap_or(TlsMode::Off)) {
-        kinds.extend((!kinds.contains(kind)).then_some(kind));
-    }
-    for kind in kinds {
-        for (host, paths) in changes
-            .iter()
-            .filter(|(host, _)| topology.processes(host).contains(&kind))
-        {
-            match paths.iter().filter_map(|path| reload_action(kind, path)).max() {
-                Some(ReloadAction::Restart) => lines.push(format!("{}/{kind} would restart", host.name)),
-                Some(ReloadAction::Reload) => lines.push(format!("{}/{kind} would reload", host.name)),
-                _ => {}
-            }
-        }
-    }
+    let (etcd, copied_dir) = (topology.etcd_clusters(), copy.path().join("secrets"));
+    let rollout = Rollout::observe(&topology, &etcd, &copied_dir, &secrets, host_manager, changes)?;
+    let steps = rollout.steps();
+    lines.extend(steps.filter_map(|step| describe(step.host, step.kind, step.action)));
     Ok(lines)
+}
+
+fn describe(host: &Host, kind: ProcessKind, action: ReloadAction) -> Option<String> {
+    match action {
+        ReloadAction::Automatic => None,
+        ReloadAction::Reload => Some(format!("{}/{kind} would reload", host.name)),
+        ReloadAction::Restart => Some(format!("{}/{kind} would restart", host.name)),
+    }
 }
 
 /// Like [`apply`], and also the differences that only `cluster upgrade` or the operator removes.
@@ -130,7 +123,7 @@ pub fn drift(
         lines
             .extend(open.map(|line| format!("{}: {}; run chmod go-w on it", host.name, line.escape_debug())));
     }
-    lines.extend(package_restarts(topology, host_manager)?);
+    lines.extend(package_restarts(topology, None, host_manager)?);
     Ok(lines)
 }
 
@@ -153,17 +146,16 @@ pub fn install(host: &Host, files: &[RenderedFile]) -> Result<Vec<String>, Clust
 /// A host is unreachable.
 pub fn package_restarts(
     topology: &Topology,
+    primary: Option<&HostName>,
     host_manager: &dyn HostManager,
 ) -> Result<Vec<String>, ClusterError> {
     let mut lines = Vec::new();
-    for host in topology.machines() {
-        let services = replaced_services(topology, host, host_manager)?.into_iter();
-        lines.extend(services.map(|kind| {
-            format!(
-                "{}/{kind} would restart, because its package was updated",
-                host.name
-            )
-        }));
+    for host in plan::machines(topology, primary) {
+        let services = plan::package_services(topology, host);
+        for kind in host_manager.services_with_replaced_binary(host, &services)? {
+            let line = describe(host, kind, plan::package_action(kind));
+            lines.extend(line.map(|line| format!("{line}, because its package was updated")));
+        }
     }
     Ok(lines)
 }
@@ -182,18 +174,16 @@ pub fn upgrade(
     let bytes = std::fs::read(new_binary).map_err(|error| ClusterError::io("read", new_binary, error))?;
     let (new_digest, status) = (sha256_hex(&bytes), require_healthy(topology, secrets_dir)?);
     let mut lines = vec!["the schemas would be migrated, if the new binary has newer ones".to_owned()];
-    for host in hosts_in_order(topology, &status) {
+    for host in plan::machines(topology, status.writer.as_ref()) {
         let name = &host.name;
         lines.push(match binary_digest(topology, host, host_manager)? == new_digest {
             true => format!("{name}: has this binary already"),
             false => format!("{name}: would get the new binary"),
         });
-        lines.extend(
-            (Some(name) == status.writer.as_ref()).then(|| format!("{name}: the writer would hand over")),
-        );
-        let services = SHANRAQ_SERVICES
-            .iter()
-            .filter(|kind| topology.processes(host).contains(kind));
+        if plan::hands_over(topology, Some(name) == status.writer.as_ref()) {
+            lines.push(format!("{name}: the writer would hand over"));
+        }
+        let services = plan::binary_services(topology, host).into_iter();
         lines.extend(services.map(|kind| format!("{name}/{kind} would restart")));
     }
     Ok(lines)
@@ -204,6 +194,10 @@ pub fn upgrade(
 /// # Errors
 /// The directory has no secrets, or they cannot be read.
 pub fn read_secrets(topology: &mut Topology, secrets_dir: &Path) -> Result<Secrets, ClusterError> {
+    copy_secrets(topology, secrets_dir).map(|(secrets, _)| secrets)
+}
+
+fn copy_secrets(topology: &mut Topology, secrets_dir: &Path) -> Result<(Secrets, TempDir), ClusterError> {
     let _lock = lock_secrets_dir(secrets_dir)?;
     let memory = Path::new("/dev/shm");
     let copy = tempfile::tempdir_in(memory).map_err(|error| ClusterError::io("write", memory, error))?;
@@ -213,7 +207,8 @@ pub fn read_secrets(topology: &mut Topology, secrets_dir: &Path) -> Result<Secre
         .arg(secrets_dir.join("."))
         .arg(copy.path().join("secrets"));
     run_to_completion(&mut command, "cp", &[])?;
-    Ok(Secrets::open_for(topology, &copy.path().join("secrets"), SystemTime::now())?.0)
+    let (secrets, _) = Secrets::open_for(topology, &copy.path().join("secrets"), SystemTime::now())?;
+    Ok((secrets, copy))
 }
 
 fn compare(shell: Shell<'_>, host: &Host, files: &[RenderedFile]) -> Result<ChangedFiles, ClusterError> {

@@ -1,20 +1,19 @@
 //! Restarts, without downtime, third-party services whose binaries were replaced on disk, for example by
-//! `apt-get upgrade`. This module defines the order and waits for a healthy cluster between restarts. The
-//! Shanraq binary is handled by `upgrade`.
+//! `apt-get upgrade`. It waits for a healthy cluster between restarts. The Shanraq binary is handled by `upgrade`.
 
 use crate::announcement::Announcement;
 use crate::etcd_access::EtcdAccess;
 use crate::health_check::HealthChecker;
 use crate::http::{HttpResponse, post};
 use crate::remote_status::{require_healthy, wait_until_healthy};
-use crate::{ClusterError, HostManager};
+use crate::{ClusterError, HostManager, plan};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use connect::{Secret, Tls, Token};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
-use topology::{Host, HostName, ProcessKind, Secrets, Topology};
+use topology::{Host, HostName, ProcessKind, ReloadAction, Secrets, Topology};
 
 /// PostgreSQL writes a checkpoint before it stops.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,34 +21,6 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Patroni declines a switchover (HTTP 412) or abandons it (503) while it reaches no standby. That happens for a moment
 /// after its host's HAProxy, which relays those requests, has restarted.
 const SWITCHOVER_RETRY_PERIOD: Duration = Duration::from_secs(30);
-/// Third-party services in restart order. PostgreSQL follows them.
-const THIRD_PARTY_SERVICES: [ProcessKind; 13] = [
-    ProcessKind::Etcd,
-    ProcessKind::GlobalEtcd,
-    ProcessKind::Patroni,
-    ProcessKind::Haproxy,
-    ProcessKind::Pgbouncer,
-    ProcessKind::Keepalived,
-    ProcessKind::Dns,
-    ProcessKind::NodeExporter,
-    ProcessKind::PostgresExporter,
-    ProcessKind::Alertmanager,
-    ProcessKind::PrometheusHistory,
-    ProcessKind::Prometheus,
-    ProcessKind::Shipper,
-];
-
-/// A host's third-party services whose binary was replaced, in restart order.
-pub(crate) fn replaced_services(
-    topology: &Topology,
-    host: &Host,
-    host_manager: &dyn HostManager,
-) -> Result<Vec<ProcessKind>, ClusterError> {
-    let host_services = topology.processes(host);
-    let mut candidates = [&THIRD_PARTY_SERVICES[..], &[ProcessKind::Postgres]].concat();
-    candidates.retain(|kind| host_services.contains(kind));
-    host_manager.services_with_replaced_binary(host, &candidates)
-}
 
 /// Restarts the replaced services host by host, and reports each step to `progress`. The primary's host goes
 /// last, with a switchover. Returns false if no binary was replaced.
@@ -66,12 +37,11 @@ pub fn restart_replaced_services(
     let status = require_healthy(topology, secrets_dir)?;
     let (loaded_secrets, _) = Secrets::open_for(&mut topology.clone(), secrets_dir, SystemTime::now())?;
     announcement.begin();
-    let mut hosts: Vec<&Host> = topology.machines().collect();
-    hosts.sort_by_key(|host| Some(&host.name) == status.primary.as_ref());
     let wait_for_health = || wait_until_healthy(topology, secrets_dir, HEALTH_TIMEOUT);
     let mut is_changed = false;
-    for host in hosts {
-        for kind in replaced_services(topology, host, host_manager)? {
+    for host in plan::machines(topology, status.primary.as_ref()) {
+        let services = plan::package_services(topology, host);
+        for kind in host_manager.services_with_replaced_binary(host, &services)? {
             match kind {
                 ProcessKind::Postgres => {
                     PatroniClient::open(topology, secrets_dir, &loaded_secrets.patroni_rest)?
@@ -82,8 +52,7 @@ pub fn restart_replaced_services(
                     etcd.move_leadership_from(host)?;
                     host_manager.restart(host, kind)?;
                 }
-                // On a reload, the new HAProxy process takes over the listeners.
-                ProcessKind::Haproxy => host_manager.reload(host, kind)?,
+                _ if plan::package_action(kind) == ReloadAction::Reload => host_manager.reload(host, kind)?,
                 _ => host_manager.restart(host, kind)?,
             }
             wait_for_health()?;

@@ -10,24 +10,15 @@ use crate::host_manager::{is_this_machine, run_to_completion};
 use crate::remote_status::{RemoteStatus, require_healthy, wait_until_healthy};
 use crate::request_stats::RequestStats;
 use crate::schema::{SetupKind, migration_args};
-use crate::{ClusterError, HostManager};
+use crate::{ClusterError, HostManager, plan};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use topology::{Host, ProcessKind, Topology};
+use topology::{Host, Topology};
 
 /// Generous, so that a rollback does not give up early.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(300);
-/// The services that run the Shanraq binary, in restart order.
-pub(crate) const SHANRAQ_SERVICES: [ProcessKind; 6] = [
-    ProcessKind::Node,
-    ProcessKind::Projection,
-    ProcessKind::Maintenance,
-    ProcessKind::PgbouncerExporter,
-    ProcessKind::LogReader,
-    ProcessKind::Probe,
-];
 /// Migrates the schema `$2` with the binary on standard input, which is kept next to the installed one, `$1`, meanwhile.
 /// `$3` and `$4` are PostgreSQL's socket directory and port.
 const MIGRATE_ON_HOST: &str = r#"set -eu
@@ -68,7 +59,7 @@ impl Upgrade<'_> {
         let can_roll_back = self.migrate(&status, &binary_bytes, progress)?;
         let baseline = RequestStats::measure(self.topology, self.secrets_dir, self.watch_duration)?;
         let mut touched_hosts = Vec::new();
-        for host in hosts_in_order(self.topology, &status) {
+        for host in plan::machines(self.topology, status.writer.as_ref()) {
             touched_hosts.push(host);
             let result = self.upgrade_host(host, &binary_bytes, &version, &baseline, progress);
             if let Err(error) = result {
@@ -162,7 +153,7 @@ impl Upgrade<'_> {
         self.host_manager
             .install_binary(host, &self.topology.programs.shanraq, binary_bytes)?;
         let (checker, tls) = HealthChecker::open(self.topology, self.secrets_dir)?;
-        if checker.is_writer(host, &tls) && self.topology.writer_candidates().count() > 1 {
+        if plan::hands_over(self.topology, checker.is_writer(host, &tls)) {
             let handover = hand_over(self.topology, self.secrets_dir, None)?;
             progress(&format!(
                 "{} replaced {} as the writer",
@@ -180,11 +171,7 @@ impl Upgrade<'_> {
 
     /// Restarts a host's Shanraq services one at a time, then waits until the whole cluster is healthy.
     fn restart_services(&self, host: &Host, health_timeout: Duration) -> Result<(), ClusterError> {
-        let host_services = self.topology.processes(host);
-        for kind in SHANRAQ_SERVICES
-            .into_iter()
-            .filter(|kind| host_services.contains(kind))
-        {
+        for kind in plan::binary_services(self.topology, host) {
             self.host_manager.restart(host, kind)?;
         }
         wait_until_healthy(self.topology, self.secrets_dir, health_timeout)
@@ -201,13 +188,6 @@ impl Upgrade<'_> {
         }
         Ok(())
     }
-}
-
-/// The writer goes last, so that it moves only once.
-pub(crate) fn hosts_in_order<'a>(topology: &'a Topology, status: &RemoteStatus) -> Vec<&'a Host> {
-    let mut hosts: Vec<&Host> = topology.machines().collect();
-    hosts.sort_by_key(|host| Some(&host.name) == status.writer.as_ref());
-    hosts
 }
 
 /// A binary's version string, which also proves that it runs on this machine.

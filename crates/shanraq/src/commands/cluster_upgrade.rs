@@ -100,7 +100,8 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         let mut lines = Vec::new();
         for topology in topology.shards().into_iter().rev() {
             if args.packages {
-                lines.extend(preview::package_restarts(&topology, &*manager)?);
+                let primary = rollout::observe_remote(&topology, &secrets)?.primary;
+                lines.extend(preview::package_restarts(&topology, primary.as_ref(), &*manager)?);
             }
             if let Some(program) = &program {
                 lines.extend(preview::upgrade(&topology, &secrets, &*manager, program)?);

@@ -1,6 +1,7 @@
 //! A snapshot of a cluster's StatefulSets and pods: what is unhealthy, and which pod to replace next.
 //! Performs no I/O.
 
+use crate::plan::leader_last;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use topology::HostName;
@@ -78,7 +79,7 @@ impl StatefulSets {
     /// once.
     pub fn next_to_replace(&self, leaders: &[Option<HostName>]) -> Option<&Pod> {
         let is_leader = |pod: &&Pod| leaders.iter().flatten().any(|host| host.0 == pod.name);
-        self.0.iter().find_map(|set| set.outdated().min_by_key(is_leader))
+        (self.0.iter()).find_map(|set| leader_last(set.outdated(), is_leader).first().copied())
     }
 
     /// One message for each set whose change the controller has not observed yet, so that its outdated pods

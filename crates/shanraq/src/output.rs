@@ -5,8 +5,12 @@
 //! timestamp.
 
 use anyhow::{Context, Result};
+use api_types::accounts::AccountPage;
+use api_types::values::Uint64;
 use ledger::{AccountFlags, Balances};
+use remote::books::Currencies;
 use remote::grpc::Descriptions;
+use remote::response::Response;
 use serde_json::{Value, json};
 use wire::convert;
 use wire::v1 as proto;
@@ -148,10 +152,14 @@ pub fn given_parameters(parameters: &[(&str, Option<&str>)]) -> String {
 }
 
 /// A time in nanoseconds, as RFC 3339.
+pub fn format_time(nanoseconds: Uint64) -> String {
+    backup::timestamp::format_timestamp(ledger::TimestampNs(nanoseconds.0))
+}
+
+/// Like [`format_time`] for a JSON string. Empty for any other value.
 pub fn time_text(nanoseconds: &Value) -> String {
     let time = nanoseconds.as_str().and_then(|text| text.parse().ok());
-    time.map(|time| backup::timestamp::format_timestamp(ledger::TimestampNs(time)))
-        .unwrap_or_default()
+    time.map(Uint64).map(format_time).unwrap_or_default()
 }
 
 /// Like [`print`] for the items of an array. In text, the named fields are shown as times.
@@ -189,15 +197,21 @@ pub fn print_line(line: &str) {
 }
 
 /// Prints the accounts that a search found, one per line.
-pub fn print_matches(accounts: &[Value], json: bool) -> Result<()> {
+pub fn print_matches(page: &Response<AccountPage>, currencies: &Currencies, json: bool) -> Result<()> {
     if json {
-        return print(accounts, true);
+        let accounts = page.json_items().iter().zip(&page.accounts);
+        let accounts = accounts.map(|(json, account)| currencies.annotate(json, account.ledger));
+        return print(&accounts.collect::<Vec<_>>(), true);
     }
-    for account in accounts {
-        let text = |name: &str| account[name].as_str().unwrap_or_default();
-        let balance =
-            human_readable("balance", text("balance"), account).unwrap_or(text("balance").to_owned());
-        let line = format!("{:<39}  {balance:>20}  {}", text("id"), text("name"));
+    for account in &page.accounts {
+        let balance = account.net.balance.0;
+        let sign = if balance.is_negative { "-" } else { "" };
+        let balance = match currencies.get(account.ledger) {
+            Some(it) => sign.to_owned() + &format_amount(balance.magnitude, it.scale, &it.currency),
+            None => balance.to_string(),
+        };
+        let name = account.name.as_deref().unwrap_or_default();
+        let line = format!("{:<39}  {balance:>20}  {name}", account.id);
         println!("{}", logs::escape_for_terminal(&line));
     }
     Ok(())
@@ -250,31 +264,24 @@ impl AccountList {
         Self { json, count: 0 }
     }
 
-    /// Prints one account, given as the JSON value that this module converts accounts to.
-    pub fn add(&mut self, value: &Value) {
+    /// Prints one account.
+    pub fn add(&mut self, wire: &proto::Account, descriptions: &Descriptions) -> Result<()> {
         self.count += 1;
         if self.json {
             let comma = if self.count > 1 { "," } else { "" };
-            print!("{comma}\n  {value}");
-            return;
+            print!("{comma}\n  {}", account_to_json(wire, descriptions)?);
+            return Ok(());
         }
-        let text = |name: &str| value[name].as_str().unwrap_or_default();
-        let scale = value["scale"].as_u64().and_then(|scale| u8::try_from(scale).ok());
-        let amount = |name| {
-            let minor = text(name).parse().unwrap_or(0);
-            payments::format_minor(minor, scale.unwrap_or(0))
+        let account = convert::account_from_wire(wire)?;
+        let (id, ledger, code) = (account.id, account.ledger.0, account.code.0);
+        let (scale, currency) = match descriptions.get(&ledger) {
+            Some(it) => (u8::try_from(it.scale)?, logs::escape_for_terminal(&it.currency)),
+            None => (0, "minor".to_owned()),
         };
-        let (debits, credits) = (amount("debits_posted"), amount("credits_posted"));
-        let (ledger, code) = (value["ledger"].to_string(), value["code"].to_string());
-        let currency = if scale.is_some() {
-            logs::escape_for_terminal(text("currency"))
-        } else {
-            "minor".to_owned()
-        };
-        println!(
-            "{ledger:>10} {code:>6} {debits:>24} {credits:>24} {currency:<8}  {}",
-            text("id")
-        );
+        let debits = payments::format_minor(account.balances.debits_posted.0, scale);
+        let credits = payments::format_minor(account.balances.credits_posted.0, scale);
+        println!("{ledger:>10} {code:>6} {debits:>24} {credits:>24} {currency:<8}  {id}");
+        Ok(())
     }
 
     /// Prints the footer.

@@ -6,9 +6,12 @@
 
 use crate::grpc::{RemoteArgs, parse_address};
 use crate::key_file;
+use crate::response::{Page, Response};
 use anyhow::{Context, Error, Result, anyhow};
 use connect::http::{self, HttpError, HttpRequest, HttpResponse, Options};
 use connect::{Address, Tls, Token};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -117,15 +120,47 @@ impl AdminClient {
         self.send(path, HttpRequest::Get)
     }
 
-    /// The items of all pages of a list that is paged by `offset`. `path` must end in `?` or `&`.
-    pub fn get_all(&self, path: &str, field: &str) -> Result<Vec<Value>> {
-        let (mut items, mut offset) = (Vec::new(), Some(0));
-        while let Some(next) = offset {
-            let mut page = self.get(&format!("{path}offset={next}"))?;
-            items.append(page[field].as_array_mut().context("the response has no list")?);
-            offset = page["next_offset"].as_u64();
+    /// Like [`Self::get`], with a typed response.
+    pub fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<Response<T>> {
+        Response::decode(self.get(path)?)
+    }
+
+    /// Like [`Self::post`], with a typed request and response.
+    pub fn post_as<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<Response<T>> {
+        decode_change(self.send(path, HttpRequest::Post(&serde_json::to_string(body)?))?)
+    }
+
+    /// Like [`Self::put`], with a typed request and response.
+    pub fn put_as<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<Response<T>> {
+        decode_change(self.send(path, HttpRequest::Put(&serde_json::to_string(body)?))?)
+    }
+
+    /// Like [`Self::query`], with a typed response.
+    pub fn query_as<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<Response<T>> {
+        Response::decode(self.query(path, body)?)
+    }
+
+    /// Like [`Self::post_file`] for a file that changes something, with a typed response.
+    pub fn post_file_as<T: DeserializeOwned>(&self, path: &str, file: &[u8]) -> Result<Response<T>> {
+        decode_change(self.post_file(path, file)?)
+    }
+
+    /// The last page of a list, with the items of all pages.
+    pub fn get_all<T: Page>(&self, path: &str) -> Result<Response<T>> {
+        let path = path.trim_end_matches(['?', '&']);
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let mut all = self.get_as::<T>(path)?;
+        let mut next_query = all.next_query();
+        while let Some(query) = next_query {
+            let mut page = self.get_as::<T>(&format!("{path}{separator}{query}"))?;
+            all.append(&mut page);
+            next_query = page.next_query();
+            if next_query.is_none() {
+                page.append(&mut all);
+                return Ok(page);
+            }
         }
-        Ok(items)
+        Ok(all)
     }
 
     /// Returns a client that waits as long as the node may work on a long request.
@@ -144,8 +179,8 @@ impl AdminClient {
     }
 
     /// Sends a `POST` that only reads, so that a failure leaves no doubt about its outcome.
-    pub fn query(&self, path: &str, body: &Value) -> Result<Value> {
-        self.exchange(path, HttpRequest::Post(&body.to_string()), false)
+    pub fn query(&self, path: &str, body: &impl Serialize) -> Result<Value> {
+        self.exchange(path, HttpRequest::Post(&serde_json::to_string(body)?), false)
     }
 
     /// Posts a file, and waits as long as the node may work on it. Sending it again must be harmless.
@@ -157,7 +192,7 @@ impl AdminClient {
         self.exchange_with(false, || http::post_file(&self.address, path, file, &options))
     }
 
-    pub(crate) fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
+    fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {
         self.exchange(path, request, !matches!(request, HttpRequest::Get))
     }
 
@@ -233,6 +268,10 @@ impl AdminClient {
             std::thread::sleep(RETRY_DELAY);
         }
     }
+}
+
+fn decode_change<T: DeserializeOwned>(json: Value) -> Result<Response<T>> {
+    Response::decode(json).context(UNKNOWN_OUTCOME)
 }
 
 /// An error response from a node.

@@ -3,19 +3,31 @@
 use crate::admin_client::AdminClient;
 use crate::amount::AmountArg;
 use crate::grpc::RemoteArgs;
-use anyhow::{Context, Result};
-use connect::http::HttpRequest;
+use crate::response::Response;
+use anyhow::Result;
+use api_types::accounts::{
+    AccountDescription, AccountPage, AccountsDescribed, BalanceSeries, DescribeAccount, DescribeAccounts,
+    SearchAccounts, StoredAccount,
+};
+use api_types::ledgers::{Ledger, LedgerList};
+use api_types::queries::Lookup;
+use api_types::transfers::{
+    Booking, CreateRefund, CreateReversal, NewTransfer, Preview, StoredTransfer, TransferPage,
+};
+use api_types::values::{AccountName, Alias, Decimal, Id, List, Metadata, MinorUnits};
 use ledger::{Transfer, TransferFlags};
 use payments::InitialLabel;
-use serde_json::{Value, json};
-use std::collections::HashSet;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{HashMap, HashSet};
 use wire::flags;
 use wire::v1::LedgerDescription;
 
 /// The most accounts that one request may label.
 const LABELS_PER_REQUEST_MAX: usize = 1_000;
 
-/// A client whose results are the node's JSON objects, with the currency and scale of their ledger.
+/// A client for these operations. Results that are only printed are the node's JSON objects, with the currency and
+/// scale of their ledger.
 pub struct BooksClient {
     pub(crate) client: AdminClient,
 }
@@ -31,14 +43,52 @@ pub enum Refund {
     Transaction(u128),
 }
 
-fn items(mut response: Value, name: &str) -> Result<Vec<Value>> {
-    serde_json::from_value(response[name].take())
-        .with_context(|| format!("the response has no list of {name}"))
+/// Why the ledger refused a refund.
+#[derive(Debug, Serialize)]
+pub struct RefundRefusal {
+    pub result: String,
+    pub detail: String,
+    pub new_id_required: bool,
 }
 
-/// Whether a problem document says that the ledger refused a refund, or does not have the transfer.
-fn is_refusal(problem: &Value) -> bool {
-    problem["result"].is_string() || problem["code"] == "API-0016"
+impl RefundRefusal {
+    /// `None` unless the error says that the ledger refused the refund, or does not have the transfer.
+    fn from_error(error: &anyhow::Error) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Problem {
+            code: String,
+            detail: String,
+            result: Option<String>,
+            new_id_required: Option<bool>,
+        }
+        let problem = Problem::deserialize(AdminClient::problem(error)?).ok()?;
+        let not_found = (problem.code == "API-0016").then(|| "not_found".to_owned());
+        Some(Self {
+            result: problem.result.or(not_found)?,
+            detail: problem.detail,
+            new_id_required: problem.new_id_required == Some(true),
+        })
+    }
+}
+
+/// The ledgers that have a currency, as far as the caller may read them.
+#[derive(Default)]
+pub struct Currencies(HashMap<u32, Ledger>);
+
+impl Currencies {
+    pub fn get(&self, ledger: u32) -> Option<&Ledger> {
+        self.0.get(&ledger)
+    }
+
+    /// Copies an object, and adds its ledger's `currency` and `scale` if they are known.
+    pub fn annotate(&self, object: &Value, ledger: u32) -> Value {
+        let mut object = object.clone();
+        if let Some(ledger) = self.get(ledger) {
+            object["currency"] = ledger.currency.as_str().into();
+            object["scale"] = ledger.scale.into();
+        }
+        object
+    }
 }
 
 impl BooksClient {
@@ -47,44 +97,40 @@ impl BooksClient {
         AdminClient::new(remote).map(|client| Self { client })
     }
 
-    /// Adds `currency` and `scale` to each value whose ledger is described and readable.
-    fn with_currency(&self, mut values: Vec<Value>) -> Vec<Value> {
-        let ledgers = self
-            .client
-            .get("/v1/ledgers")
-            .and_then(|list| items(list, "ledgers"));
-        for ledger in ledgers
-            .unwrap_or_default()
-            .iter()
-            .filter(|ledger| ledger["currency"] != "")
-        {
-            for value in values
-                .iter_mut()
-                .filter(|value| value["ledger"] == ledger["ledger"])
-            {
-                value["currency"] = ledger["currency"].clone();
-                value["scale"] = ledger["scale"].clone();
-            }
-        }
-        values
+    /// Empty if the node does not list the ledgers, which a caller may lack the permission for.
+    pub fn currencies(&self) -> Result<Currencies> {
+        let Ok(list) = self.client.get("/v1/ledgers") else {
+            return Ok(Currencies::default());
+        };
+        let ledgers = Response::<LedgerList>::decode(list)?.body.ledgers;
+        let described = ledgers.into_iter().filter(|it| !it.currency.is_empty());
+        Ok(Currencies(described.map(|it| (it.ledger, it)).collect()))
     }
 
     /// Replaces an account's name, its aliases or both, and keeps the other. Returns the new label.
     pub fn describe_account(
         &self,
         id: u128,
-        name: Option<&str>,
-        aliases: Option<&[String]>,
-    ) -> Result<Value> {
-        let stored = match (name, aliases) {
-            (Some(_), Some(_)) => Value::Null,
-            _ => self.client.get(&format!("/v1/accounts/{id}"))?,
+        name: Option<String>,
+        aliases: Option<Vec<String>>,
+    ) -> Result<DescribeAccount> {
+        let path = format!("/v1/accounts/{id}");
+        let (name, aliases) = match (name, aliases) {
+            (Some(name), Some(aliases)) => (name, aliases),
+            (name, aliases) => {
+                let stored: StoredAccount = self.client.get_as(&path)?.body;
+                (
+                    name.or(stored.name).unwrap_or_default(),
+                    aliases.unwrap_or(stored.aliases),
+                )
+            }
         };
-        let label = json!({
-            "name": name.or(stored["name"].as_str()).unwrap_or_default(),
-            "aliases": aliases.map(Value::from).or_else(|| stored.get("aliases").cloned()).unwrap_or(json!([])),
-        });
-        self.client.put(&format!("/v1/accounts/{id}/label"), &label)?;
+        let label = DescribeAccount {
+            name: Some(AccountName(name)),
+            aliases: Some(List(aliases.into_iter().map(Alias).collect())),
+        };
+        self.client
+            .put_as::<AccountsDescribed>(&format!("{path}/label"), &label)?;
         Ok(label)
     }
 
@@ -92,56 +138,50 @@ impl BooksClient {
     /// kept.
     pub fn set_initial_labels(&self, labels: &[InitialLabel]) -> Result<()> {
         for labels in labels.chunks(LABELS_PER_REQUEST_MAX) {
-            let ids: Vec<String> = labels.iter().map(|label| label.account.to_string()).collect();
-            let stored = items(
-                self.client.query("/v1/accounts/lookup", &json!({ "ids": ids }))?,
-                "accounts",
-            )?;
-            let has_label = |account: &Value| {
-                account["name"].as_str().is_some_and(|name| !name.is_empty())
-                    || account["aliases"][0].is_string()
-            };
-            let unlabeled: HashSet<&str> = stored
+            let ids = labels.iter().map(|label| Id(label.account.0)).collect();
+            let stored: AccountPage = self.client.query_as("/v1/accounts/lookup", &Lookup { ids })?.body;
+            let unlabeled: HashSet<u128> = stored
+                .accounts
                 .iter()
-                .filter(|account| !has_label(account))
-                .filter_map(|account| account["id"].as_str())
+                .filter(|it| it.name.as_deref().is_none_or(str::is_empty) && it.aliases.is_empty())
+                .map(|account| account.id.0)
                 .collect();
-            let accounts: Vec<Value> = ids
+            let accounts: Vec<_> = labels
                 .iter()
-                .zip(labels)
-                .filter(|(id, _)| unlabeled.contains(id.as_str()))
-                .map(|(id, label)| json!({ "id": id, "name": label.name, "aliases": label.alias.as_slice() }))
+                .filter(|label| unlabeled.contains(&label.account.0))
+                .map(|label| AccountDescription {
+                    id: Id(label.account.0),
+                    name: Some(AccountName(label.name.clone())),
+                    aliases: Some(List(label.alias.iter().cloned().map(Alias).collect())),
+                })
                 .collect();
             if !accounts.is_empty() {
                 self.client
-                    .post("/v1/accounts/labels", &json!({ "accounts": accounts }))?;
+                    .post_as::<AccountsDescribed>("/v1/accounts/labels", &DescribeAccounts { accounts })?;
             }
         }
         Ok(())
     }
 
-    /// The best matches, and whether there are more.
-    pub fn search(&self, query: &str, ledger: Option<u32>, limit: u32) -> Result<(Vec<Value>, bool)> {
-        let body = json!({ "query": query, "ledger": ledger, "limit": limit });
-        let page = self.client.query("/v1/accounts/search", &body)?;
-        let has_more = page["has_more"] == true;
-        Ok((self.with_currency(items(page, "accounts")?), has_more))
+    /// The best matches.
+    pub fn search(&self, query: &str, ledger: Option<u32>, limit: u32) -> Result<Response<AccountPage>> {
+        let body = SearchAccounts {
+            query: query.into(),
+            ledger,
+            limit: Some(limit),
+        };
+        self.client.query_as("/v1/accounts/search", &body)
     }
 
     /// All open holds of an account, newest first.
     pub fn holds(&self, id: u128) -> Result<Vec<Value>> {
-        let (mut holds, mut query) = (Vec::new(), String::new());
-        loop {
-            let page = self
-                .client
-                .get(&format!("/v1/accounts/{id}/holds?limit=1000{query}"))?;
-            let next_query = page["next_page"].as_str().map(|token| format!("&page={token}"));
-            holds.extend(items(page, "transfers")?);
-            match next_query {
-                Some(next_query) => query = next_query,
-                None => return Ok(self.with_currency(holds)),
-            }
-        }
+        let path = format!("/v1/accounts/{id}/holds?limit=1000");
+        let page = self.client.get_all::<TransferPage>(&path)?;
+        let currencies = self.currencies()?;
+        let holds = page.json_items().iter().zip(&page.transfers);
+        Ok(holds
+            .map(|(json, hold)| currencies.annotate(json, hold.ledger))
+            .collect())
     }
 
     /// An account's balance at evenly spaced times. `period` is in nanoseconds since 1970.
@@ -150,82 +190,85 @@ impl BooksClient {
         let bounds: String = bounds
             .filter_map(|(name, at)| Some(format!("&{name}={}", at?)))
             .collect();
-        let series = self
-            .client
-            .get(&format!("/v1/accounts/{id}/balances?points={points}{bounds}"))?;
-        let ledger = self.client.get(&format!("/v1/accounts/{id}")).unwrap_or_default()["ledger"].take();
-        let mut points = items(series, "points")?;
-        points
-            .iter_mut()
-            .for_each(|point| point["ledger"] = ledger.clone());
-        Ok(self.with_currency(points))
+        let path = format!("/v1/accounts/{id}/balances?points={points}{bounds}");
+        let mut points = self.client.get_as::<BalanceSeries>(&path)?.json_items().to_vec();
+        // The balances are shown even if the account is not readable.
+        let ledger = match self.client.get(&format!("/v1/accounts/{id}")) {
+            Ok(account) => Some(Response::<StoredAccount>::decode(account)?.ledger),
+            Err(_) => None,
+        };
+        let currencies = self.currencies()?;
+        for point in &mut points {
+            point["ledger"] = ledger.into();
+            if let Some(ledger) = ledger {
+                *point = currencies.annotate(point, ledger);
+            }
+        }
+        Ok(points)
+    }
+
+    fn transfer(&self, id: u128) -> Result<Response<StoredTransfer>> {
+        self.client.get_as(&format!("/v1/transfers/{id}"))
     }
 
     /// A transfer with its refunds, or with what became of the hold.
     pub fn transfer_details(&self, id: u128) -> Result<Value> {
-        let transfer = self.client.get(&format!("/v1/transfers/{id}"))?;
-        Ok(self.with_currency(vec![transfer]).remove(0))
+        let transfer = self.transfer(id)?;
+        Ok(self.currencies()?.annotate(&transfer.json, transfer.ledger))
     }
 
     /// What the ledger would answer to a transfer.
-    pub fn preview(&self, transfer: &Transfer) -> Result<Value> {
-        let not_before = transfer
-            .flags
-            .contains(TransferFlags::SCHEDULED)
-            .then_some(transfer.timestamp);
-        let body = json!({
-            "id": transfer.id.to_string(),
-            "debit_account_id": transfer.debit_account_id.to_string(),
-            "credit_account_id": transfer.credit_account_id.to_string(),
-            "amount": transfer.amount.to_string(),
-            "pending_id": transfer.pending_id.to_string(),
-            "timeout": transfer.timeout,
-            "ledger": transfer.ledger.0,
-            "code": transfer.code.0,
-            "flags": flags::names_of(transfer.flags.bits(), flags::transfer_names()).collect::<Vec<_>>(),
-            "not_before": not_before.map(|at| at.to_string()),
-        });
-        self.client.query("/v1/transfers/preview", &body)
+    pub fn preview(&self, transfer: &Transfer) -> Result<Response<Preview>> {
+        let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED);
+        let flags = flags::names_of(transfer.flags.bits(), flags::transfer_names());
+        let body = NewTransfer {
+            id: Some(Id(transfer.id.0)),
+            debit_account_id: Some(Id(transfer.debit_account_id.0)),
+            credit_account_id: Some(Id(transfer.credit_account_id.0)),
+            amount: MinorUnits(transfer.amount.0),
+            pending_id: Some(Id(transfer.pending_id.0)),
+            timeout: Some(transfer.timeout),
+            ledger: Some(transfer.ledger.0),
+            code: Some(transfer.code.0),
+            flags: flags.map(String::from).collect(),
+            not_before: is_scheduled.then_some(Decimal(transfer.timestamp.0.into())),
+            ..NewTransfer::default()
+        };
+        self.client.query_as("/v1/transfers/preview", &body)
     }
 
-    /// What the ledger would answer to a transaction, given in its REST form.
-    pub fn preview_transaction(&self, transaction: &Value) -> Result<Value> {
-        self.client.query("/v1/transactions/preview", transaction)
+    /// What the ledger would answer to a transaction, given in its REST form. The node validates it.
+    pub fn preview_transaction(&self, transaction: &Value) -> Result<Response<Preview>> {
+        self.client.query_as("/v1/transactions/preview", transaction)
     }
 
-    /// Books a refund with the id `id`. If the ledger refuses it, the inner error has the `result`.
+    /// Books a refund with the id `id`.
     pub fn refund(
         &self,
         id: u128,
         refund: Refund,
         metadata_json: Option<&str>,
-    ) -> Result<Result<Value, Value>> {
-        let (path, amount) = match refund {
-            Refund::Part(original, amount) => (
-                format!("/v1/transfers/{original}/refunds"),
-                Some(self.minor_units(original, amount)?),
+    ) -> Result<Result<Response<Booking>, RefundRefusal>> {
+        let id = Id(id);
+        let metadata = metadata_json.map(|json| Metadata(json.to_owned()));
+        let booking = match refund {
+            Refund::Part(original, amount) => {
+                let amount = MinorUnits(self.minor_units(original, amount)?);
+                let path = format!("/v1/transfers/{original}/refunds");
+                self.client.post_as(&path, &CreateRefund { id, amount, metadata })
+            }
+            Refund::Transfer(original) => self.client.post_as(
+                &format!("/v1/transfers/{original}/reversal"),
+                &CreateReversal { id, metadata },
             ),
-            Refund::Transfer(original) => (format!("/v1/transfers/{original}/reversal"), None),
-            Refund::Transaction(original) => (format!("/v1/transactions/{original}/reversal"), None),
+            Refund::Transaction(original) => self.client.post_as(
+                &format!("/v1/transactions/{original}/reversal"),
+                &CreateReversal { id, metadata },
+            ),
         };
-        // The metadata stays text, because parsing it would round large numbers.
-        let amount = amount
-            .map(|amount| format!(r#","amount":"{amount}""#))
-            .unwrap_or_default();
-        let body = format!(
-            r#"{{"id":"{id}"{amount},"metadata":{}}}"#,
-            metadata_json.unwrap_or("null")
-        );
-        match self.client.send(&path, HttpRequest::Post(&body)) {
+        match booking {
             Ok(booking) => Ok(Ok(booking)),
-            Err(error) => match AdminClient::problem(&error).filter(|problem| is_refusal(problem)) {
-                Some(problem) => Ok(Err(json!({
-                    "result": problem["result"].as_str().unwrap_or("not_found"),
-                    "detail": problem["detail"],
-                    "new_id_required": problem["new_id_required"] == true,
-                }))),
-                None => Err(error),
-            },
+            Err(error) => RefundRefusal::from_error(&error).map(Err).ok_or(error),
         }
     }
 
@@ -234,11 +277,10 @@ impl BooksClient {
         if let AmountArg::Minor(minor) = amount {
             return Ok(minor);
         }
-        let transfer = self.transfer_details(transfer)?;
-        let ledger = transfer["ledger"].as_u64().unwrap_or_default() as u32;
-        let description = transfer["scale"].as_u64().map(|scale| LedgerDescription {
-            currency: transfer["currency"].as_str().unwrap_or_default().to_owned(),
-            scale: scale as u32,
+        let ledger = self.transfer(transfer)?.ledger;
+        let description = self.currencies()?.get(ledger).map(|it| LedgerDescription {
+            currency: it.currency.clone(),
+            scale: it.scale.into(),
             ..LedgerDescription::default()
         });
         amount.to_minor(ledger, description.as_ref())

@@ -4,11 +4,11 @@ use crate::admin_client::AdminClient;
 use crate::books::{BooksClient, Refund};
 use crate::grpc::parse_address;
 use anyhow::{Result, anyhow, ensure};
+use api_types::payment_files::{PaymentMapping, SetPaymentMapping};
 use connect::Tls;
 use ledger::CreateTransferResult;
 use payments::demo::{self, Activity, Backdating};
 use payments::{LedgerPort, Mapping, NewTransfer, OpeningReport, import_opening_balances};
-use serde_json::json;
 use std::net::SocketAddr;
 
 /// A demo bank that has its accounts and its history, and is ready for the payment files.
@@ -57,11 +57,16 @@ impl DemoBank {
         let refund = self
             .books
             .refund(id.0, Refund::Transfer(purchase.0), Some(metadata))?;
-        refund.map_err(|problem| anyhow!("the demo's refund was refused: {}", problem["detail"]))?;
+        refund.map_err(|problem| anyhow!("the demo's refund was refused: {:?}", problem.detail))?;
         self.books
             .set_initial_labels(&demo::labels(mapping, &self.openings))?;
-        let body = json!({ "mapping": demo::MAPPING_TOML });
-        self.books.client.put("/v1/payment-mapping", &body).map(drop)
+        let body = SetPaymentMapping {
+            mapping: demo::MAPPING_TOML.to_owned(),
+        };
+        self.books
+            .client
+            .put_as::<PaymentMapping>("/v1/payment-mapping", &body)
+            .map(drop)
     }
 }
 

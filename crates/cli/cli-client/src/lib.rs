@@ -15,4 +15,5 @@ pub mod id;
 pub mod key_file;
 pub mod payment_files;
 pub mod port;
+pub mod response;
 pub mod status_reports;

@@ -2,16 +2,19 @@
 
 use crate::admin_client::{AdminClient, encode_path_segment};
 use crate::grpc::RemoteArgs;
+use crate::response::Response;
 use anyhow::{Context, Result, ensure};
+use api_types::payment_files::{
+    PaymentFileOutcome, PaymentMapping, ReceiptList, ReceiptPage, SetPaymentMapping,
+};
 use payments::{Mapping, UPLOAD_BYTES_MAX};
-use serde_json::{Value, json};
 use std::io::Read as _;
 use std::path::Path;
 
 const MAPPING_PATH: &str = "/v1/payment-mapping";
 const FILES_PATH: &str = "/v1/payment-files";
 
-/// A client whose results are the node's JSON objects.
+/// A client for one node's payment files.
 pub struct PaymentFilesClient {
     client: AdminClient,
 }
@@ -33,57 +36,44 @@ impl PaymentFilesClient {
     }
 
     /// The stored mapping.
-    pub fn mapping(&self) -> Result<Value> {
-        self.client.get(MAPPING_PATH)
+    pub fn mapping(&self) -> Result<Response<PaymentMapping>> {
+        self.client.get_as(MAPPING_PATH)
     }
 
     /// Replaces the stored mapping with a file.
-    pub fn set_mapping(&self, path: &Path) -> Result<Value> {
+    pub fn set_mapping(&self, path: &Path) -> Result<Response<PaymentMapping>> {
         let text =
             toml_file::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
         // The node validates it too, but cannot name the file in its error.
         Mapping::parse(&text, &path.display().to_string())?;
-        self.client.put(MAPPING_PATH, &json!({ "mapping": text }))
+        self.client
+            .put_as(MAPPING_PATH, &SetPaymentMapping { mapping: text })
     }
 
     /// What an upload of the file would do.
-    pub fn plan(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Value> {
-        self.client.post_file(
-            &format!("{FILES_PATH}/plan?{}", options.to_query()),
-            &read_file(path)?,
-        )
+    pub fn plan(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Response<PaymentFileOutcome>> {
+        let target = format!("{FILES_PATH}/plan?{}", options.to_query());
+        Response::decode(self.client.post_file(&target, &read_file(path)?)?)
     }
 
     /// Imports the file.
-    pub fn upload(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Value> {
+    pub fn upload(&self, path: &Path, options: &UploadOptions<'_>) -> Result<Response<PaymentFileOutcome>> {
         let target = format!(
             "{FILES_PATH}?{}&status_report={}",
             options.to_query(),
             options.with_status_report
         );
-        self.client.post_file(&target, &read_file(path)?)
+        self.client.post_file_as(&target, &read_file(path)?)
     }
 
     /// The latest receipts, newest first.
-    pub fn receipts(&self, limit: u32) -> Result<Value> {
-        Ok(self.client.get(&format!("{FILES_PATH}?limit={limit}"))?["receipts"].take())
+    pub fn receipts(&self, limit: u32) -> Result<Response<ReceiptList>> {
+        self.client.get_as(&format!("{FILES_PATH}?limit={limit}"))
     }
 
     /// A receipt with all of its payments.
-    pub fn receipt(&self, id: u128) -> Result<Value> {
-        let (mut payments, mut query) = (Vec::new(), String::new());
-        loop {
-            let mut page = self.client.get(&format!("{FILES_PATH}/{id}?limit=1000{query}"))?;
-            payments.append(
-                page["payments"]
-                    .as_array_mut()
-                    .context("the response has no list of payments")?,
-            );
-            match page["next_page"].as_str() {
-                Some(token) => query = format!("&page={token}"),
-                None => return Ok(json!({ "receipt": page["receipt"], "payments": payments })),
-            }
-        }
+    pub fn receipt(&self, id: u128) -> Result<Response<ReceiptPage>> {
+        self.client.get_all(&format!("{FILES_PATH}/{id}?limit=1000"))
     }
 }
 

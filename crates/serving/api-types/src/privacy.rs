@@ -31,6 +31,7 @@ pub struct PrivacyStatus {
     pub overdue_erasures: u32,
     /// The erased accounts whose keys are destroyed.
     pub completed_erasures: u32,
+    #[serde(deserialize_with = "known_periods")]
     pub retention: RetentionPeriods,
     /// Absent if the job has not run with the current periods and holds.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,6 +54,16 @@ pub struct RetentionPeriods {
     pub closed_cases_days: Option<u32>,
     /// How long an erasure can be cancelled before its keys are destroyed: at most 30 days.
     pub grace_days: u32,
+}
+
+/// Ignores the periods that a newer server adds to a response. In a request, an unknown period is an error.
+fn known_periods<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<RetentionPeriods, D::Error> {
+    #[derive(Deserialize)]
+    struct Periods {
+        #[serde(flatten)]
+        known: RetentionPeriods,
+    }
+    Periods::deserialize(deserializer).map(|periods| periods.known)
 }
 
 /// One run of the daily retention job.

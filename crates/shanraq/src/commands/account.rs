@@ -2,6 +2,7 @@
 
 use crate::output;
 use anyhow::{Context, Result, bail, ensure};
+use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
 use remote::admin_client::AdminClient;
@@ -146,33 +147,36 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
     let books = || BooksClient::new(&args.remote);
     let change_freeze = |verb: &str, FreezeArgs { id, reason }: &FreezeArgs| {
         let path = format!("/v1/accounts/{id}/{verb}");
-        let freeze = AdminClient::new(&args.remote)?.post(&path, &json!({ "reason": reason }))?;
-        output::print_with_times(&json!([freeze]), &["since"], json).map(|()| true)
+        let reason = reason.as_str().into();
+        let client = AdminClient::new(&args.remote)?;
+        let freeze = client.post_as::<AccountFreeze>(&path, &ChangeFreeze { reason })?;
+        output::print_with_times(&json!([freeze.json]), &["since"], json).map(|()| true)
     };
     match &args.action {
         Action::Freeze(freeze) => change_freeze("freeze", freeze),
         Action::Unfreeze(freeze) => change_freeze("unfreeze", freeze),
         Action::Frozen => {
-            let freezes = AdminClient::new(&args.remote)?.get_all("/v1/freezes?", "freezes")?;
-            output::print_with_times(&freezes.into(), &["since"], json).map(|()| true)
+            let freezes = AdminClient::new(&args.remote)?.get_all::<FreezeList>("/v1/freezes")?;
+            output::print_with_times(&freezes.json_items().into(), &["since"], json).map(|()| true)
         }
         Action::Describe { id, name, aliases } => {
             let mut aliases = aliases.clone();
             aliases
                 .iter_mut()
                 .for_each(|aliases| aliases.retain(|alias| !alias.is_empty()));
-            let label = books()?.describe_account(*id, name.as_deref(), aliases.as_deref())?;
-            output::print(&[label], json).map(|()| true)
+            let label = books()?.describe_account(*id, name.clone(), aliases)?;
+            output::print(&[json!(label)], json).map(|()| true)
         }
         Action::Search { words, ledger, limit } => {
-            let (accounts, has_more) = books()?.search(&words.join(" "), *ledger, *limit)?;
-            output::print_matches(&accounts, json)?;
-            match (accounts.is_empty(), has_more) {
+            let books = books()?;
+            let page = books.search(&words.join(" "), *ledger, *limit)?;
+            output::print_matches(&page, &books.currencies()?, json)?;
+            match (page.accounts.is_empty(), page.has_more == Some(true)) {
                 (true, _) => eprintln!("shanraq: no account matches"),
                 (_, true) => eprintln!("shanraq: more accounts match; add a word, or use a larger --limit"),
                 _ => {}
             }
-            Ok(!accounts.is_empty())
+            Ok(!page.accounts.is_empty())
         }
         Action::Holds { id } => output::print(&books()?.holds(*id)?, json).map(|()| true),
         &Action::Balances { id, from, to, points } => {
@@ -237,7 +241,7 @@ fn list(remote: &mut GrpcClient, mut request: proto::QueryRequest, limit: u64, j
             client.query_accounts(request).await
         })?;
         for account in &page.accounts {
-            printer.add(&output::account_to_json(account, &descriptions)?);
+            printer.add(account, &descriptions)?;
         }
         remaining -= page.accounts.len() as u64;
         if page.next_page.is_empty() || remaining == 0 {

@@ -1,12 +1,14 @@
 //! `shanraq aml`: configures transaction monitoring, and tries its rules on history or on a file.
 
-use crate::output::{self, print_line};
+use crate::output::print_line;
 use aml::{CsvOptions, Report, Rules};
 use anyhow::{Context, Result};
+use api_types::compliance::monitoring::{RunBacktest, SetMonitoring};
 use clap::{Args, Subcommand};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 const RULES_PATH: &str = "/v1/aml/rules";
@@ -70,19 +72,29 @@ struct BacktestArgs {
     exempt: Vec<String>,
 }
 
+/// The rules stay JSON, because [`Rules`] refuses the settings that a newer node adds.
+#[derive(Deserialize)]
+struct MonitoringStatus {
+    enabled: bool,
+    rules: Value,
+}
+
 /// Runs the command.
 pub fn run(args: &AmlArgs) -> Result<()> {
     let (client, json) = (|| AdminClient::new(&args.remote), args.remote.json);
     let status = match &args.action {
-        Action::Rules => client()?.get(RULES_PATH)?,
+        Action::Rules => client()?.get_as::<MonitoringStatus>(RULES_PATH)?,
         Action::Enable { rules } => {
             let rules = rules.as_deref().map(read_rules).transpose()?;
-            client()?.put(
-                RULES_PATH,
-                &output::without_nulls(json!({ "enabled": true, "rules": rules })),
-            )?
+            client()?.put_as(RULES_PATH, &SetMonitoring { enabled: true, rules })?
         }
-        Action::Disable => client()?.put(RULES_PATH, &json!({ "enabled": false }))?,
+        Action::Disable => client()?.put_as(
+            RULES_PATH,
+            &SetMonitoring {
+                enabled: false,
+                rules: None,
+            },
+        )?,
         Action::Backtest(backtest) => {
             let report = backtest.run(client)?;
             match json {
@@ -92,10 +104,10 @@ pub fn run(args: &AmlArgs) -> Result<()> {
             return Ok(());
         }
     };
-    let state = if status["enabled"] == true { "on" } else { "off" };
+    let state = if status.enabled { "on" } else { "off" };
     match (json, &args.action) {
-        (true, _) => println!("{status:#}"),
-        (false, Action::Rules) => print!("# Monitoring is {state}.\n{}", toml::to_string(&status["rules"])?),
+        (true, _) => println!("{:#}", status.json),
+        (false, Action::Rules) => print!("# Monitoring is {state}.\n{}", toml::to_string(&status.rules)?),
         (false, _) => println!("monitoring is {state}"),
     }
     Ok(())
@@ -118,9 +130,13 @@ impl BacktestArgs {
     fn run(&self, client: impl Fn() -> Result<AdminClient>) -> Result<Report> {
         let rules = self.rules.as_deref().map(read_rules).transpose()?;
         let Some(path) = &self.csv else {
-            let body = output::without_nulls(json!({ "rules": rules, "from": self.from, "to": self.to }));
+            let body = RunBacktest {
+                rules,
+                from: self.from.clone(),
+                to: self.to.clone(),
+            };
             let report = client()?.for_long_work().query("/v1/aml/backtest", &body)?;
-            return serde_json::from_value(report).context("the node's report cannot be read");
+            return Report::deserialize(&report).context("the node's report cannot be read");
         };
         let options = CsvOptions {
             ignore_amounts: self.ignore_amounts,

@@ -1,11 +1,17 @@
 //! `shanraq approval`: the rules of two-person approval, and the proposals that wait for it.
 
-use crate::output::{self, items, print_line, text, time_text};
+use crate::output::{self, format_time, print_line};
 use anyhow::{Context, Result, bail, ensure};
+use api_types::approvals::{
+    ApprovalRulesInForce, ApproveProposal, ChangeSubject, NewAmountRule, ProposalList, ProposeChange,
+    RejectProposal, StoredProposal,
+};
+use api_types::values::{Decimal, MinorUnits, ShortText};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use remote::admin_client::AdminClient;
 use remote::amount::AmountArg;
 use remote::grpc::{Descriptions, RemoteArgs};
+use remote::response::Response;
 use serde_json::{Value, json};
 use std::io::IsTerminal;
 
@@ -108,19 +114,20 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
     };
     let proposal = match &args.action {
         Action::Rule { change } => {
-            let rules = match change {
-                Some(change) => {
-                    client.put(RULES, &changed_rules(&client.get(RULES)?, change, descriptions)?)?
-                }
-                None => client.get(RULES)?,
+            let rules: Response<ApprovalRulesInForce> = match change {
+                Some(change) => client.put_as(
+                    RULES,
+                    &changed_rules(&client.get_as(RULES)?, change, descriptions)?,
+                )?,
+                None => client.get_as(RULES)?,
             };
-            return output::print(&[rules], json).map(|()| true);
+            return output::print(&[rules.json], json).map(|()| true);
         }
         Action::List { all } => {
-            let list = client.get(&format!("/v1/proposals?pending={}", !all))?;
-            let (proposals, descriptions) = (items(&list["proposals"]), descriptions().unwrap_or_default());
+            let list = client.get_as::<ProposalList>(&format!("/v1/proposals?pending={}", !all))?;
+            let (proposals, descriptions) = (&list.proposals, descriptions().unwrap_or_default());
             match json {
-                true => output::print(proposals, true)?,
+                true => output::print(list.json_items(), true)?,
                 false if proposals.is_empty() => eprintln!("no proposals"),
                 false => proposals
                     .iter()
@@ -131,41 +138,48 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
         Action::Show { id } => read_proposal(&client, *id)?,
         Action::Approve { id, hash } => {
             let hash = match hash {
-                Some(hash) => json!(hash.trim()),
-                None => confirm(&read_proposal(&client, *id)?, &descriptions().unwrap_or_default())?,
+                Some(hash) => hash.trim().into(),
+                None => confirm(
+                    &read_proposal(&client, *id)?.body,
+                    &descriptions().unwrap_or_default(),
+                )?,
             };
-            client.post(&format!("/v1/proposals/{id}/approval"), &json!({ "hash": hash }))?
+            client.post_as(&format!("/v1/proposals/{id}/approval"), &ApproveProposal { hash })?
         }
-        Action::Reject { id, reason } => client.post(
+        Action::Reject { id, reason } => client.post_as(
             &format!("/v1/proposals/{id}/rejection"),
-            &json!({ "reason": reason }),
+            &RejectProposal {
+                reason: reason.as_str().into(),
+            },
         )?,
         Action::Propose { subject } => {
             let subject = match subject {
-                Subject::LiveSettings => "live_settings",
-                Subject::DataKey => "data_key",
+                Subject::LiveSettings => ChangeSubject::LiveSettings,
+                Subject::DataKey => ChangeSubject::DataKey,
             };
-            client.post("/v1/proposals", &json!({ "subject": subject }))?
+            client.post_as("/v1/proposals", &ProposeChange { subject })?
         }
     };
     match json {
-        true => output::print(std::slice::from_ref(&proposal), true)?,
+        true => output::print(std::slice::from_ref(&proposal.json), true)?,
         false => print_proposal(&proposal, &descriptions().unwrap_or_default()),
     }
-    Ok(!matches!(args.action, Action::Approve { .. }) || proposal["refused"] == json!({}))
+    Ok(!matches!(args.action, Action::Approve { .. }) || proposal.refused.is_empty())
 }
 
+/// The rules of other ledgers are sent back as they came, so that they keep limits that only a newer node knows.
 fn changed_rules(
-    current: &Value,
+    current: &Response<ApprovalRulesInForce>,
     change: &RuleChange,
     descriptions: impl Fn() -> Result<Descriptions>,
 ) -> Result<Value> {
-    let mut rules = items(&current["rules"]).to_vec();
+    let mut rules = current.json_items().to_vec();
+    let position_of = |ledger: u32| current.rules.iter().position(|rule| rule.ledger == ledger);
     match change {
         RuleChange::Enable => {}
         RuleChange::Disable => return Ok(json!({ "enabled": false })),
         RuleChange::Remove { ledger } => {
-            let position = rules.iter().position(|rule| rule["ledger"] == *ledger);
+            let position = position_of(*ledger);
             rules.remove(position.with_context(|| format!("--ledger: ledger {ledger} has no limits"))?);
         }
         RuleChange::Set {
@@ -174,45 +188,44 @@ fn changed_rules(
             daily_total,
             exempt,
         } => {
-            let mut rule = json!({ "ledger": ledger, "exempt": exempt });
-            for (flag, field, amount) in [
-                ("--above", "amount_max", above),
-                ("--daily-total", "daily_total_max", daily_total),
-            ] {
-                let minor = match amount {
-                    None => continue,
-                    Some(AmountArg::Minor(minor)) => *minor,
-                    Some(decimal) => descriptions()
-                        .and_then(|all| decimal.to_minor(*ledger, all.get(ledger)))
-                        .context(flag)?,
-                };
-                rule[field] = minor.to_string().into();
+            let minor = |amount| match amount {
+                AmountArg::Minor(minor) => Ok(MinorUnits(minor)),
+                decimal => decimal
+                    .to_minor(*ledger, descriptions()?.get(ledger))
+                    .map(MinorUnits),
+            };
+            let rule = NewAmountRule {
+                ledger: *ledger,
+                amount_max: above.map(minor).transpose().context("--above")?,
+                daily_total_max: daily_total.map(minor).transpose().context("--daily-total")?,
+                exempt: Some(exempt.iter().cloned().map(ShortText).collect()),
+            };
+            if let Some(position) = position_of(*ledger) {
+                rules.remove(position);
             }
-            rules.retain(|rule| rule["ledger"] != *ledger);
-            rules.push(rule);
+            rules.push(json!(rule));
         }
     }
     Ok(json!({ "enabled": true, "rules": rules }))
 }
 
 /// Reads a proposal with all of its transfers.
-fn read_proposal(client: &AdminClient, id: u64) -> Result<Value> {
-    let mut proposal = client.get(&format!("/v1/proposals/{id}"))?;
-    let mut transfers = items(&proposal["transfers"]).to_vec();
-    while proposal["transfer_count"].as_u64() > Some(transfers.len() as u64) {
-        let page = client.get(&format!("/v1/proposals/{id}?offset={}", transfers.len()))?;
-        match items(&page["transfers"]) {
-            [] => break,
-            more => transfers.extend_from_slice(more),
+fn read_proposal(client: &AdminClient, id: u64) -> Result<Response<StoredProposal>> {
+    let mut proposal = client.get_as::<StoredProposal>(&format!("/v1/proposals/{id}"))?;
+    while proposal.transfer_count as usize > proposal.transfers.len() {
+        let path = format!("/v1/proposals/{id}?offset={}", proposal.transfers.len());
+        let mut page = client.get_as::<StoredProposal>(&path)?;
+        if page.transfers.is_empty() {
+            break;
         }
+        proposal.append(&mut page);
     }
-    proposal["transfers"] = transfers.into();
     Ok(proposal)
 }
 
 /// Shows the proposal, and returns its hash if the user agrees.
-fn confirm(proposal: &Value, descriptions: &Descriptions) -> Result<Value> {
-    if let Some(obstacle) = proposal["obstacle"].as_str() {
+fn confirm(proposal: &StoredProposal, descriptions: &Descriptions) -> Result<ShortText> {
+    if let Some(obstacle) = &proposal.obstacle {
         bail!("{obstacle}");
     }
     ensure!(
@@ -224,81 +237,73 @@ fn confirm(proposal: &Value, descriptions: &Descriptions) -> Result<Value> {
         crate::terminal::prompt_line("Type yes to approve")? == "yes",
         "the proposal was not approved"
     );
-    Ok(proposal["hash"].clone())
+    let hash = proposal.hash.clone().map(ShortText);
+    hash.context("the node's response has no hash of the proposal")
 }
 
-/// Formats the `amount` of a transfer or a total.
-fn amount_text(value: &Value, descriptions: &Descriptions) -> String {
-    let description = value["ledger"]
-        .as_u64()
-        .and_then(|ledger| descriptions.get(&(ledger as u32)));
-    match (
-        text(&value["amount"]).parse(),
-        description.filter(|it| !it.currency.is_empty()),
-    ) {
-        (Ok(minor), Some(it)) => output::format_amount(minor, it.scale as u8, &it.currency),
-        _ => format!("{} in ledger {}", text(&value["amount"]), value["ledger"]),
+fn amount_text(amount: Decimal, ledger: u32, descriptions: &Descriptions) -> String {
+    match descriptions.get(&ledger).filter(|it| !it.currency.is_empty()) {
+        Some(it) => output::format_amount(amount.0, it.scale as u8, &it.currency),
+        None => format!("{amount} in ledger {ledger}"),
     }
 }
 
-fn summary(proposal: &Value, descriptions: &Descriptions) -> String {
-    let totals = items(&proposal["totals"])
+fn summary(proposal: &StoredProposal, descriptions: &Descriptions) -> String {
+    let totals = proposal
+        .totals
         .iter()
-        .map(|total| amount_text(total, descriptions));
-    let changes = items(&proposal["changes"])
-        .iter()
-        .map(|change| text(&change["item"]).to_owned());
-    let [id, status, maker, kind] = ["id", "status", "maker", "kind"].map(|field| text(&proposal[field]));
+        .map(|total| amount_text(total.amount, total.ledger, descriptions));
+    let changes = proposal.changes.iter().map(|change| change.item.clone());
     let content = totals.chain(changes).collect::<Vec<_>>().join(", ");
+    let created = format_time(proposal.created);
     format!(
-        "{id}  {status}  {}  {maker}  {kind}: {content}",
-        time_text(&proposal["created"])
+        "{}  {}  {created}  {}  {}: {content}",
+        proposal.id, proposal.status, proposal.maker, proposal.kind
     )
 }
 
-fn print_proposal(proposal: &Value, descriptions: &Descriptions) {
+fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
     print_line(&summary(proposal, descriptions));
-    print_line(&format!("expires {}", time_text(&proposal["expires"])));
-    for field in ["reason", "hash", "file_sha256", "decided_by", "note"] {
-        proposal[field]
-            .as_str()
-            .inspect(|value| print_line(&format!("{field} {value}")));
+    print_line(&format!("expires {}", format_time(proposal.expires)));
+    print_line(&format!("reason {}", proposal.reason.name()));
+    for (name, value) in [
+        ("hash", &proposal.hash),
+        ("file_sha256", &proposal.file_sha256),
+        ("decided_by", &proposal.decided_by),
+        ("note", &proposal.note),
+    ] {
+        if let Some(value) = value {
+            print_line(&format!("{name} {value}"));
+        }
     }
-    for change in items(&proposal["changes"]) {
-        print_line(&format!("@@ {}", text(&change["item"])));
-        print_difference(text(&change["before"]), text(&change["after"]));
+    for change in &proposal.changes {
+        print_line(&format!("@@ {}", change.item));
+        print_difference(&change.before, &change.after);
     }
-    for transfer in items(&proposal["transfers"]) {
-        let [id, debit, credit] =
-            ["id", "debit_account_id", "credit_account_id"].map(|field| text(&transfer[field]));
-        let flags = items(&transfer["flags"]).iter().map(|flag| text(flag).to_owned());
-        let details = flags.chain([
-            transfer["pending_id"]
-                .as_str()
-                .map(|id| format!("of hold {id}"))
-                .unwrap_or_default(),
-            transfer["refund_of"]
-                .as_str()
-                .map(|id| format!("refund of {id}"))
-                .unwrap_or_default(),
-            time_text(&transfer["timestamp"]),
-            text(&transfer["metadata"]).to_owned(),
-        ]);
-        let details = details.filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ");
+    for transfer in &proposal.transfers {
+        let mut details = transfer.flags.clone();
+        details.extend(transfer.pending_id.map(|id| format!("of hold {id}")));
+        details.extend(transfer.refund_of.map(|id| format!("refund of {id}")));
+        details.extend(transfer.timestamp.map(format_time));
+        details.extend(transfer.metadata.clone().filter(|it| !it.is_empty()));
         print_line(&format!(
-            "transfer {id}: {} from {debit} to {credit}  {details}",
-            amount_text(transfer, descriptions)
+            "transfer {}: {} from {} to {}  {}",
+            transfer.id,
+            amount_text(transfer.amount, transfer.ledger, descriptions),
+            transfer.debit_account_id,
+            transfer.credit_account_id,
+            details.join(" ")
         ));
     }
-    for (result, count) in proposal["refused"].as_object().into_iter().flatten() {
+    for (result, count) in &proposal.refused {
         print_line(&format!(
             "the ledger refused {count} of the transfers with {result}"
         ));
     }
-    if proposal["status"] == "approved" && proposal["kind"] == "payment_file" && proposal["note"].is_null() {
+    if proposal.status == "approved" && proposal.kind == "payment_file" && proposal.note.is_none() {
         print_line("the maker pays the file by uploading it again before it expires");
     }
-    if let Some(part) = proposal["key_part"].as_str() {
+    if let Some(part) = &proposal.key_part {
         print_line(&format!(
             "give this second part to the credential's owner, and to nobody else: {part}"
         ));

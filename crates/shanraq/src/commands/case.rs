@@ -2,12 +2,15 @@
 //! exceptions to the controls and suspected intrusions. Both kinds share one sequence of numbers.
 
 use super::screening::print_hit;
-use crate::output::{self, items, print_line, text, time_text};
+use crate::output::{self, format_time, print_line};
 use anyhow::Result;
+use api_types::cases::{CaseList, CloseCase, StoredCase};
+use api_types::compliance::cases::{CaseDetails, CaseSummary, ComplianceCaseList, TakeCaseStep};
+use api_types::values::Uint64;
 use clap::{Args, Subcommand};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::PathBuf;
 
 const COMPLIANCE_PATH: &str = "/v1/compliance/cases";
@@ -83,33 +86,41 @@ struct Step {
 pub fn run(args: &CaseArgs) -> Result<()> {
     let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
     let take = |name: &str, Step { id, note }: &Step| {
-        client.post(
-            &format!("{COMPLIANCE_PATH}/{id}/steps"),
-            &json!({ "step": name, "note": note }),
-        )
+        let step = TakeCaseStep {
+            step: name.to_owned(),
+            assignee: None,
+            note: Some(note.as_str().into()),
+        };
+        client.post_as::<CaseDetails>(&format!("{COMPLIANCE_PATH}/{id}/steps"), &step)
     };
     let case = match &args.action {
         Action::List { all, assignee } => {
-            return print_list(&list(&client, *all, assignee.as_deref())?.into(), json);
+            return print_list(list(&client, *all, assignee.as_deref())?, json);
         }
         Action::Close { id, note } => {
-            let closed = client.post(&format!("/v1/cases/{id}/closure"), &json!({ "note": note }));
+            let note = note.as_str().into();
+            let closed =
+                client.post_as::<StoredCase>(&format!("/v1/cases/{id}/closure"), &CloseCase { note });
             let is_compliance_case =
                 closed.is_err() && client.get(&format!("{COMPLIANCE_PATH}/{id}")).is_ok();
             anyhow::ensure!(
                 !is_compliance_case,
                 "close a compliance case with `shanraq case clear` or `shanraq case confirm`"
             );
-            return print_list(&json!([closed?]), json);
+            return print_list(vec![closed?.json], json);
         }
         Action::Export { id, out } => {
             let evidence = client.get(&format!("{COMPLIANCE_PATH}/{id}/evidence"))?;
             return output::write_confidential(&format!("{evidence:#}"), out.as_ref());
         }
-        Action::Show { id } => client.get(&format!("{COMPLIANCE_PATH}/{id}"))?,
-        Action::Assign { id, user } => client.post(
+        Action::Show { id } => client.get_as(&format!("{COMPLIANCE_PATH}/{id}"))?,
+        Action::Assign { id, user } => client.post_as(
             &format!("{COMPLIANCE_PATH}/{id}/steps"),
-            &json!({ "step": "assign", "assignee": user }),
+            &TakeCaseStep {
+                step: "assign".to_owned(),
+                assignee: Some(user.as_str().into()),
+                note: None,
+            },
         )?,
         Action::Comment(step) => take("comment", step)?,
         Action::Escalate(step) => take("escalate", step)?,
@@ -117,94 +128,93 @@ pub fn run(args: &CaseArgs) -> Result<()> {
         Action::Confirm(step) => take("confirm", step)?,
     };
     match (json, &args.action) {
-        (true, _) => println!("{case:#}"),
+        (true, _) => println!("{:#}", case.json),
         (false, Action::Show { .. }) => print_case(&case),
-        (false, _) => print_line(&headline(&case)),
+        (false, _) => print_line(&headline(&case.summary)),
     }
     Ok(())
 }
 
 /// The cases of both kinds. It fails only if the caller may see neither.
 fn list(client: &AdminClient, all: bool, assignee: Option<&str>) -> Result<Vec<Value>> {
-    let compliance_cases = || {
-        let (mut cases, mut before) = (Vec::new(), None::<String>);
-        loop {
-            let query = output::given_parameters(&[("assignee", assignee), ("before", before.as_deref())]);
-            let page = client.get(&format!("{COMPLIANCE_PATH}?{query}open={}&limit=1000", !all))?;
-            cases.extend_from_slice(items(&page["cases"]));
-            match page["next_before"].as_str() {
-                Some(next) => before = Some(next.to_owned()),
-                None => return Ok(cases),
-            }
-        }
-    };
+    let query = output::given_parameters(&[("assignee", assignee)]);
+    let path = format!("{COMPLIANCE_PATH}?{query}open={}&limit=1000", !all);
+    let compliance_cases = client.get_all::<ComplianceCaseList>(&path);
     if assignee.is_some() {
-        return compliance_cases();
+        return Ok(compliance_cases?.json_items().to_vec());
     }
+    let compliance_cases =
+        compliance_cases.map(|page| with_ids(page.cases.iter().map(|case| case.id), page.json_items()));
     let other_cases = client
-        .get(&format!("/v1/cases?open={}", !all))
-        .map(|page| items(&page["cases"]).to_vec());
+        .get_as::<CaseList>(&format!("/v1/cases?open={}", !all))
+        .map(|page| with_ids(page.cases.iter().map(|case| case.id), page.json_items()));
     // A node of an earlier version has no compliance cases.
     let is_unavailable = |error: &anyhow::Error| {
         AdminClient::problem(error).is_some_and(|it| it["status"] == 403 || it["status"] == 404)
     };
-    let mut cases = match (compliance_cases(), other_cases) {
+    let mut cases = match (compliance_cases, other_cases) {
         (Ok(first), Ok(second)) => [first, second].concat(),
         (Ok(cases), Err(error)) | (Err(error), Ok(cases)) if is_unavailable(&error) => cases,
         (_, Err(error)) | (Err(error), _) => return Err(error),
     };
-    cases.sort_by_key(|case| std::cmp::Reverse(text(&case["id"]).parse::<u64>().ok()));
-    Ok(cases)
+    cases.sort_by_key(|(id, _)| std::cmp::Reverse(*id));
+    Ok(cases.into_iter().map(|(_, case)| case).collect())
 }
 
-fn print_list(cases: &Value, json: bool) -> Result<()> {
-    if items(cases).is_empty() && !json {
+fn with_ids(ids: impl Iterator<Item = Uint64>, cases: &[Value]) -> Vec<(Uint64, Value)> {
+    ids.zip(cases.iter().cloned()).collect()
+}
+
+fn print_list(cases: Vec<Value>, json: bool) -> Result<()> {
+    if cases.is_empty() && !json {
         eprintln!("no cases");
     }
-    output::print_with_times(cases, &["opened", "closed"], json)
+    output::print_with_times(&cases.into(), &["opened", "closed"], json)
 }
 
-fn headline(case: &Value) -> String {
-    let assignee = case["assignee"]
-        .as_str()
+fn headline(case: &CaseSummary) -> String {
+    let assignee = case
+        .assignee
+        .as_deref()
         .map(|name| format!(", assigned to {name}"))
         .unwrap_or_default();
     format!(
         "case {}: {}, {}{assignee}",
-        text(&case["id"]),
-        text(&case["kind"]),
-        text(&case["status"])
+        case.id,
+        case.kind,
+        case.status.name()
     )
 }
 
-fn print_case(case: &Value) {
-    print_line(&headline(case));
-    if let Some(name) = case["name"].as_str() {
+fn print_case(case: &CaseDetails) {
+    print_line(&headline(&case.summary));
+    if let Some(name) = case.summary.name.as_deref() {
         print_line(&format!(
             "name: {name}, in the field {} of {}",
-            text(&case["field"]),
-            text(&case["metadata"])
+            case.field.as_deref().unwrap_or_default(),
+            case.metadata.as_deref().unwrap_or_default()
         ));
     }
-    items(&case["hits"]).iter().for_each(print_hit);
-    for observation in items(&case["observations"]) {
+    case.hits.iter().for_each(print_hit);
+    for observation in &case.observations {
         print_line(&format!(
             "{}  {}",
-            time_text(&observation["timestamp"]),
-            text(&observation["detail"])
+            format_time(observation.timestamp),
+            observation.detail
         ));
-        if case["name"].is_null() {
-            let ids: Vec<&str> = items(&observation["transfer_ids"]).iter().map(text).collect();
+        if case.summary.name.is_none() {
+            let ids: Vec<String> = observation.transfer_ids.iter().map(ToString::to_string).collect();
             print_line(&format!("  transfers: {}", ids.join(" ")));
         }
     }
-    for event in items(&case["history"]) {
-        let [user, step, assignee, note] =
-            ["user", "step", "assignee", "note"].map(|field| text(&event[field]));
+    for event in &case.history {
+        let step = &event.step;
+        let [user, assignee, note] =
+            [&event.user, &event.assignee, &event.note].map(|it| it.as_deref().unwrap_or_default());
         print_line(
             format!(
                 "{}  {user} {step}: {assignee}{note}",
-                time_text(&event["timestamp"])
+                format_time(event.timestamp)
             )
             .trim_end(),
         );

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use controls_report::{Report, Status};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
+use serde::Deserialize as _;
 use std::path::PathBuf;
 
 /// Report on the controls that support PCI DSS, SOX, GDPR and AML requirements.
@@ -31,8 +32,7 @@ enum Action {
 pub fn run(args: &ComplianceArgs) -> Result<bool> {
     let Action::Report { html } = &args.action;
     let response = AdminClient::new(&args.remote)?.get("/v1/compliance/report")?;
-    let report: Report =
-        serde_json::from_value(response.clone()).context("the node's report cannot be read")?;
+    let report = Report::deserialize(&response).context("the node's report cannot be read")?;
     if let Some(path) = html {
         std::fs::write(path, report.to_html()).with_context(|| format!("cannot write {}", path.display()))?;
     }

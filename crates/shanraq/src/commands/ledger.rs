@@ -58,6 +58,12 @@ struct DescribeArgs {
     name: Option<String>,
 }
 
+/// The choices are printed as the node sent them.
+#[derive(serde::Deserialize)]
+struct DurabilityList {
+    ledgers: Vec<serde_json::Value>,
+}
+
 /// Runs the command. Returns false if the ledger rejected the request.
 pub fn run(args: &LedgerArgs) -> Result<bool> {
     match &args.action {
@@ -71,7 +77,7 @@ pub fn run(args: &LedgerArgs) -> Result<bool> {
             let body = json!({ "durability": set, "may_degrade": may_degrade });
             let ledgers = match ledger {
                 Some(ledger) => json!([client.put(&format!("/v1/ledgers/{ledger}/durability"), &body)?]),
-                None => client.get("/v1/durability")?["ledgers"].take(),
+                None => json!(client.get_as::<DurabilityList>("/v1/durability")?.ledgers),
             };
             if ledgers == json!([]) && !args.remote.json {
                 eprintln!("every ledger is local");

@@ -1,12 +1,15 @@
 //! `shanraq limit`: caps the count and the sum of transfers per account or user.
 
-use crate::output::{self, items, print_line, text};
+use crate::output::{self, print_line};
 use anyhow::{Context, Result, ensure};
+use api_types::accounts::StoredAccount;
+use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
+use api_types::values::{Decimal, Id, MinorUnits, ShortText};
 use clap::{ArgGroup, Args, Subcommand};
 use remote::admin_client::AdminClient;
 use remote::amount::AmountArg;
 use remote::grpc::{Descriptions, RemoteArgs};
-use serde_json::{Value, json};
+use remote::response::Response;
 
 const PATH: &str = "/v1/limits";
 
@@ -76,23 +79,25 @@ struct Owner {
 }
 
 impl Owner {
-    fn to_json(&self) -> Value {
+    fn to_request(&self) -> LimitOwner {
         let every = self
             .every_account
             .then_some("account")
             .or(self.every_user.then_some("user"));
-        let account = self.account.map(|id| id.to_string());
-        output::without_nulls(
-            json!({ "ledger": self.ledger, "account_id": account, "user": self.user, "every": every }),
-        )
+        LimitOwner {
+            ledger: self.ledger,
+            account_id: self.account.map(Id),
+            user: self.user.clone().map(ShortText),
+            every: every.map(str::to_owned),
+        }
     }
 
     fn ledger(&self, client: &AdminClient) -> Result<u32> {
         let Some(account) = self.account else {
             return self.ledger.context("--ledger: is required");
         };
-        let ledger = client.get(&format!("/v1/accounts/{account}"))?["ledger"].as_u64();
-        Ok(ledger.context("the response has no ledger")? as u32)
+        let account = client.get_as::<StoredAccount>(&format!("/v1/accounts/{account}"))?;
+        Ok(account.ledger)
     }
 }
 
@@ -100,7 +105,7 @@ impl Owner {
 pub fn run(args: &LimitArgs) -> Result<()> {
     let client = AdminClient::new(&args.remote)?;
     let descriptions = args.remote.connect()?.ledger_descriptions()?;
-    let limits = match &args.action {
+    let list: Response<LimitList> = match &args.action {
         Action::Set {
             owner,
             hourly_count,
@@ -114,72 +119,62 @@ pub fn run(args: &LimitArgs) -> Result<()> {
                 let minor = amount
                     .map(|it| it.to_minor(ledger, descriptions.get(&ledger)))
                     .transpose();
-                minor.map(|minor| minor.map(|it| it.to_string())).context(flag)
+                minor.map(|minor| minor.map(MinorUnits)).context(flag)
             };
-            let body = json!({
-                "owner": owner.to_json(),
-                "hourly_count": hourly_count, "hourly_amount": minor("--hourly-amount", hourly_amount)?,
-                "daily_count": daily_count, "daily_amount": minor("--daily-amount", daily_amount)?,
-            });
-            items(&client.put(PATH, &output::without_nulls(body))?["limits"]).to_vec()
+            let body = SetLimit {
+                owner: owner.to_request(),
+                hourly_count: *hourly_count,
+                hourly_amount: minor("--hourly-amount", hourly_amount)?,
+                daily_count: *daily_count,
+                daily_amount: minor("--daily-amount", daily_amount)?,
+            };
+            client.put_as(PATH, &body)?
         }
-        Action::Remove(owner) => {
-            items(&client.post(&format!("{PATH}/end"), &owner.to_json())?["limits"]).to_vec()
-        }
+        Action::Remove(owner) => client.post_as(&format!("{PATH}/end"), &owner.to_request())?,
         Action::List { account, user } => {
             ensure!(user.as_deref() != Some(""), "--user: must not be empty");
             let account = account.map(|id| id.to_string());
             let query =
                 output::given_parameters(&[("account_id", account.as_deref()), ("user", user.as_deref())]);
-            client.get_all(&format!("{PATH}?{query}"), "limits")?
+            client.get_all(&format!("{PATH}?{query}"))?
         }
     };
     if args.remote.json {
-        return output::print(&limits, true);
+        return output::print(list.json_items(), true);
     }
-    if limits.is_empty() {
+    if list.limits.is_empty() {
         eprintln!("no limit applies");
     }
-    limits
+    list.limits
         .iter()
         .for_each(|limit| print_line(&describe(limit, &descriptions)));
     Ok(())
 }
 
-fn describe(limit: &Value, descriptions: &Descriptions) -> String {
-    let description = limit["ledger"]
-        .as_u64()
-        .and_then(|ledger| descriptions.get(&(ledger as u32)));
-    let figure = |value: &Value| match (value.as_str().and_then(|it| it.parse().ok()), description) {
-        (Some(minor), Some(it)) => output::format_amount(minor, it.scale as u8, &it.currency),
-        (Some(minor), None) => format!("{minor} minor units"),
-        (None, _) => format!("{value} transfers"),
+fn describe(limit: &LimitInForce, descriptions: &Descriptions) -> String {
+    let count = |count: u32| format!("{count} transfers");
+    let amount = |minor: Decimal| match descriptions.get(&limit.ledger) {
+        Some(it) => output::format_amount(minor.0, it.scale as u8, &it.currency),
+        None => format!("{minor} minor units"),
     };
-    let caps = ["hourly_count", "hourly_amount", "daily_count", "daily_amount"]
-        .into_iter()
-        .filter_map(|field| {
-            let cap = Some(&limit["caps"][field]).filter(|cap| !cap.is_null())?;
-            let window = if field.starts_with("hourly") {
-                "an hour"
-            } else {
-                "a day"
-            };
-            let used = Some(&limit["used"][field]).filter(|used| !used.is_null());
-            let used = used
-                .map(|used| format!(" (used: {})", figure(used)))
-                .unwrap_or_default();
-            Some(format!("{} {window}{used}", figure(cap)))
-        });
-    let caps = Some(caps.collect::<Vec<_>>().join(", ")).filter(|caps| !caps.is_empty());
-    let owners = [("account", "account_id"), ("user", "user"), ("every", "every")].into_iter();
-    let owners = owners.filter(|(_, field)| limit[field].is_string());
-    let owners: Vec<String> = owners
-        .map(|(word, field)| format!("{word} {}", text(&limit[field])))
-        .collect();
-    format!(
-        "ledger {}, {}: {}",
-        limit["ledger"],
-        owners.join(", like "),
-        caps.as_deref().unwrap_or("unlimited")
-    )
+    let cap = |window: &str, figure: &dyn Fn(&LimitFigures) -> Option<String>| {
+        let cap = figure(&limit.caps)?;
+        Some(match limit.used.as_ref().and_then(figure) {
+            Some(used) => format!("{cap} {window} (used: {used})"),
+            None => format!("{cap} {window}"),
+        })
+    };
+    let caps = [
+        cap("an hour", &|it| it.hourly_count.map(count)),
+        cap("an hour", &|it| it.hourly_amount.map(amount)),
+        cap("a day", &|it| it.daily_count.map(count)),
+        cap("a day", &|it| it.daily_amount.map(amount)),
+    ];
+    let caps = caps.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    let caps = if caps.is_empty() { "unlimited" } else { &caps };
+    let mut owners = Vec::new();
+    owners.extend(limit.account_id.map(|id| format!("account {id}")));
+    owners.extend(limit.user.as_ref().map(|user| format!("user {user}")));
+    owners.extend(limit.every.as_ref().map(|kind| format!("every {kind}")));
+    format!("ledger {}, {}: {caps}", limit.ledger, owners.join(", like "))
 }

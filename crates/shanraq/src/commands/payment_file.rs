@@ -1,13 +1,17 @@
 //! `shanraq payment-file`: lets a node import payment files, and reads their receipts.
 
 use super::import::FuturePayments;
-use anyhow::Result;
+use anyhow::{Context, Result};
+use api_types::payment_files::{
+    FilePayment, FilePaymentOutcome, PaymentCounts, PaymentFileOutcome, ReceiptSummary,
+};
 use clap::{Args, Subcommand};
 use logs::escape_for_terminal;
 use remote::grpc::RemoteArgs;
 use remote::payment_files::{PaymentFilesClient, UploadOptions};
+use remote::response::Response;
 use remote::status_reports;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -84,115 +88,133 @@ impl FileArgs {
 /// Runs the command. Returns false if a plan or an upload refuses a payment.
 pub fn run(args: &PaymentFileArgs) -> Result<bool> {
     let client = PaymentFilesClient::new(&args.remote)?;
-    let (value, print): (Value, fn(&Value)) = match &args.command {
+    let print = |json: &Value, print_text: &dyn Fn()| match args.remote.json {
+        true => println!("{json:#}"),
+        false => print_text(),
+    };
+    let report = |outcome: Response<PaymentFileOutcome>| {
+        print(&outcome.json, &|| print_outcome(&outcome));
+        outcome.counts.refused == 0
+    };
+    match &args.command {
         PaymentFileCommand::Mapping { file: None } => {
-            (client.mapping()?, |it| print!("{}", text(&it["mapping"])))
+            let stored = client.mapping()?;
+            print(&stored.json, &|| print!("{}", stored.mapping));
         }
         PaymentFileCommand::Mapping { file: Some(path) } => {
-            (client.set_mapping(path)?, |_| println!("the mapping was stored"))
+            let stored = client.set_mapping(path)?;
+            print(&stored.json, &|| println!("the mapping was stored"));
         }
-        PaymentFileCommand::Plan(file) => (client.plan(&file.file, &file.options(false))?, print_outcome),
+        PaymentFileCommand::Plan(file) => return client.plan(&file.file, &file.options(false)).map(report),
         PaymentFileCommand::Upload { file, reports } => {
-            (upload(&client, file, reports.as_deref())?, print_outcome)
+            return upload(&client, file, reports.as_deref()).map(report);
         }
         PaymentFileCommand::List { limit } => {
-            (client.receipts(*limit)?, |it| items(it).for_each(print_receipt))
+            let list = client.receipts(*limit)?;
+            print(&list.json_items().into(), &|| {
+                list.receipts.iter().for_each(print_receipt)
+            });
         }
-        PaymentFileCommand::Show { id } => (client.receipt(*id)?, |it| {
-            print_receipt(&it["receipt"]);
-            items(&it["payments"]).for_each(print_payment);
-        }),
-    };
-    match args.remote.json {
-        true => println!("{value:#}"),
-        false => print(&value),
+        PaymentFileCommand::Show { id } => {
+            let page = client.receipt(*id)?;
+            let json = json!({ "receipt": page.json["receipt"], "payments": page.json_items() });
+            print(&json, &|| {
+                page.receipt.iter().for_each(print_receipt);
+                page.payments.iter().for_each(print_payment);
+            });
+        }
     }
-    Ok(value["counts"]["refused"].as_u64().unwrap_or(0) == 0)
+    Ok(true)
 }
 
 /// Uploads a file. In the result, `status_report` is the path of the saved report.
-fn upload(client: &PaymentFilesClient, args: &FileArgs, reports: Option<&Path>) -> Result<Value> {
+fn upload(
+    client: &PaymentFilesClient,
+    args: &FileArgs,
+    reports: Option<&Path>,
+) -> Result<Response<PaymentFileOutcome>> {
     let mut outcome = client.upload(&args.file, &args.options(reports.is_some()))?;
     if let Some(directory) = reports {
+        let report = outcome.body.status_report.take();
+        let report = report.context("the file was imported, but the response has no status report")?;
         let name = args.file.file_name().unwrap_or_default().to_string_lossy();
         let path = status_reports::save(directory, &name, |mut out| {
-            out.write_all(text(&outcome["status_report"]).as_bytes())?;
+            out.write_all(report.as_bytes())?;
             Ok(out)
         })?;
-        outcome["status_report"] = path.display().to_string().into();
+        outcome.body.status_report = Some(path.display().to_string());
+        outcome.json["status_report"] = json!(outcome.status_report);
     }
     Ok(outcome)
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
 /// Lists the outcomes that occur, such as `3 paid, 1 refused`.
-fn format_counts(counts: &Value) -> String {
-    let counts = counts
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, count)| **count != 0);
-    let counts: Vec<String> = counts
-        .map(|(name, count)| format!("{count} {}", name.replace('_', " ")))
-        .collect();
+fn format_counts(counts: &PaymentCounts) -> String {
+    let counts = [
+        (counts.paid, "paid"),
+        (counts.already_paid, "already paid"),
+        (counts.scheduled, "scheduled"),
+        (counts.already_scheduled, "already scheduled"),
+        (counts.not_due, "not due"),
+        (counts.refused, "refused"),
+        (counts.unknown, "unknown"),
+    ];
+    let counts = counts.iter().filter(|(count, _)| *count != 0);
+    let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
     counts.join(", ")
 }
 
 /// Prints a plan with all of its payments, or an upload with its refusals.
-fn print_outcome(outcome: &Value) {
-    let receipt_id = outcome["receipt_id"].as_str();
-    let counts = format_counts(&outcome["counts"]);
-    match receipt_id {
+fn print_outcome(outcome: &PaymentFileOutcome) {
+    let counts = format_counts(&outcome.counts);
+    match outcome.receipt_id {
         Some(id) => println!("receipt {id}: {counts}"),
         None => println!("plan: {counts}"),
     }
-    let payments = || items(&outcome["payments"]);
+    let payments = || outcome.payments.iter();
     payments()
-        .filter(|it| receipt_id.is_none() || it["outcome"] == "refused")
+        .filter(|it| outcome.receipt_id.is_none() || it.outcome == FilePaymentOutcome::Refused)
         .for_each(print_payment);
-    items(&outcome["notes"]).for_each(|note| println!("note: {}", escape_for_terminal(text(note))));
-    if payments().any(|it| it["needs_confirmation"] == true) {
+    for note in &outcome.notes {
+        println!("note: {}", escape_for_terminal(note));
+    }
+    if payments().any(|it| it.details.needs_confirmation == Some(true)) {
         println!(
             "pay suspected duplicates with --confirm NUMBERS@{}",
-            text(&outcome["confirmation_code"])
+            outcome.confirmation_code
         );
     }
-    if let Some(path) = outcome["status_report"].as_str() {
+    if let Some(path) = &outcome.status_report {
         println!("status report: {path}");
     }
 }
 
-fn print_receipt(receipt: &Value) {
-    let started = text(&receipt["started"]).parse().ok();
+fn print_receipt(receipt: &ReceiptSummary) {
+    let started = i128::try_from(receipt.started.0).ok();
     let started = started
         .and_then(|ns| jiff::Timestamp::from_nanosecond(ns).ok())
         .unwrap_or_default();
-    let [id, status, uploader] = ["id", "status", "uploader"].map(|name| text(&receipt[name]));
     println!(
-        "{id:>20}  {started:.0}  {status:<11} {uploader}  {}",
-        format_counts(&receipt["counts"])
+        "{:>20}  {started:.0}  {:<11} {}  {}",
+        receipt.id,
+        receipt.status.name(),
+        receipt.uploader.as_deref().unwrap_or_default(),
+        format_counts(&receipt.counts)
     );
 }
 
-fn print_payment(payment: &Value) {
+fn print_payment(payment: &FilePayment) {
+    let FilePayment { number, line, .. } = payment;
     let fields = [
-        "amount",
-        "currency",
-        "creditor_account",
-        "transfer_id",
-        "due",
-        "reason_code",
-        "reason",
+        &payment.details.amount,
+        &payment.details.currency,
+        &payment.details.creditor_account,
+        &payment.transfer_id.map(|id| id.to_string()),
+        &payment.due,
+        &payment.reason_code,
+        &payment.details.reason,
     ];
-    let details: Vec<&str> = fields.iter().filter_map(|name| payment[name].as_str()).collect();
-    let [number, line] = ["number", "line"].map(|name| payment[name].to_string());
-    let (outcome, details) = (text(&payment["outcome"]), escape_for_terminal(&details.join(" ")));
+    let details: Vec<&str> = fields.iter().filter_map(|field| field.as_deref()).collect();
+    let (outcome, details) = (payment.outcome.name(), escape_for_terminal(&details.join(" ")));
     println!("{number:>7}  line {line:<7} {outcome:<17} {details}");
 }

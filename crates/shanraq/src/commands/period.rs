@@ -1,11 +1,12 @@
 //! `shanraq period`: closes accounting periods, and shows their trial balances.
 
-use crate::output::{self, items, print_line, text, time_text};
+use crate::output::{self, format_time, print_line};
 use anyhow::{Context, Result};
+use api_types::compliance::periods::{ClosePeriod, ClosedPeriod, PeriodList, PeriodSummary};
+use api_types::values::AccountName;
 use clap::{Args, Subcommand};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
-use serde_json::{Value, json};
 use std::time::Duration;
 
 const PATH: &str = "/v1/periods";
@@ -47,22 +48,23 @@ enum Action {
 /// Runs the command. Returns false if a ledger does not balance.
 pub fn run(args: &PeriodArgs) -> Result<bool> {
     let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
-    let mut period = match &args.action {
+    let cutoff = match &args.action {
         Action::List => {
-            return output::print_with_times(&client.get(PATH)?["periods"], &["cutoff", "closed"], json)
+            let list = client.get_as::<PeriodList>(PATH)?;
+            return output::print_with_times(&list.json_items().into(), &["cutoff", "closed"], json)
                 .map(|()| true);
         }
         Action::Show { period } => {
-            let list = client.get(PATH)?;
-            let is_wanted = |it: &&Value| {
+            let list = client.get_as::<PeriodList>(PATH)?;
+            let is_wanted = |it: &&PeriodSummary| {
                 period
                     .as_ref()
-                    .is_none_or(|name| it["name"] == *name || it["cutoff"] == *name)
+                    .is_none_or(|name| it.name == *name || it.cutoff.to_string() == *name)
             };
-            let found = items(&list["periods"]).iter().find(is_wanted);
+            let found = list.periods.iter().find(is_wanted);
             found
                 .context("there is no such closed period; see `shanraq period list`")?
-                .clone()
+                .cutoff
         }
         Action::Close {
             through,
@@ -71,66 +73,59 @@ pub fn run(args: &PeriodArgs) -> Result<bool> {
             yes,
         } => {
             crate::terminal::confirm(*yes, &format!("Close all ledgers through {through}, for good?"))?;
-            let body = json!({ "through": through, "time_zone": time_zone, "name": name });
-            client.post(PATH, &output::without_nulls(body))?
+            let body = ClosePeriod {
+                through: through.clone(),
+                time_zone: time_zone.clone(),
+                name: name.clone().map(AccountName),
+            };
+            client.post_as::<ClosedPeriod>(PATH, &body)?.summary.cutoff
         }
     };
-    let path = format!("{PATH}/{}", text(&period["cutoff"]));
-    period = client.get(&path)?;
-    while period["sha256"].is_null() {
+    let path = format!("{PATH}/{cutoff}");
+    let mut period = client.get_as::<ClosedPeriod>(&path)?;
+    while period.summary.sha256.is_none() {
         eprintln!("computing the trial balance");
         std::thread::sleep(Duration::from_secs(2));
-        period = client.get(&path)?;
+        period = client.get_as(&path)?;
     }
     match json {
-        true => println!("{period:#}"),
+        true => println!("{:#}", period.json),
         false => print_period(&period, &args.remote)?,
     }
-    Ok(items(&period["ledgers"])
-        .iter()
-        .all(|ledger| ledger["balanced"] == true))
+    Ok(period.ledgers.iter().all(|ledger| ledger.balanced))
 }
 
-fn print_period(period: &Value, remote: &RemoteArgs) -> Result<()> {
+fn print_period(period: &ClosedPeriod, remote: &RemoteArgs) -> Result<()> {
     let descriptions = remote.connect()?.ledger_descriptions()?;
     print_line(
         format!(
             "closed before {}  {}",
-            time_text(&period["cutoff"]),
-            text(&period["name"])
+            format_time(period.summary.cutoff),
+            period.summary.name
         )
         .trim_end(),
     );
-    println!("sha256 {}", text(&period["sha256"]));
-    for ledger in items(&period["ledgers"]) {
-        let description = ledger["ledger"]
-            .as_u64()
-            .and_then(|number| descriptions.get(&(number as u32)));
+    if let Some(sha256) = &period.summary.sha256 {
+        println!("sha256 {sha256}");
+    }
+    for ledger in &period.ledgers {
+        let description = descriptions.get(&ledger.ledger);
         let (scale, currency) = description.map_or((0, ""), |it| (it.scale as u8, &it.currency));
-        let verdict = if ledger["balanced"] == true {
+        let verdict = if ledger.balanced {
             "balances"
         } else {
             "DOES NOT BALANCE"
         };
-        print_line(&format!("ledger {} {verdict}", ledger["ledger"]));
+        print_line(&format!("ledger {} {verdict}", ledger.ledger));
         println!(
             "  {:>6} {:>10} {:>24} {:>24}",
             "code", "accounts", "debits", "credits"
         );
-        for line in items(&ledger["by_code"]).iter().chain([&ledger["totals"]]) {
-            let amount = |field: &str| {
-                text(&line[field])
-                    .parse()
-                    .map(|it| output::format_amount(it, scale, currency))
-            };
-            let code = line["code"]
-                .as_u64()
-                .map_or("total".to_owned(), |code| code.to_string());
-            let (accounts, debits, credits) = (
-                line["accounts"].to_string(),
-                amount("debits_posted")?,
-                amount("credits_posted")?,
-            );
+        for line in ledger.by_code.iter().chain([&ledger.totals]) {
+            let code = line.code.map_or("total".to_owned(), |code| code.to_string());
+            let accounts = line.accounts;
+            let debits = output::format_amount(line.debits_posted.0, scale, currency);
+            let credits = output::format_amount(line.credits_posted.0, scale, currency);
             print_line(&format!("  {code:>6} {accounts:>10} {debits:>24} {credits:>24}"));
         }
     }

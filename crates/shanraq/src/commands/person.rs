@@ -1,15 +1,16 @@
 //! `shanraq person`: answers a data subject's request for access or erasure.
 
-use crate::output::{self, items, print_line, text, time_text};
+use crate::output::{self, format_time, print_line};
 use crate::terminal::confirm;
 use anyhow::{Context, Result, ensure};
+use api_types::privacy::{AccountIds, CancelErasure, ErasePerson, ErasureList, PersonStatus};
+use api_types::values::{Id, List};
 use clap::{Args, Subcommand};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
 use remote::id;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 use std::path::PathBuf;
 
 const PATH: &str = "/v1/persons";
@@ -72,21 +73,18 @@ enum Action {
 }
 
 impl PersonSelection {
-    fn account_ids(&self) -> Vec<String> {
-        self.accounts.iter().map(u128::to_string).collect()
+    pub fn owner(&self) -> Option<Id> {
+        self.owner.map(Id)
     }
 
-    /// Adds the selection to a request body.
-    pub fn body(&self, mut fields: Value) -> Value {
-        fields["owner"] = self.owner.map(|owner| owner.to_string()).into();
-        fields["account_ids"] = self.account_ids().into();
-        output::without_nulls(fields)
+    pub fn account_ids(&self) -> AccountIds {
+        List(self.accounts.iter().copied().map(Id).collect())
     }
 
     fn query(&self) -> Result<String> {
         let owner = self.owner.map(|owner| format!("owner={owner}"));
-        let accounts =
-            (!self.accounts.is_empty()).then(|| format!("account_ids={}", self.account_ids().join(",")));
+        let ids: Vec<String> = self.accounts.iter().map(u128::to_string).collect();
+        let accounts = (!ids.is_empty()).then(|| format!("account_ids={}", ids.join(",")));
         let parameters: Vec<String> = owner.into_iter().chain(accounts).collect();
         ensure!(
             !parameters.is_empty(),
@@ -99,15 +97,22 @@ impl PersonSelection {
 /// Runs the command. Returns false if `erase --now` has not destroyed every key.
 pub fn run(args: &PersonArgs) -> Result<bool> {
     let (client, json) = (AdminClient::new(&args.remote)?.for_long_work(), args.remote.json);
-    let status_of = |person: &PersonSelection| client.get(&format!("{PATH}?{}", person.query()?));
+    let status_of =
+        |person: &PersonSelection| client.get_as::<PersonStatus>(&format!("{PATH}?{}", person.query()?));
     let status = match &args.action {
         Action::Status(person) => status_of(person)?,
-        Action::Cancel(person) => client.post(&format!("{PATH}/cancel"), &person.body(json!({})))?,
+        Action::Cancel(person) => client.post_as(
+            &format!("{PATH}/cancel"),
+            &CancelErasure {
+                owner: person.owner(),
+                account_ids: Some(person.account_ids()),
+            },
+        )?,
         Action::Export { person, out } => return export(&client, person, out.as_ref()).map(|()| true),
         Action::Erasures { pending } => {
-            let erasures = client.get_all(&format!("/v1/erasures?open={pending}&"), "erasures")?;
-            return output::print_with_times(&erasures.into(), &["ordered", "due", "key_destroyed"], json)
-                .map(|()| true);
+            let list = client.get_all::<ErasureList>(&format!("/v1/erasures?open={pending}"))?;
+            let times = ["ordered", "due", "key_destroyed"];
+            return output::print_with_times(&list.json_items().into(), &times, json).map(|()| true);
         }
         Action::Erase {
             person,
@@ -116,8 +121,8 @@ pub fn run(args: &PersonArgs) -> Result<bool> {
             yes,
         } => {
             let plan = status_of(person)?;
-            let accounts = items(&plan["accounts"]);
-            if !yes && accounts.iter().all(|it| it["obstacle"].is_null()) {
+            let accounts = &plan.accounts;
+            if !yes && accounts.iter().all(|it| it.obstacle.is_none()) {
                 describe(&plan)
                     .iter()
                     .for_each(|line| eprintln!("{}", logs::escape_for_terminal(line)));
@@ -131,17 +136,21 @@ pub fn run(args: &PersonArgs) -> Result<bool> {
                 )?;
             }
             // Only the accounts that were shown are erased, even if the owner has opened another since.
-            let ids: Vec<&Value> = accounts.iter().map(|it| &it["account_id"]).collect();
-            let body = json!({ "account_ids": ids, "reference": reference, "immediately": now });
-            client.post(&format!("{PATH}/erase"), &body)?
+            let ids = accounts.iter().map(|it| it.account_id.into()).collect();
+            let body = ErasePerson {
+                owner: None,
+                account_ids: Some(List(ids)),
+                reference: reference.as_str().into(),
+                immediately: Some(*now),
+            };
+            client.post_as(&format!("{PATH}/erase"), &body)?
         }
     };
     match json {
-        true => println!("{status:#}"),
+        true => println!("{:#}", status.json),
         false => describe(&status).iter().for_each(|line| print_line(line)),
     }
-    let is_unfinished =
-        matches!(args.action, Action::Erase { now: true, .. }) && status["status"] == "pending";
+    let is_unfinished = matches!(args.action, Action::Erase { now: true, .. }) && status.status == "pending";
     if is_unfinished {
         eprintln!(
             "shanraq: the text is withheld, but its keys are not destroyed yet; see `shanraq privacy status`"
@@ -150,49 +159,50 @@ pub fn run(args: &PersonArgs) -> Result<bool> {
     Ok(!is_unfinished)
 }
 
-fn describe(status: &Value) -> Vec<String> {
+fn describe(status: &PersonStatus) -> Vec<String> {
     let mut lines = Vec::new();
-    for account in items(&status["accounts"]) {
-        let erasure = &account["erasure"];
-        let state = match (text(&account["status"]), &erasure["due"]) {
-            ("pending", Value::Null) => "withheld; the key is being destroyed".to_owned(),
-            ("pending", due) => format!("withheld; the key is due to be destroyed at {}", time_text(due)),
+    for account in &status.accounts {
+        let state = match (account.status.as_str(), account.erasure.as_ref()) {
+            ("pending", erasure) => match erasure.and_then(|it| it.due).map(format_time) {
+                None => "withheld; the key is being destroyed".to_owned(),
+                Some(due) => format!("withheld; the key is due to be destroyed at {due}"),
+            },
             ("suppressed", _) => {
                 "text from before privacy was enabled is only suppressed; later text is unreadable".to_owned()
             }
-            ("destroyed", _) if !erasure.is_null() => {
-                format!("destroyed at {}", time_text(&erasure["key_destroyed"]))
+            ("destroyed", Some(erasure)) => {
+                let time = erasure.key_destroyed.map(format_time).unwrap_or_default();
+                format!("destroyed at {time}")
             }
             (other, _) => other.to_owned(),
         };
-        let name = account["name"]
-            .as_str()
+        let name = account
+            .name
+            .as_deref()
             .map(|name| format!(" ({name})"))
             .unwrap_or_default();
-        let balance = if account["has_balance"] == true {
+        let balance = if account.has_balance {
             "; it has a balance"
         } else {
             ""
         };
-        lines.push(format!(
-            "account {}{name}: {state}{balance}",
-            text(&account["account_id"])
-        ));
+        lines.push(format!("account {}{name}: {state}{balance}", account.account_id));
         lines.extend(
-            account["obstacle"]
-                .as_str()
+            account
+                .obstacle
+                .as_deref()
                 .map(|obstacle| format!("  blocked: {obstacle}")),
         );
     }
     lines.push(format!(
         "{} transfers have text. {} of them are shared: an erasure makes their text unreadable for the counterparty too.",
-        text(&status["transfers_with_text"]),
-        text(&status["shared_transfers"])
+        status.transfers_with_text,
+        status.shared_transfers
     ));
-    if status["suppressed_only"] != "0" {
+    if status.suppressed_only.0 != 0 {
         lines.push(format!(
             "{} texts were stored before privacy was enabled. An erasure only suppresses them: the data key still opens them.",
-            text(&status["suppressed_only"])
+            status.suppressed_only
         ));
     }
     lines

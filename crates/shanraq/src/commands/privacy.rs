@@ -1,12 +1,16 @@
 //! `shanraq privacy`: account keys, retention periods, legal holds and the rule for card numbers.
 
 use super::person::PersonSelection;
-use crate::output::{self, items, print_line, text, time_text};
+use crate::output::{self, format_time, print_line};
 use crate::terminal::confirm;
 use anyhow::{Result, ensure};
+use api_types::privacy::{
+    EnablePrivacy, PlaceLegalHold, PrivacyStatus, ReleaseLegalHold, RetentionPeriods, SetCardNumberRule,
+};
 use clap::{Args, Subcommand, ValueEnum};
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
+use remote::response::Response;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v1/privacy";
@@ -44,10 +48,10 @@ enum Action {
     Retention {
         /// Days from the closing of an account to the erasure of its text, or `none`.
         #[arg(long, group = "periods", value_name = "DAYS", value_parser = parse_period)]
-        customer_text: Option<Value>,
+        customer_text: Option<Period>,
         /// Days from the closing of a compliance case to its removal, or `none`.
         #[arg(long, group = "periods", value_name = "DAYS", value_parser = parse_period)]
-        closed_cases: Option<Value>,
+        closed_cases: Option<Period>,
         /// Days for which an erasure can be cancelled, up to 30.
         #[arg(long, group = "periods", value_name = "DAYS")]
         grace: Option<u32>,
@@ -85,12 +89,18 @@ enum CardNumberRule {
     Refuse,
 }
 
-fn parse_period(text: &str) -> Result<Value, String> {
+/// A retention period, or none.
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    days: Option<u32>,
+}
+
+fn parse_period(text: &str) -> Result<Period, String> {
     match text {
-        "none" => Ok(Value::Null),
+        "none" => Ok(Period { days: None }),
         days => days
-            .parse::<u32>()
-            .map(Value::from)
+            .parse()
+            .map(|days| Period { days: Some(days) })
             .or(Err("must be a number of days, or `none`".to_owned())),
     }
 }
@@ -99,7 +109,7 @@ fn parse_period(text: &str) -> Result<Value, String> {
 pub fn run(args: &PrivacyArgs) -> Result<bool> {
     let client = AdminClient::new(&args.remote)?.for_long_work();
     let status = match &args.action {
-        Action::Status => client.get(PATH)?,
+        Action::Status => client.get_as(PATH)?,
         Action::Enable {
             replace_lost_keys,
             yes,
@@ -107,12 +117,14 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
             if *replace_lost_keys {
                 confirm(*yes, "Give up all text under the old account keys?")?;
             }
-            let status = client.post(
+            let status = client.post_as::<PrivacyStatus>(
                 &format!("{PATH}/enable"),
-                &json!({ "replace_lost_keys": replace_lost_keys }),
+                &EnablePrivacy {
+                    replace_lost_keys: Some(*replace_lost_keys),
+                },
             )?;
             ensure!(
-                status["keys_loaded"] == true,
+                status.keys_loaded,
                 "privacy is on, but the node cannot load the keys; see `shanraq privacy status`"
             );
             eprintln!(
@@ -125,22 +137,23 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 *yes,
                 "Let this ledger destroy keys that every other copy of it also uses?",
             )?;
-            client.post(&format!("{PATH}/adopt"), &json!({}))?
+            client.post_as(&format!("{PATH}/adopt"), &json!({}))?
         }
         Action::Retention {
             customer_text,
             closed_cases,
             grace,
         } => {
-            let mut periods = client.get(PATH)?["retention"].take();
-            for (field, days) in [
-                ("customer_text_days", customer_text.clone()),
-                ("closed_cases_days", closed_cases.clone()),
-                ("grace_days", grace.map(Value::from)),
-            ] {
-                periods[field] = days.unwrap_or(periods[field].take());
-            }
-            client.put(&format!("{PATH}/retention"), &output::without_nulls(periods))?
+            let current = client.get_as::<PrivacyStatus>(PATH)?;
+            let old = &current.retention;
+            let periods = RetentionPeriods {
+                customer_text_days: customer_text.map_or(old.customer_text_days, |it| it.days),
+                closed_cases_days: closed_cases.map_or(old.closed_cases_days, |it| it.days),
+                grace_days: grace.unwrap_or(old.grace_days),
+            };
+            let mut body = json!(periods);
+            output::merge(&mut body, unknown_periods(&current));
+            client.put_as(&format!("{PATH}/retention"), &body)?
         }
         Action::Hold {
             name,
@@ -148,96 +161,112 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
             everything,
             reason,
         } => {
-            let body = person.body(json!({ "name": name, "everything": everything, "reason": reason }));
-            client.post("/v1/legal-holds", &body)?
+            let body = PlaceLegalHold {
+                name: name.as_str().into(),
+                reason: reason.as_str().into(),
+                owner: person.owner(),
+                account_ids: Some(person.account_ids()),
+                everything: Some(*everything),
+            };
+            client.post_as("/v1/legal-holds", &body)?
         }
-        Action::Release { name } => client.post("/v1/legal-holds/end", &json!({ "name": name }))?,
-        Action::CardNumbers { rule } => client.put(
+        Action::Release { name } => client.post_as(
+            "/v1/legal-holds/end",
+            &ReleaseLegalHold {
+                name: name.as_str().into(),
+            },
+        )?,
+        Action::CardNumbers { rule } => client.put_as(
             &format!("{PATH}/card-numbers"),
-            &json!({ "refuse": *rule == CardNumberRule::Refuse }),
+            &SetCardNumberRule {
+                refuse: *rule == CardNumberRule::Refuse,
+            },
         )?,
     };
     match args.remote.json {
-        true => println!("{status:#}"),
+        true => println!("{:#}", status.json),
         false => print_status(&status),
     }
-    let is_healthy = status["key_store_error"].is_null()
-        && status["overdue_erasures"] == 0
-        && status["keys_loaded"] == status["enabled"];
+    let is_healthy = status.key_store_error.is_none()
+        && status.overdue_erasures == 0
+        && status.keys_loaded == status.enabled;
     Ok(is_healthy || !matches!(args.action, Action::Status))
 }
 
-fn print_status(status: &Value) {
+/// The periods that only a newer node knows. A request that omitted them would remove them.
+fn unknown_periods(status: &Response<PrivacyStatus>) -> Value {
+    let known = json!(status.retention);
+    let mut periods = status.json["retention"].clone();
+    if let Value::Object(periods) = &mut periods {
+        periods.retain(|name, _| known.get(name).is_none());
+    }
+    periods
+}
+
+fn print_status(status: &PrivacyStatus) {
     let row = |name: &str, value: String| print_line(&format!("{name:<15} {value}"));
-    let privacy = match status["enabled"] == true {
-        true => format!("on since {}", time_text(&status["enabled_since"])),
+    let privacy = match status.enabled {
+        true => format!(
+            "on since {}",
+            status.enabled_since.map(format_time).unwrap_or_default()
+        ),
         false => "off".to_owned(),
     };
     row("privacy", privacy);
     row(
         "key store",
-        status["key_store"].as_str().unwrap_or("none").to_owned(),
+        status.key_store.as_deref().unwrap_or("none").to_owned(),
     );
-    if let Some(error) = status["key_store_error"].as_str() {
+    if let Some(error) = status.key_store_error.as_deref() {
         row("PROBLEM", error.to_owned());
     }
-    if status["keys_inherited"] == true {
+    if status.keys_inherited {
         row(
             "restored copy",
             "it destroys no key until `shanraq privacy adopt`".to_owned(),
         );
     }
-    let [pending, overdue, completed] =
-        ["pending", "overdue", "completed"].map(|it| &status[format!("{it}_erasures")]);
     row(
         "erased accounts",
-        format!("{completed} completed, {pending} pending, of which {overdue} overdue"),
+        format!(
+            "{} completed, {} pending, of which {} overdue",
+            status.completed_erasures, status.pending_erasures, status.overdue_erasures
+        ),
     );
-    let period = |field: &str| match status["retention"][field].as_u64() {
+    let period = |days: Option<u32>| match days {
         Some(days) => format!("{days} days"),
         None => "no retention period".to_owned(),
     };
-    row("customer text", period("customer_text_days"));
-    row("closed cases", period("closed_cases_days"));
-    row("grace period", period("grace_days"));
-    if let run @ Value::Object(_) = &status["last_retention_run"] {
-        let (at, erased, removed) = (
-            time_text(&run["timestamp"]),
-            &run["erased_accounts"],
-            &run["removed_cases"],
-        );
+    row("customer text", period(status.retention.customer_text_days));
+    row("closed cases", period(status.retention.closed_cases_days));
+    row("grace period", period(Some(status.retention.grace_days)));
+    if let Some(run) = &status.last_retention_run {
+        let (at, erased, removed) = (format_time(run.timestamp), run.erased_accounts, run.removed_cases);
         row(
             "retention job",
             format!(
                 "{at}: {erased} accounts erased, {removed} cases removed, {} kept",
-                run["kept"]
+                run.kept
             ),
         );
     }
     row(
         "card numbers",
-        if status["refuses_card_numbers"] == true {
+        if status.refuses_card_numbers {
             "refused"
         } else {
             "counted"
         }
         .to_owned(),
     );
-    for hold in items(&status["legal_holds"]) {
-        let owner = hold["owner"].as_str().map(|owner| format!("owner {owner}"));
-        let accounts = items(&hold["account_ids"])
-            .iter()
-            .map(|id| format!("account {}", text(id)));
-        let everything = (hold["everything"] == true).then(|| "everything".to_owned());
+    for hold in &status.legal_holds {
+        let owner = hold.owner.map(|owner| format!("owner {owner}"));
+        let accounts = hold.account_ids.iter().map(|id| format!("account {id}"));
+        let everything = hold.everything.then(|| "everything".to_owned());
         let scope: Vec<String> = everything.into_iter().chain(owner).chain(accounts).collect();
         row(
             "legal hold",
-            format!(
-                "{} on {}: {}",
-                text(&hold["name"]),
-                scope.join(", "),
-                text(&hold["reason"])
-            ),
+            format!("{} on {}: {}", hold.name, scope.join(", "), hold.reason),
         );
     }
 }

@@ -1,12 +1,15 @@
 //! `shanraq reconcile`: matches bank statements with a clearing account, and works off the breaks.
 
-use crate::output::{self, items, print_line, text};
+use crate::output::{self, print_line};
 use anyhow::{Context, Result, ensure};
+use api_types::compliance::reconciliation::{Reconciliation, ReconciliationList, Report, ResolveBreak, Side};
+use api_types::values::{Note, Uint64};
 use clap::{Args, Subcommand};
 use payments::UPLOAD_BYTES_MAX;
 use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
-use serde_json::{Value, json};
+use remote::response::Response;
+use serde_json::json;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
@@ -116,39 +119,33 @@ impl Account {
 pub fn run(args: &ReconcileArgs) -> Result<bool> {
     let (remote, json) = (&args.remote, args.remote.json);
     let client = || AdminClient::new(remote);
-    let (account, step, body) = match &args.action {
+    let resolve = |account: &Account, id: u64, match_with: Option<u64>, note: Option<&str>| {
+        let body = ResolveBreak {
+            break_id: Uint64(id),
+            match_with: match_with.map(Uint64),
+            note: note.map(Note::from),
+        };
+        client()?.post_as::<Reconciliation>(&format!("{}/resolutions", account.path(remote)?), &body)
+    };
+    let book = match &args.action {
         Action::Import(import) => return import.run(remote),
         Action::Check { files } => return files.iter().try_for_each(|path| check(path, json)).map(|()| true),
         Action::Status => {
-            let accounts = client()?.get(PATH)?["reconciliations"].take();
-            output::print(items(&accounts), json)?;
-            return Ok(items(&accounts)
-                .iter()
-                .all(|it| it["summary"]["open_breaks"] == 0));
+            let list = client()?.get_as::<ReconciliationList>(PATH)?;
+            output::print(list.json_items(), json)?;
+            return Ok(list.reconciliations.iter().all(|it| it.summary.open_breaks == 0));
         }
         Action::Breaks(account) => return print_breaks(&client()?, &account.path(remote)?, json),
         Action::Reset { account, yes } => {
             crate::terminal::confirm(*yes, "Discard the account's statements, matches and breaks?")?;
-            (account, "reset", json!({}))
+            client()?.post_as(&format!("{}/reset", account.path(remote)?), &json!({}))?
         }
-        Action::Resolve { account, id, note } => (
-            account,
-            "resolutions",
-            json!({ "break_id": id.to_string(), "note": note }),
-        ),
-        Action::Match { account, ids, note } => (
-            account,
-            "resolutions",
-            json!({ "break_id": ids[0].to_string(), "match_with": ids[1].to_string(), "note": note }),
-        ),
+        Action::Resolve { account, id, note } => resolve(account, *id, None, Some(note))?,
+        Action::Match { account, ids, note } => resolve(account, ids[0], Some(ids[1]), note.as_deref())?,
     };
-    let book = client()?.post(
-        &format!("{}/{step}", account.path(remote)?),
-        &output::without_nulls(body),
-    )?;
     match json {
-        true => println!("{:#}", book["summary"]),
-        false => println!("open breaks: {}", book["summary"]["open_breaks"]),
+        true => println!("{:#}", book.json["summary"]),
+        false => println!("open breaks: {}", book.account.summary.open_breaks),
     }
     Ok(true)
 }
@@ -198,13 +195,20 @@ impl ImportArgs {
             "{path}/statements?{optional}window_days={window_days}&same_side={same_side}&dry_run={dry_run}"
         );
         let mut reports = Vec::new();
+        let mut is_reconciled = false;
         for file in &self.files {
-            let report = client.post_file(&target, &read_file(file, UPLOAD_BYTES_MAX)?);
-            let mut value = json!({ "file": file.display().to_string() });
-            output::merge(&mut value, report.with_context(|| file.display().to_string())?);
+            let bytes = read_file(file, UPLOAD_BYTES_MAX)?;
+            let report = match dry_run {
+                true => client.post_file(&target, &bytes).and_then(Response::decode),
+                false => client.post_file_as::<Report>(&target, &bytes),
+            };
+            let report = report.with_context(|| file.display().to_string())?;
             if !remote.json {
-                print_line(&describe_report(&value));
+                print_line(&describe_report(file, &report));
             }
+            is_reconciled = report.open_breaks == 0;
+            let mut value = json!({ "file": file.display().to_string() });
+            output::merge(&mut value, report.json);
             reports.push(value);
         }
         match (remote.json, dry_run) {
@@ -212,43 +216,53 @@ impl ImportArgs {
             (false, true) => eprintln!("this was a dry run; nothing was stored"),
             (false, false) => drop(print_breaks(&client, &path, false)?),
         }
-        Ok(reports.last().is_some_and(|report| report["open_breaks"] == 0))
+        Ok(is_reconciled)
     }
 }
 
-fn describe_report(report: &Value) -> String {
-    let count = |field: &str| report[field].as_u64().unwrap_or(0);
+fn describe_report(file: &Path, report: &Report) -> String {
     format!(
         "{}: statements {} new and {} known, entries {}, matches {}, breaks {} opened and {} cleared",
-        text(&report["file"]),
-        count("statements_imported"),
-        count("statements_already_imported"),
-        count("entries"),
-        count("matched_by_reference") + count("matched_by_batch") + count("matched_by_amount"),
-        count("breaks_opened"),
-        count("breaks_cleared"),
+        file.display(),
+        report.statements_imported,
+        report.statements_already_imported,
+        report.entries,
+        report.matched_by_reference + report.matched_by_batch + report.matched_by_amount,
+        report.breaks_opened,
+        report.breaks_cleared,
     )
 }
 
 /// Returns whether there is no break.
 fn print_breaks(client: &AdminClient, path: &str, json: bool) -> Result<bool> {
-    let breaks = client.get_all(&format!("{path}?"), "breaks")?;
+    let book = client.get_all::<Reconciliation>(path)?;
+    let (breaks, summary) = (&book.breaks, &book.account.summary);
     if json {
-        return output::print(&breaks, true).map(|()| breaks.is_empty());
+        return output::print(book.json_items(), true).map(|()| breaks.is_empty());
     }
-    let summary = client.get(path)?["summary"].take();
-    for item in &breaks {
-        let [id, kind, date, side, reference, description] =
-            ["id", "kind", "date", "side", "reference", "description"].map(|field| text(&item[field]));
-        let scale = summary["exponent"].as_u64().unwrap_or(0) as u8;
-        let amount = output::format_amount(text(&item["amount"]).parse()?, scale, text(&summary["currency"]));
-        let transfer = item["transfer_id"]
-            .as_str()
+    for item in breaks {
+        let scale = summary
+            .exponent
+            .context("the node's response has breaks, but no exponent")?;
+        let currency = summary.currency.as_deref().unwrap_or_default();
+        let amount = output::format_amount(item.amount, scale, currency);
+        let side = match item.side {
+            Side::Debit => "debit",
+            Side::Credit => "credit",
+        };
+        let transfer = item
+            .transfer_id
+            .as_ref()
             .map(|id| format!("transfer {id} "))
             .unwrap_or_default();
+        let reference = item.reference.as_deref().unwrap_or_default();
         print_line(&format!(
-            "{id:>5}  {kind:<20} {date} {:>4} d  {side:<6} {amount:>18}  {transfer}{reference} {description}",
-            item["age_days"].to_string()
+            "{:>5}  {:<20} {} {:>4} d  {side:<6} {amount:>18}  {transfer}{reference} {}",
+            item.id,
+            item.kind.name(),
+            item.date,
+            item.age_days,
+            item.description
         ));
     }
     println!("open breaks: {}", breaks.len());

@@ -1,12 +1,17 @@
 //! `shanraq screening`: imports sanctions lists, and screens names on a node or offline.
 
-use crate::output::{items, print_line, text, time_text};
+use crate::output::{format_time, print_line};
 use anyhow::{Context, Result, bail, ensure};
+use api_types::compliance::screening::{
+    SanctionsHit, ScreenName, ScreenedName, ScreeningStatus, SetScreening,
+};
+use api_types::values::{self, ShortText};
 use clap::{ArgGroup, Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment, print_warnings};
+use remote::admin_client::{AdminClient, encode_path_segment};
 use remote::grpc::RemoteArgs;
+use remote::response::Response;
 use screening::{DEFAULT_THRESHOLD, Index, List, ListError, OutputFormat, Source};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::io::{BufWriter, Read as _, Write as _, stdout};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -98,29 +103,31 @@ pub fn run(args: &ScreeningArgs) -> Result<bool> {
         OutputFormat::Text
     };
     let status = match &args.action {
-        Action::Status => client()?.get(PATH)?,
+        Action::Status => client()?.get_as(PATH)?,
         Action::Import { files, force } => {
-            let (client, mut status) = (client()?, Value::Null);
+            let (client, mut status) = (client()?, None);
             for list in read_lists(files)? {
                 eprintln!(
                     "importing the {} list, with {} entries",
                     list.source,
                     list.entries.len()
                 );
-                status = client.post_file(&format!("{PATH}/lists?force={force}"), &list.encode())?;
+                status = Some(client.post_file_as(&format!("{PATH}/lists?force={force}"), &list.encode())?);
             }
-            wait_for_rescreen(&client, status)?
+            wait_for_rescreen(&client, status.context("no list was given")?)?
         }
         Action::Set { threshold, fields } => {
-            let mut body = json!({});
-            threshold.inspect(|it| body["threshold_percent"] = json!((it * 100.0).round() as u32));
-            if let Some(fields) = fields {
-                body["fields"] = fields.iter().filter(|field| !field.is_empty()).cloned().collect();
-            }
+            let body = SetScreening {
+                threshold_percent: threshold.map(|it| (it * 100.0).round() as u32),
+                fields: fields.as_ref().map(|fields| {
+                    let given = fields.iter().filter(|field| !field.is_empty());
+                    values::List(given.cloned().map(ShortText).collect())
+                }),
+            };
             let client = client()?;
-            wait_for_rescreen(&client, client.put(PATH, &body)?)?
+            wait_for_rescreen(&client, client.put_as(PATH, &body)?)?
         }
-        Action::Remove { source } => client()?.post(
+        Action::Remove { source } => client()?.post_as(
             &format!("{PATH}/lists/{}/end", encode_path_segment(source.name())),
             &json!({}),
         )?,
@@ -210,11 +217,14 @@ fn read_lists(paths: &[PathBuf]) -> Result<Vec<List>> {
     Ok(lists)
 }
 
-fn wait_for_rescreen(client: &AdminClient, mut status: Value) -> Result<Value> {
-    while status["rescreening"] == true {
+fn wait_for_rescreen(
+    client: &AdminClient,
+    mut status: Response<ScreeningStatus>,
+) -> Result<Response<ScreeningStatus>> {
+    while status.rescreening {
         eprintln!("screening account holders and waiting payments");
         std::thread::sleep(Duration::from_secs(2));
-        status = client.get(PATH)?;
+        status = client.get_as(PATH)?;
     }
     Ok(status)
 }
@@ -222,11 +232,12 @@ fn wait_for_rescreen(client: &AdminClient, mut status: Value) -> Result<Value> {
 fn check_on_node(client: &AdminClient, names: &[String], json: bool) -> Result<bool> {
     let mut is_clean = true;
     for name in names {
-        let result = client.query(&format!("{PATH}/check"), &json!({ "name": name }))?;
-        let hits = items(&result["hits"]);
-        is_clean &= hits.iter().all(|hit| hit["cleared"] == true);
+        let body = ScreenName { name: name.clone() };
+        let result = client.query_as::<ScreenedName>(&format!("{PATH}/check"), &body)?;
+        let hits = &result.hits;
+        is_clean &= hits.iter().all(|hit| hit.cleared == Some(true));
         if json {
-            println!("{result}");
+            println!("{}", result.json);
             continue;
         }
         print_line(&format!(
@@ -239,45 +250,49 @@ fn check_on_node(client: &AdminClient, names: &[String], json: bool) -> Result<b
 }
 
 /// Prints a list entry that a name matches, with the reasons.
-pub(super) fn print_hit(hit: &Value) {
-    let [source, reference, name] = ["source", "reference", "listed_name"].map(|field| text(&hit[field]));
-    let cleared = if hit["cleared"] == true { "  (cleared)" } else { "" };
+pub(super) fn print_hit(hit: &SanctionsHit) {
+    let cleared = if hit.cleared == Some(true) {
+        "  (cleared)"
+    } else {
+        ""
+    };
+    // `Debug` keeps the decimal point of a score of 1.0.
     print_line(&format!(
-        "  {}  {source} {reference}  {name}{cleared}",
-        hit["score"]
+        "  {:?}  {} {}  {}{cleared}",
+        hit.score, hit.source, hit.reference, hit.listed_name
     ));
-    items(&hit["explanation"])
+    hit.explanation
         .iter()
-        .for_each(|line| print_line(&format!("    {}", text(line))));
+        .for_each(|line| print_line(&format!("    {line}")));
 }
 
-fn print_status(status: &Value, json: bool) {
-    print_warnings(status);
-    if json {
-        return println!("{status:#}");
+fn print_status(status: &Response<ScreeningStatus>, json: bool) {
+    for warning in &status.warnings {
+        eprintln!("warning: {}", logs::escape_for_terminal(warning));
     }
-    match (status["enabled"] == true, status["rescreening"] == true) {
+    if json {
+        return println!("{:#}", status.json);
+    }
+    match (status.enabled, status.rescreening) {
         (false, _) => println!("screening is off; import a list to turn it on"),
         (true, false) => println!("screening is on"),
         (true, true) => {
             println!("screening is on; account holders and waiting payments are being screened again")
         }
     }
-    println!(
-        "threshold {}",
-        status["threshold_percent"].as_f64().unwrap_or_default() / 100.0
-    );
-    items(&status["fields"])
+    println!("threshold {}", f64::from(status.threshold_percent) / 100.0);
+    status
+        .fields
         .iter()
-        .for_each(|field| print_line(&format!("field {}", text(field))));
-    for list in items(&status["lists"]) {
+        .for_each(|field| print_line(&format!("field {field}")));
+    for list in &status.lists {
         print_line(&format!(
             "{}: {} entries with {} names, published {}, imported {}",
-            text(&list["source"]),
-            list["entries"],
-            list["names"],
-            list["published"].as_str().unwrap_or("on an unknown date"),
-            time_text(&list["imported"]),
+            list.edition.source,
+            list.edition.entries,
+            list.edition.names,
+            list.edition.published.as_deref().unwrap_or("on an unknown date"),
+            format_time(list.imported),
         ));
     }
 }

@@ -4,6 +4,7 @@ use crate::commands::account::parse_timestamp;
 use crate::commands::transfer_replay;
 use crate::output;
 use anyhow::{Context, Result, bail};
+use api_types::transfers::Preview;
 use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
 use ledger::{
@@ -15,6 +16,7 @@ use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
 use remote::grpc::{GrpcClient, RemoteArgs};
 use remote::id;
+use remote::response::Response;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -215,9 +217,9 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
 }
 
 /// Returns whether the ledger would accept the request.
-fn print_preview(preview: Value, json: bool) -> Result<bool> {
-    let is_accepted = preview["accepted"] == true;
-    output::print(&[preview], json).map(|()| is_accepted)
+fn print_preview(preview: Response<Preview>, json: bool) -> Result<bool> {
+    let is_accepted = preview.accepted;
+    output::print(&[preview.json], json).map(|()| is_accepted)
 }
 
 /// Creates the transfer and prints the result with the booked amount, or the requested amount if nothing was
@@ -273,7 +275,7 @@ fn add_refusing_control(value: &mut Value, number: i32) {
 fn refund(remote: &RemoteArgs, id: u128, refund: Refund) -> Result<bool> {
     let result = BooksClient::new(remote)?.refund(id, refund, None)?;
     let is_booked = result.is_ok();
-    let (Ok(value) | Err(value)) = result;
+    let value = result.map_or_else(|refusal| json!(refusal), |booking| booking.json);
     output::print(&[value], remote.json).map(|()| is_booked)
 }
 
@@ -321,7 +323,7 @@ fn print_states(remote: &mut GrpcClient, ids: &[u128], json: bool) -> Result<boo
     };
     let values: Vec<Value> = states.iter().map(to_json).collect();
     output::print(&values, json)?;
-    Ok(values.iter().all(|value| value["state"] != "unused"))
+    Ok(states.iter().all(|it| it.state() != State::Unspecified))
 }
 
 /// Prints the earliest scheduled transfers, up to the limit.

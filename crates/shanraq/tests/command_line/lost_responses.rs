@@ -128,6 +128,24 @@ fn a_change_with_a_lost_response_is_not_retried_and_has_an_unknown_outcome() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn a_missing_field_is_an_error_that_leaves_only_a_change_in_doubt() {
+    let fixture = AdminFixture::new();
+    for (line, is_change) in [
+        ("reconcile status", false),
+        ("account freeze 1 --reason fraud", true),
+    ] {
+        let output = fixture.run_through_proxy(&[ProxyAction::Reject(200, "{}")], line);
+        output.assert_fails(1, &["missing field"]);
+        assert_eq!(
+            output.stderr.contains(UNKNOWN_OUTCOME_MESSAGE),
+            is_change,
+            "{output:#?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn a_read_or_an_unsent_change_never_has_an_unknown_outcome() {
     let fixture = AdminFixture::new();
     let read = fixture.run_through_proxy(&[ProxyAction::DropResponse], "user list");

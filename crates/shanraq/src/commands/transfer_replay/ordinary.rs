@@ -80,9 +80,9 @@ impl Replay {
             let metadata = Some(wire.metadata_json.as_str()).filter(|json| !json.is_empty());
             let response = books.refund(refund.id.0, part, metadata)?;
             let result = match &response {
-                Ok(booking) if booking["repeated"] == true => "exists",
+                Ok(booking) if booking.repeated => "exists",
                 Ok(_) => "created",
-                Err(problem) => problem["result"].as_str().unwrap_or_default(),
+                Err(problem) => problem.result.as_str(),
             };
             self.count_result("refund", &refund.id.to_string(), result);
         }

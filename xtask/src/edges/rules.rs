@@ -35,6 +35,7 @@ pub(super) const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("card-vault", &["key-providers"]),
     // These assemble whole processes and procedures.
     ("server", &["cluster", "deployment"]),
+    ("disaster-recovery", &["cluster", "engine"]),
     ("backup", &["cli-client", "gateway", "policy", "screening", "sql-projection", "topology"]),
     ("monitor", &["api", "gateway", "member", "postgres-failover", "topology"]),
 ];

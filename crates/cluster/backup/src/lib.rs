@@ -1,5 +1,5 @@
-//! Backup and recovery around a node: continuous archiving, base backups, recovery drills, and the steps of a
-//! restore.
+//! Backup and recovery around a node: continuous archiving, base backups, recovery drills, restores, and the
+//! replay of lost history.
 //!
 //! The `archive` crate owns the formats in the object store. This crate connects it to a node and its journal.
 
@@ -15,7 +15,9 @@ pub mod discarded;
 pub mod drill;
 pub mod lost_history;
 pub mod notice;
+pub mod replay;
 pub mod replay_list;
+pub mod restore;
 pub mod restore_target;
 pub mod settings;
 pub mod shard_set;

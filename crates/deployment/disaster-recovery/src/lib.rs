@@ -1,5 +1,7 @@
-//! An operator's procedures for a whole cluster: moving its home region, and bringing a deposed region back.
+//! An operator's procedures for a whole cluster: restoring it from its archive, moving its home region, and bringing
+//! a deposed region back.
 //!
 //! They print nothing: each returns a report, and sends its progress to a callback. No node may depend on this crate.
 
+pub mod cluster_restore;
 pub mod region;

@@ -2,16 +2,13 @@
 //! them and stores them in the archive.
 
 use crate::commands::cluster_config;
-use crate::commands::cluster_restore::{archive_args, current_exe_command, run_step};
 use crate::commands::etcd_connection::EtcdArgs;
 use anyhow::{Context, Result};
 use clap::Args;
+use disaster_recovery::cluster_restore::{SETTINGS_FILE_NAME, archive_args, current_exe_command, run_step};
 use std::fs;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
-
-/// The runtime settings that `shanraq cluster restore` reapplies.
-pub const SETTINGS_FILE_NAME: &str = "settings.toml";
 
 /// Upload an encrypted recovery bundle for rebuilding the cluster, and print its recovery key.
 ///

@@ -70,7 +70,6 @@ mod region_rejoin;
 mod region_salvage;
 mod region_status;
 pub mod restore;
-pub mod restore_point;
 pub mod rewind;
 pub mod screening;
 pub mod serve;

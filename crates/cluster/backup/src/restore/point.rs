@@ -1,42 +1,37 @@
-//! The target of `shanraq restore`, and the cut that it means on each shard.
+//! The target of a restore, and the cut that it means on each shard.
 
+use crate::copying::{Cut, progress_bar};
+use crate::notice::{Notice, Notify};
+use crate::shard_set::ShardHistory;
+use crate::timestamp::format_timestamp;
 use anyhow::{Context, Result, anyhow, bail};
 use archive::{ArchiveError, BlockAtTime, Chain};
-use backup::copying::{Cut, progress_bar};
-use backup::shard_set::ShardHistory;
-use backup::timestamp::format_timestamp;
-use clap::Args;
 use journal::{BlockReader, Entry, Results};
 use ledger::{CommandBody, CreateTransferResult, Height, TimestampNs, TransferId};
-use remote::id;
 use storage::KeyRing;
 
-/// The restore target. Default: the end of the archive.
-#[derive(Debug, Args)]
-#[group(multiple = false)]
-pub struct RestorePointArgs {
-    /// Restore to this point in time, such as 2026-01-31T14:03:07Z.
-    #[arg(long, value_parser = parse_zoned_timestamp)]
-    at: Option<jiff::Timestamp>,
-    /// Restore up to and including this block. With shards, it is a block of shard 0.
-    #[arg(long)]
-    height: Option<u64>,
-    /// Restore up to and including the request that created this transfer.
-    #[arg(long, value_parser = id::parse)]
-    after_transfer: Option<u128>,
+/// The last thing that a restore includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestorePoint {
+    /// The end of the archive.
+    End,
+    Time(jiff::Timestamp),
+    /// With shards, a block of shard 0.
+    Block(Height),
+    /// The request that created this transfer.
+    Transfer(TransferId),
 }
 
-/// Parses a user-supplied timestamp. The time zone is required, to avoid ambiguity.
-pub fn parse_zoned_timestamp(text: &str) -> Result<jiff::Timestamp, String> {
-    text.parse().map_err(|error| {
-        format!("{error}. The timestamp must end with a time zone, as in 2026-01-31T14:03:07Z")
-    })
-}
-
-impl RestorePointArgs {
+impl RestorePoint {
     /// Finds each shard's chain and its last entry to restore. Runs before anything is written.
     /// Only a list of what came after the cut can be made from an added shard alone.
-    pub fn plan(&self, first: Chain, keys: &KeyRing, is_list_only: bool) -> Result<Vec<(Chain, Cut)>> {
+    pub(super) fn plan(
+        self,
+        first: Chain,
+        keys: &KeyRing,
+        is_list_only: bool,
+        notify: Notify<'_>,
+    ) -> Result<Vec<(Chain, Cut)>> {
         if let Some(block) = first
             .block(Height(1))
             .ok()
@@ -50,7 +45,7 @@ impl RestorePointArgs {
         let history = ShardHistory::read(&first).context("--from")?;
         let known_time = match history.added_by(TimestampNs::MAX).is_empty() {
             true => None,
-            false => self.time_on_first_shard(&first)?,
+            false => self.time_on_first_shard(&first, notify)?,
         };
         let mut chains = vec![first];
         for shard in history.added_by(known_time.unwrap_or(TimestampNs::MAX)) {
@@ -58,7 +53,7 @@ impl RestorePointArgs {
         }
         if let [first] = &chains[..] {
             let cut = self
-                .find_cut(first)
+                .find_cut(first, notify)
                 .map_err(|error| first_failure(first, error))?;
             return Ok(vec![(chains.remove(0), cut)]);
         }
@@ -74,32 +69,21 @@ impl RestorePointArgs {
         (0..).zip(chains).map(with_cut).collect()
     }
 
-    /// Whether the target is the end of the archive.
-    pub fn is_default(&self) -> bool {
-        self.at.is_none() && self.height.is_none() && self.after_transfer.is_none()
-    }
-
-    fn requested_time(&self) -> Result<Option<TimestampNs>> {
-        let nanoseconds = self
-            .at
-            .map(|at| u64::try_from(at.as_nanosecond()).context("--at: is before 1970"));
-        Ok(nanoseconds.transpose()?.map(TimestampNs))
-    }
-
     /// The target's time, unless it depends on the other shards.
-    fn time_on_first_shard(&self, first: &Chain) -> Result<Option<TimestampNs>> {
-        match self.height {
-            Some(_) => time_of(first, &self.find_cut(first)?).map(Some),
-            None => self.requested_time(),
+    fn time_on_first_shard(self, first: &Chain, notify: Notify<'_>) -> Result<Option<TimestampNs>> {
+        match self {
+            Self::Block(_) => time_of(first, &self.find_cut(first, notify)?).map(Some),
+            Self::Time(at) => ledger_time(at).map(Some),
+            Self::End | Self::Transfer(_) => Ok(None),
         }
     }
 
-    fn time_on_all_shards(&self, chains: &[Chain]) -> Result<TimestampNs> {
+    fn time_on_all_shards(self, chains: &[Chain]) -> Result<TimestampNs> {
         let mut complete_until = TimestampNs::MAX;
         for (shard, chain) in chains.iter().enumerate() {
             let context = || format!("shard {shard}");
-            if let Some(id) = self.after_transfer {
-                match cut_after_transfer(chain, TransferId(id)).with_context(context)? {
+            if let Self::Transfer(id) = self {
+                match cut_after_transfer(chain, id).with_context(context)? {
                     Some(cut) => return time_of(chain, &cut),
                     None => continue,
                 }
@@ -110,20 +94,21 @@ impl RestorePointArgs {
                 .last_event_timestamp();
             complete_until = complete_until.min(chain.extent().recovery_point().unwrap_or(last_event));
         }
-        self.after_transfer
-            .map_or(Ok(complete_until), |id| Err(unknown_transfer(id)))
+        match self {
+            Self::Transfer(id) => Err(unknown_transfer(id)),
+            _ => Ok(complete_until),
+        }
     }
 
     /// Finds the last entry to restore on one chain.
-    fn find_cut(&self, chain: &Chain) -> Result<Cut> {
+    fn find_cut(self, chain: &Chain, notify: Notify<'_>) -> Result<Cut> {
         let head = chain.head();
-        if let Some(at) = self.requested_time()? {
-            return cut_at_time(chain, at);
-        }
-        if let Some(id) = self.after_transfer {
-            return cut_after_transfer(chain, TransferId(id))?.ok_or_else(|| unknown_transfer(id));
-        }
-        let height = self.height.map_or(head, Height);
+        let height = match self {
+            Self::Time(at) => return cut_at_time(chain, ledger_time(at)?, notify),
+            Self::Transfer(id) => return cut_after_transfer(chain, id)?.ok_or_else(|| unknown_transfer(id)),
+            Self::Block(height) => height,
+            Self::End => head,
+        };
         if height == Height(0) || height > head {
             bail!("--height: the archive has blocks 1 to {head}");
         }
@@ -131,19 +116,25 @@ impl RestorePointArgs {
     }
 }
 
+fn ledger_time(at: jiff::Timestamp) -> Result<TimestampNs> {
+    u64::try_from(at.as_nanosecond())
+        .map(TimestampNs)
+        .context("--at: is before 1970")
+}
+
 /// Returns the cut point after the last request that was complete at the given time.
-fn cut_at_time(chain: &Chain, target_time: TimestampNs) -> Result<Cut> {
+fn cut_at_time(chain: &Chain, target_time: TimestampNs, notify: Notify<'_>) -> Result<Cut> {
     let BlockAtTime {
         block,
         is_certain: is_proven,
     } = chain.block_at(target_time).context("--at")?;
     let block = block.context("--at: is before the ledger's first request")?;
     if !is_proven {
-        eprintln!(
-            "warning: --at is after the last archived request, at {}. This archive has no completeness record, \
+        notify(Notice::Warning(format!(
+            "--at is after the last archived request, at {}. This archive has no completeness record, \
              so later requests may be missing",
             format_timestamp(block.last_event_timestamp())
-        );
+        )));
     }
     let height = block.height;
     let is_before = |entry: &Entry| entry.last_event_timestamp() <= target_time;
@@ -170,7 +161,7 @@ fn cut_after_transfer(chain: &Chain, id: TransferId) -> Result<Option<Cut>> {
     Ok(None)
 }
 
-fn unknown_transfer(id: u128) -> anyhow::Error {
+fn unknown_transfer(TransferId(id): TransferId) -> anyhow::Error {
     anyhow!("--after-transfer: the archive has no transfer {id}")
 }
 

@@ -4,9 +4,9 @@
 //! the position in the list where it was executed, and voids a hold at the position where it expired.
 
 use super::Replay;
-use crate::commands::transfer::result_name;
+use crate::notice::Notice;
+use crate::replay_list::{ReplayRequest, Survey, transfer_id};
 use anyhow::{Context, Result};
-use backup::replay_list::{ReplayRequest, Survey, transfer_id};
 use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
@@ -27,7 +27,7 @@ const EXECUTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// cancellation.
 const FAR_FUTURE_NS: u64 = 7_258_118_400_000_000_000;
 
-impl Replay {
+impl Replay<'_> {
     pub(super) fn send(
         &mut self,
         remote: &mut GrpcClient,
@@ -134,11 +134,13 @@ impl Replay {
             .zip(submit(remote, ids.iter().map(failing_transfer).collect())?)
         {
             match reply.result {
-                CreateTransferResult::IdAlreadyFailed => self.already_present += 1,
-                result if result.burns_id() => self.applied += 1,
+                CreateTransferResult::IdAlreadyFailed => self.report.already_present += 1,
+                result if result.burns_id() => self.report.applied += 1,
                 _ => {
-                    self.differences += 1;
-                    eprintln!("shanraq: transfer {id}: originally rejected, but now exists");
+                    self.report.differences += 1;
+                    self.notify(Notice::Mismatch(format!(
+                        "transfer {id}: originally rejected, but now exists"
+                    )));
                 }
             }
         }
@@ -170,14 +172,17 @@ impl Replay {
                 State::Unspecified => continue,
                 State::Scheduled => "still scheduled",
                 State::Applied => CREATED,
-                State::Failed => result_name(state.reason).unwrap_or("failed"),
+                State::Failed => u16::try_from(state.reason)
+                    .ok()
+                    .and_then(CreateTransferResult::from_code)
+                    .map_or("failed", CreateTransferResult::name),
             };
             if (result == CREATED) != (original_result == CREATED) || state.state() == State::Scheduled {
-                self.differences += 1;
-                eprintln!(
-                    "shanraq: scheduled transfer {id}: the result was {}, and is now {result}",
+                self.report.differences += 1;
+                self.notify(Notice::Mismatch(format!(
+                    "scheduled transfer {id}: the result was {}, and is now {result}",
                     original_result.escape_debug()
-                );
+                )));
             }
         }
         Ok(())

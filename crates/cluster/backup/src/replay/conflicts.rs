@@ -1,7 +1,7 @@
 //! Tracks the lost ids that clients have since given to something else. An item that names one would pay the wrong customer,
 //! or capture the wrong hold.
 
-use backup::replay_list::{ReplayRequest, transfer_id};
+use crate::replay_list::{ReplayRequest, transfer_id};
 use std::collections::{HashMap, HashSet};
 use wire::convert::event_from_wire;
 use wire::v1 as proto;

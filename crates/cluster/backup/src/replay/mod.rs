@@ -1,54 +1,26 @@
-//! `shanraq transfer replay`: replays lost history, and reports every outcome that differs from the original.
+//! Replays lost history, and reports every outcome that differs from the original.
 //!
 //! The node reproduces the items that have a valid proof. The others are sent as ordinary requests, in their place.
 
 mod conflicts;
 mod ordinary;
 
-use crate::output;
+use crate::notice::{Notice, Notify};
+use crate::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
 use anyhow::{Context, Result, ensure};
-use backup::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
+use api_types::recovery::{BeginReplay, EndReplay, RecoveryStatus};
 use remote::admin_client::AdminClient;
 use remote::books::BooksClient;
 use remote::grpc::{GrpcClient, RemoteArgs};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use std::collections::HashMap;
-use std::path::PathBuf;
 use wire::v1 as proto;
 
 const PATH: &str = "/v1/recovery";
 
-#[derive(Debug, clap::Args)]
-pub struct ReplayArgs {
-    /// The file written by `shanraq restore --discarded`.
-    #[arg(required_unless_present = "waive")]
-    file: Option<PathBuf>,
-    /// Only check the file, and show its makers and the hash that an approver compares.
-    #[arg(long)]
-    dry_run: bool,
-    /// Give up the replay. The holds and scheduled transfers that wait for it then expire or run when they are due.
-    #[arg(long, conflicts_with_all = ["file", "dry_run"])]
-    waive: bool,
-    /// The file is only a part of the list, so holds and scheduled transfers go on waiting for the rest.
-    #[arg(long, conflicts_with = "waive")]
-    partial: bool,
-    /// Ignore the proofs, and send everything as your own requests, which all controls judge.
-    #[arg(long, conflicts_with = "waive")]
-    as_requests: bool,
-}
-
-#[derive(Deserialize)]
-struct RecoveryStatus {
-    gaps: Vec<Gap>,
-    waiting: String,
-}
-
-#[derive(Deserialize)]
-struct Gap {
-    timelines: Vec<String>,
-}
-
+/// The results of a batch, decoded so that an unknown one is an error.
 #[derive(Deserialize)]
 struct StepResults {
     results: Vec<StepResult>,
@@ -65,65 +37,95 @@ enum StepResult {
     NotAuthentic,
 }
 
+/// How to send a list.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplayOptions {
+    /// The list is incomplete, so holds and scheduled transfers go on waiting for the rest.
+    pub is_partial: bool,
+    /// If false, every item is sent as the caller's own request, which all controls judge.
+    pub uses_proofs: bool,
+}
+
+/// The number of events with each outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplayReport {
+    pub applied: u64,
+    pub already_present: u64,
+    pub refused: u64,
+    pub differences: u64,
+}
+
+impl ReplayReport {
+    /// Whether every outcome equals the original one.
+    pub fn matches_original(&self) -> bool {
+        self.refused == 0 && self.differences == 0
+    }
+}
+
 /// The state of a replay.
-#[derive(Debug, Default)]
-struct Replay {
-    applied: u64,
-    already_present: u64,
-    refused: u64,
-    differences: u64,
+struct Replay<'a> {
+    report: ReplayReport,
+    notify: Notify<'a>,
     /// Scheduled transfers held back until the list reaches their execution.
     deferred: HashMap<u128, proto::Transfer>,
     conflicts: conflicts::Conflicts,
 }
 
-impl Replay {
-    /// Counts one result. Refusals are printed at once, because there may be too many to hold in memory.
+impl Replay<'_> {
+    fn notify(&self, notice: Notice) {
+        (self.notify)(notice);
+    }
+
+    /// Counts one result. Refusals are reported at once, because there may be too many to hold in memory.
     fn count_result(&mut self, kind: &str, id: &str, result: &str) {
         match result {
-            "created" | "described" | "cancelled" => self.applied += 1,
-            "exists" | "unchanged" | "already_cancelled" => self.already_present += 1,
+            "created" | "described" | "cancelled" => self.report.applied += 1,
+            "exists" | "unchanged" | "already_cancelled" => self.report.already_present += 1,
             _ => {
-                self.refused += 1;
-                eprintln!("shanraq: {kind} {id}: {result}");
+                self.report.refused += 1;
+                self.notify(Notice::Mismatch(format!("{kind} {id}: {result}")));
             }
         }
     }
 }
 
-/// Checks the whole list and then sends it. Returns whether every outcome equals the original one.
-pub fn run(remote: &RemoteArgs, args: &ReplayArgs) -> Result<bool> {
-    let Some(path) = &args.file else {
-        let status = AdminClient::new(remote)?.post(&format!("{PATH}/waiver"), &json!({}))?;
-        return output::print(&[json!({ "waiting": status["waiting"] })], remote.json).map(|()| true);
-    };
-    let list = ReplayList::read(path)?;
-    let survey = &list.survey;
-    if args.dry_run {
-        let report = json!({ "list": node::replay::hash_all(&survey.batches), "proven": survey.proven, "without_proof": survey.ordinary });
-        return output::print(&[report], remote.json).map(|()| true);
-    }
+/// Gives up the replay. Returns the number of holds and scheduled transfers that still wait.
+pub fn waive(remote: &RemoteArgs) -> Result<u64> {
+    let status =
+        AdminClient::new(remote)?.post_as::<RecoveryStatus>(&format!("{PATH}/waiver"), &json!({}))?;
+    Ok(status.waiting.0)
+}
+
+/// Sends a list to the node. An interrupted replay can be run again.
+pub fn run(
+    remote: &RemoteArgs,
+    list: &ReplayList,
+    options: ReplayOptions,
+    notify: Notify<'_>,
+) -> Result<ReplayReport> {
     let mut sender = Sender {
         grpc: remote.connect()?,
         books: BooksClient::new(remote)?,
         rest: AdminClient::new(remote)?,
-        survey,
+        survey: &list.survey,
         has_begun: false,
-        replay: Replay::default(),
+        replay: Replay {
+            report: ReplayReport::default(),
+            notify,
+            deferred: HashMap::new(),
+            conflicts: conflicts::Conflicts::default(),
+        },
     };
-    sender.begin(!args.as_requests)?;
+    sender.begin(options.uses_proofs)?;
     list.for_each(|part| match part {
-        Part::Proven(batch) if sender.has_begun && !args.as_requests => sender.send_batch(batch),
+        Part::Proven(batch) if sender.has_begun && options.uses_proofs => sender.send_batch(batch),
         Part::Proven(batch) => batch
             .items
             .into_iter()
             .try_for_each(|item| sender.send_ordinary(item)),
         Part::Ordinary(request) => sender.send_ordinary(*request),
     })?;
-    let replay = sender.end(args.partial)?;
-    let report = json!({ "done": replay.applied, "there_before": replay.already_present, "refused": replay.refused, "differences": replay.differences });
-    output::print(&[report], remote.json)?;
-    Ok(replay.refused == 0 && replay.differences == 0)
+    sender.end(options.is_partial)
 }
 
 struct Sender<'a> {
@@ -133,15 +135,15 @@ struct Sender<'a> {
     survey: &'a Survey,
     /// Whether the node has a replay in progress for this list.
     has_begun: bool,
-    replay: Replay,
+    replay: Replay<'a>,
 }
 
 impl Sender<'_> {
     /// Begins a replay on the node, if it accepts any proof of the list or has transfers that wait.
     fn begin(&mut self, uses_proofs: bool) -> Result<()> {
         let has_proofs = uses_proofs && !self.survey.batches.is_empty();
-        let status: RecoveryStatus = match self.rest.get(PATH) {
-            Ok(status) => serde_json::from_value(status)?,
+        let status: RecoveryStatus = match self.rest.get_as(PATH) {
+            Ok(status) => status.body,
             Err(error) => {
                 return match AdminClient::problem(&error).and_then(|it| it["status"].as_u64()) {
                     Some(403 | 404) if !has_proofs => Ok(()),
@@ -157,25 +159,28 @@ impl Sender<'_> {
             .flat_map(|it| &it.timelines)
             .any(|it| self.survey.timelines.contains(it));
         if has_proofs && !is_accepted {
-            eprintln!(
-                "warning: this ledger has not lost the list's timeline, so everything is sent as your own requests"
-            );
+            self.replay.notify(Notice::Warning(
+                "this ledger has not lost the list's timeline, so everything is sent as your own requests"
+                    .to_owned(),
+            ));
         } else if has_proofs && self.survey.ordinary > 0 {
-            eprintln!(
-                "warning: {} items were edited or have no proof, and are sent as your own requests",
+            self.replay.notify(Notice::Warning(format!(
+                "{} items were edited or have no proof, and are sent as your own requests",
                 self.survey.ordinary
-            );
+            )));
         }
         self.has_begun = if has_proofs {
             is_accepted
         } else {
-            status.waiting != "0"
+            status.waiting.0 > 0
         };
         if self.has_begun {
-            self.rest.post(
-                &format!("{PATH}/replay"),
-                &json!({ "batches": self.survey.batches, "timelines": self.survey.timelines }),
-            )?;
+            let list = BeginReplay {
+                batches: self.survey.batches.clone(),
+                timelines: self.survey.timelines.iter().cloned().collect(),
+            };
+            self.rest
+                .post_as::<IgnoredAny>(&format!("{PATH}/replay"), &list)?;
         }
         Ok(())
     }
@@ -232,16 +237,16 @@ impl Sender<'_> {
                 return self.send_ordinary(item);
             }
             StepResult::Skipped => return Ok(()),
-            StepResult::Done => (&mut replay.applied, None),
-            StepResult::Exists => (&mut replay.already_present, None),
-            StepResult::Refused(reason) => (&mut replay.refused, Some(reason)),
-            StepResult::Differs(what) => (&mut replay.differences, Some(what)),
+            StepResult::Done => (&mut replay.report.applied, None),
+            StepResult::Exists => (&mut replay.report.already_present, None),
+            StepResult::Refused(reason) => (&mut replay.report.refused, Some(reason)),
+            StepResult::Differs(what) => (&mut replay.report.differences, Some(what)),
         };
         *counter += subjects.len() as u64;
         if let Some(detail) = detail {
-            subjects
-                .iter()
-                .for_each(|subject| eprintln!("shanraq: {subject}: {detail}"));
+            for subject in subjects {
+                replay.notify(Notice::Mismatch(format!("{subject}: {detail}")));
+            }
         }
         Ok(())
     }
@@ -274,35 +279,38 @@ impl Sender<'_> {
                 continue;
             }
             self.rest.put(&format!("/v1/accounts/{account}/label"), label)?;
-            self.replay.applied += 1;
+            self.replay.report.applied += 1;
         }
         self.replay.refund(&self.books, &request.refunds)?;
         self.replay.send(&mut self.grpc, request, self.survey)
     }
 
-    fn end(mut self, is_partial: bool) -> Result<Replay> {
+    fn end(mut self, is_partial: bool) -> Result<ReplayReport> {
         for id in &self.survey.uncertain_balancing_ids {
-            self.replay.differences += 1;
-            eprintln!(
-                "shanraq: transfer {id}: its balancing amount may differ, because a hold or scheduled transfer ended before it this time"
-            );
+            self.replay.report.differences += 1;
+            self.replay.notify(Notice::Mismatch(format!(
+                "transfer {id}: its balancing amount may differ, because a hold or \
+                 scheduled transfer ended before it this time"
+            )));
         }
-        match (self.has_begun && !is_partial, self.replay.refused) {
+        match (self.has_begun && !is_partial, self.replay.report.refused) {
             (false, _) => {}
             (true, 0) => {
-                let status = self.rest.post(&format!("{PATH}/replay/end"), &json!({}))?;
-                let RecoveryStatus { waiting, .. } = serde_json::from_value(status)?;
-                if waiting != "0" {
-                    eprintln!(
-                        "note: {waiting} holds and scheduled transfers wait for another list, or for --waive"
-                    );
+                let status = self
+                    .rest
+                    .post_as::<RecoveryStatus>(&format!("{PATH}/replay/end"), &EndReplay::default())?;
+                let waiting = status.waiting.0;
+                if waiting > 0 {
+                    self.replay.notify(Notice::Note(format!(
+                        "{waiting} holds and scheduled transfers wait for another list, or for --waive"
+                    )));
                 }
             }
-            (true, _) => eprintln!(
-                "note: the replay stays open. Remove the cause and run it again, or end it with --waive"
-            ),
+            (true, _) => self.replay.notify(Notice::Note(
+                "the replay stays open. Remove the cause and run it again, or end it with --waive".to_owned(),
+            )),
         }
-        Ok(self.replay)
+        Ok(self.replay.report)
     }
 }
 

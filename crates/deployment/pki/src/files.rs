@@ -7,6 +7,7 @@ use durable_file::Mode;
 use rcgen::{KeyPair, PublicKeyData};
 use std::fmt;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use x509_parser::prelude::{FromDer, X509CertificationRequest};
 

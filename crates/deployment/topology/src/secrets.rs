@@ -253,7 +253,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         Secrets::open(directory.path()).unwrap();
         let file = directory.path().join("writer");
-        fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
         let error = Secrets::open(directory.path()).unwrap_err().to_string();
         assert!(error.contains("writer") && error.contains("644"), "{error}");
     }

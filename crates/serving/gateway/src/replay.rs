@@ -11,10 +11,12 @@ use controls::recovery::{RecoveryAction, ReplayList};
 use controls::{Action, Refusal, Setting};
 use evidence::record::SubjectKind;
 use ledger::{AccountId, ActorId, EncryptedMetadata, TransferFlags};
-use node::replay::{Effect, Proof, Step, StepResult, hash_all};
+use node::replay::{
+    DIFFERENT_CHAIN, Effect, Proof, Step, StepResult, hash_all, is_same_account, is_same_payment,
+};
 use node::{Preconditions, Reply, RequestBody, SubmitError, TransferRecord};
 use records::{Collection, PutDocument};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 /// The most steps that are queued at once. Shards cannot keep them in order, so they get one at a time.
@@ -119,7 +121,14 @@ impl Gateway {
             // What exists already was screened when it was created.
             self.open_cases_for_hits(request, proofs.iter().filter(|it| !may_conflict(it)).collect())
                 .await?;
-            results.extend(self.replay_steps(request, proofs).await?.into_iter().map(Some));
+            for (proof, result) in proofs.iter().zip(self.replay_steps(request, proofs).await?) {
+                results.push(Some(match result {
+                    StepResult::Exists if !self.exists_whole(&proof.step.effect).await? => {
+                        StepResult::Refused(DIFFERENT_CHAIN.to_owned())
+                    }
+                    result => result,
+                }));
+            }
             let has_conflict = matches!(results.last(), Some(Some(StepResult::Refused(reason))) if StepResult::is_conflict(reason));
             if has_conflict || started.elapsed() > WORK_TIME_MAX {
                 break;
@@ -158,6 +167,41 @@ impl Gateway {
             );
         }
         Ok(used)
+    }
+
+    /// Whether every event of a chain is stored as the chain has it, given that one is.
+    async fn exists_whole(&self, effect: &Effect) -> Result<bool, AuthError> {
+        Ok(match effect {
+            Effect::Accounts(chain) if chain.events.len() > 1 => {
+                let stored = self
+                    .node
+                    .accounts(chain.events.iter().map(|it| it.id).collect())
+                    .await?;
+                let stored: HashMap<_, _> = stored.iter().map(|it| (it.account.id, &it.account)).collect();
+                chain
+                    .events
+                    .iter()
+                    .all(|event| stored.get(&event.id).is_some_and(|it| is_same_account(event, it)))
+            }
+            Effect::Transfers { chain, .. } if chain.events.len() > 1 => {
+                let records = self
+                    .node
+                    .transfer_records(chain.events.iter().map(|it| it.id).collect())
+                    .await?;
+                chain
+                    .events
+                    .iter()
+                    .zip(&records)
+                    .all(|(event, record)| match record {
+                        TransferRecord::Scheduled(stored) | TransferRecord::Applied(stored, _) => {
+                            is_same_payment(event, stored)
+                        }
+                        TransferRecord::Failed { .. } => event.flags.contains(TransferFlags::SCHEDULED),
+                        TransferRecord::Unused => false,
+                    })
+            }
+            _ => true,
+        })
     }
 
     async fn act_as_system(&self, request: Request<'_>, action: Action) -> Result<(), AuthError> {

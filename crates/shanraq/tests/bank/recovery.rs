@@ -276,7 +276,47 @@ fn nothing_is_replayed_onto_an_id_that_now_means_something_else() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_list_without_proofs_is_not_replayed_onto_reused_ids_either() {
-    replay_onto_reused_ids(|line| drop(line.as_object_mut().unwrap().remove("proofs")));
+    replay_onto_reused_ids(remove_proofs);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_chain_whose_first_event_exists_is_still_compared_whole() {
+    let mut bank = Bank::start(1);
+    let [first, second] = [1, 2].map(|amount| bank.own_payment(amount));
+    let send_chains = |bank: &Bank, variant: u64| {
+        let accounts = [
+            json!({ "id": 50, "ledger": 1, "code": 1, "flags": ["linked"] }),
+            json!({ "id": 51, "ledger": 1, "code": variant }),
+        ];
+        bank.admin
+            .call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
+        let transfers = [
+            first.with("flags", json!(["linked"])),
+            second.with("amount", json!(variant)),
+        ];
+        bank.admin
+            .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
+    };
+    send_chains(&bank, 1);
+    let deposit = Payment {
+        credit: 51,
+        ..bank.own_payment(700)
+    };
+    bank.book(deposit);
+    bank.restore(0, "");
+    send_chains(&bank, 2);
+    let conflict = format!("transfer {}: exists_with_different_chain", second.id);
+    let expected = [conflict.as_str(), "account 51 is now another account"];
+    bank.replay().assert_fails(2, &expected);
+    bank.admin
+        .run(&format!("{} --as-requests", bank.replay_command()))
+        .assert_fails(2, &expected);
+    assert_eq!(bank.state_of(deposit.id), "unused");
+}
+
+fn remove_proofs(line: &mut Value) {
+    line.as_object_mut().unwrap().remove("proofs");
 }
 
 fn replay_onto_reused_ids(edit: fn(&mut Value)) {

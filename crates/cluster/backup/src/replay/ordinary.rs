@@ -11,11 +11,11 @@ use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
-use node::replay::StepResult;
+use node::replay::{DIFFERENT_CHAIN, StepResult, is_same_account, is_same_payment};
 use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
 use remote::grpc::GrpcClient;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use wire::convert;
 use wire::v1 as proto;
@@ -238,30 +238,39 @@ impl Replay<'_> {
     }
 
     fn create_accounts(&mut self, remote: &mut GrpcClient, accounts: Vec<proto::Account>) -> Result<()> {
-        let ids = accounts.iter().map(convert::account_from_wire);
-        let ids: Vec<u128> = ids.map(|it| Ok(it?.id.0)).collect::<Result<_>>()?;
-        let linked = u32::from(ledger::AccountFlags::LINKED.bits());
-        let links: Vec<bool> = accounts.iter().map(|it| it.flags & linked != 0).collect();
+        let events: Vec<_> = accounts
+            .iter()
+            .map(convert::account_from_wire)
+            .collect::<Result<_, _>>()?;
         let request = proto::CreateAccountsRequest { accounts };
         let reply = remote.call(request, async |client, request| {
             client.create_accounts(request).await
         })?;
-        let results = reply.results.iter().map(convert::account_result_from_wire);
-        let results = results.map(|reply| Ok(reply?.result.name()));
-        let lookup_existing = |ambiguous_ids: &[u128]| {
-            let request = proto::LookupRequest {
-                ids: ambiguous_ids.iter().map(|id| (*id).into()).collect(),
-            };
-            let page = remote.call(request, async |client, request| {
+        let mut outcomes = Vec::new();
+        for (event, result) in events.iter().zip(&reply.results) {
+            outcomes.push(Outcome {
+                id: event.id.0,
+                is_linked: event.flags.contains(ledger::AccountFlags::LINKED),
+                result: convert::account_result_from_wire(result)?.result.name(),
+            });
+        }
+        let ids: Vec<_> = undecided_ids(&outcomes).map(Into::into).collect();
+        let mut stored = HashMap::new();
+        if !ids.is_empty() {
+            let page = remote.call(proto::LookupRequest { ids }, async |client, request| {
                 client.lookup_accounts(request).await
             })?;
-            let found = page.accounts.iter().map(convert::account_from_wire);
-            found.map(|it| Ok(it?.id.0)).collect()
-        };
-        let results: Vec<_> = results.collect::<Result<_>>()?;
-        self.conflicts
-            .add_accounts(conflicting_ids(&ids, &links, &results));
-        self.count_batch_results("account", &ids, results, lookup_existing)
+            for account in &page.accounts {
+                let account = convert::account_from_wire(account)?;
+                stored.insert(account.id, account);
+            }
+        }
+        for (outcome, event) in outcomes.iter_mut().zip(&events) {
+            outcome.decide(stored.get(&event.id).map(|it| is_same_account(event, it)));
+        }
+        self.conflicts.add_accounts(conflicting_ids(&outcomes));
+        self.count_outcomes("account", &outcomes);
+        Ok(())
     }
 
     /// Sends the chains that build on no conflict. A capture or void is sent only once the result of its hold is known.
@@ -290,55 +299,46 @@ impl Replay<'_> {
     }
 
     fn submit_chains(&mut self, remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<()> {
-        let links: Vec<bool> = transfers.iter().map(is_linked).collect();
-        let ids = transfers.iter().map(convert::event_from_wire);
-        let ids: Vec<u128> = ids.map(|it| Ok(it?.id.0)).collect::<Result<_>>()?;
-        let results = submit(remote, transfers)?
-            .into_iter()
-            .map(|reply| match reply.reason {
-                // An earlier replay has already applied the cancellation that follows in the list.
-                Some(CreateTransferResult::ScheduledTransferCancelled) => EXISTS,
-                _ => reply.result.name(),
+        let events: Vec<_> = transfers
+            .iter()
+            .map(convert::event_from_wire)
+            .collect::<Result<_, _>>()?;
+        let mut outcomes = Vec::new();
+        for (event, reply) in events.iter().zip(submit(remote, transfers)?) {
+            outcomes.push(Outcome {
+                id: event.id.0,
+                is_linked: event.flags.contains(TransferFlags::LINKED),
+                result: match reply.reason {
+                    // An earlier replay has already applied the cancellation that follows in the list.
+                    Some(CreateTransferResult::ScheduledTransferCancelled) => EXISTS,
+                    _ => reply.result.name(),
+                },
             });
-        let lookup_existing = |ambiguous_ids: &[u128]| {
-            let found = remote.lookup_transfers(ambiguous_ids)?;
-            let found = found.iter().filter_map(|it| it.transfer.as_ref());
-            let ids = found.map(|it| Ok(convert::transfer_from_wire(it)?.id.0));
-            ids.collect()
-        };
-        let results: Vec<_> = results.collect();
-        self.conflicts
-            .add_transfers(conflicting_ids(&ids, &links, &results));
-        self.count_batch_results("transfer", &ids, results, lookup_existing)
+        }
+        let ids: Vec<_> = undecided_ids(&outcomes).collect();
+        let mut stored = HashMap::new();
+        if !ids.is_empty() {
+            for transfer in remote
+                .lookup_transfers(&ids)?
+                .iter()
+                .filter_map(|it| it.transfer.as_ref())
+            {
+                let transfer = convert::transfer_from_wire(transfer)?;
+                stored.insert(transfer.id, transfer);
+            }
+        }
+        for (outcome, event) in outcomes.iter_mut().zip(&events) {
+            outcome.decide(stored.get(&event.id).map(|it| is_same_payment(event, it)));
+        }
+        self.conflicts.add_transfers(conflicting_ids(&outcomes));
+        self.count_outcomes("transfer", &outcomes);
+        Ok(())
     }
 
-    /// Counts a batch's results. When a linked chain already exists, only one event reports that and the
-    /// others report a linked failure, so the given function looks up which of those ids exist.
-    fn count_batch_results(
-        &mut self,
-        kind: &str,
-        ids: &[u128],
-        results: Vec<&'static str>,
-        lookup_existing: impl FnOnce(&[u128]) -> Result<HashSet<u128>>,
-    ) -> Result<()> {
-        let outcomes = ids.iter().copied().zip(results.iter().copied());
-        let ambiguous_ids = outcomes
-            .clone()
-            .filter(|(_, result)| *result == LINKED_EVENT_FAILED);
-        let ambiguous_ids: Vec<u128> = ambiguous_ids.map(|(id, _)| id).collect();
-        let existing_ids = match ambiguous_ids.is_empty() {
-            true => HashSet::new(),
-            false => lookup_existing(&ambiguous_ids)?,
-        };
-        for (id, result) in outcomes {
-            let result = if existing_ids.contains(&id) {
-                EXISTS
-            } else {
-                result
-            };
-            self.count_result(kind, &id.to_string(), result);
+    fn count_outcomes(&mut self, kind: &str, outcomes: &[Outcome]) {
+        for outcome in outcomes {
+            self.count_result(kind, &outcome.id.to_string(), outcome.result);
         }
-        Ok(())
     }
 
     fn cancel(&mut self, remote: &mut GrpcClient, ids: &[u128]) -> Result<()> {
@@ -366,15 +366,37 @@ fn is_linked(transfer: &proto::Transfer) -> bool {
     transfer.flags & u32::from(TransferFlags::LINKED.bits()) != 0
 }
 
-/// All ids of the chains that have a conflict, because a chain reports only its first one.
-fn conflicting_ids(ids: &[u128], links: &[bool], results: &[&str]) -> Vec<u128> {
-    let positions: Vec<usize> = (0..results.len().min(ids.len())).collect();
-    positions
-        .split_inclusive(|at| !links[*at])
-        .filter(|chain| chain.iter().any(|at| StepResult::is_conflict(results[*at])))
+/// The result of one event of a request.
+struct Outcome {
+    id: u128,
+    is_linked: bool,
+    result: &'static str,
+}
+
+impl Outcome {
+    /// `is_same` says whether the record that is stored under the id, if any, is this event's.
+    fn decide(&mut self, is_same: Option<bool>) {
+        if let Some(is_same) = is_same {
+            self.result = if is_same { EXISTS } else { DIFFERENT_CHAIN };
+        }
+    }
+}
+
+/// When a chain already exists, only one event reports that. The others report a linked failure, and must be looked up.
+fn undecided_ids(outcomes: &[Outcome]) -> impl Iterator<Item = u128> {
+    outcomes
+        .iter()
+        .filter(|it| it.result == LINKED_EVENT_FAILED)
+        .map(|it| it.id)
+}
+
+/// All ids of the chains that have a conflict.
+fn conflicting_ids(outcomes: &[Outcome]) -> impl Iterator<Item = u128> {
+    outcomes
+        .split_inclusive(|it| !it.is_linked)
+        .filter(|chain| chain.iter().any(|it| StepResult::is_conflict(it.result)))
         .flatten()
-        .map(|at| ids[*at])
-        .collect()
+        .map(|it| it.id)
 }
 
 fn submit(remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<Vec<TransferReply>> {

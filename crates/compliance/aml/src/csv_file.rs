@@ -129,7 +129,7 @@ impl Table {
             row.check_width()?;
             let has_swallowed_lines =
                 records.unclosed_quote_line().is_some() && record[record.len() - 1].contains('\n');
-            if has_swallowed_lines && !text.trim_end().ends_with('"') {
+            if has_swallowed_lines {
                 return Err(row.error(record.len() - 1, "the value's opening quote is never closed"));
             }
             table.push(&row, options)?;

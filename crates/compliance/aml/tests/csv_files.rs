@@ -236,3 +236,9 @@ fn damaged_files_give_a_report_or_an_error_but_never_a_panic() {
     }
     assert!(reports > 50, "only {reports} files were readable");
 }
+
+#[test]
+fn an_unclosed_quote_does_not_hide_later_rows_even_if_the_file_ends_with_a_quote() {
+    let error = read("payer,payee,amount,time,note\na,b,1,1,\"rent\nb,c,1,2,\"\"\n").unwrap_err();
+    assert!(matches!(error, AmlError::InvalidRow { line: 2, .. }), "{error}");
+}

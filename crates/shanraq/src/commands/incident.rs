@@ -353,10 +353,9 @@ impl Session {
             let text = files[name]
                 .as_str()
                 .with_context(|| format!("the monitor did not return {name}"))?;
-            let (temporary, path) = (directory.join(format!(".{name}.new")), directory.join(name));
+            let path = directory.join(name);
             std::fs::create_dir_all(directory)
-                .and_then(|()| std::fs::write(&temporary, text))
-                .and_then(|()| std::fs::rename(&temporary, &path))
+                .and_then(|()| durable_file::replace(&path, durable_file::Mode::Umask, text))
                 .with_context(|| format!("--out: cannot write {}", path.display()))?;
             paths.push(path.display().to_string());
         }

@@ -396,7 +396,7 @@ impl Store {
         };
         let path = |name| self.directory.join(name);
         save_ca(&path(PREVIOUS_CA_FILE), &self.signing_ca)?;
-        durable_file::rename(path(NEXT_CA_FILE), path(SIGNING_CA_FILE))
+        durable_file::rename(&path(NEXT_CA_FILE), &path(SIGNING_CA_FILE))
             .map_err(|e| PkiError::io("rename", &path(NEXT_CA_FILE), e))?;
         self.stage = RotationStage::Previous(std::mem::replace(&mut self.signing_ca, next));
         self.publish_bundle_and_crls(&[], now)?;

@@ -193,17 +193,21 @@ async fn approve(
     call: Call,
     mut input: Input<ApproveProposal>,
 ) -> RestResult<StoredProposal> {
-    let id = input.path_value.clone();
     let body = input.read(&state, &call).await?;
-    let (id, hash) = (params::uint64("id", Some(&id))?, body.parse()?.hash.0);
+    let (id, hash) = (
+        params::uint64("id", Some(&input.path_value))?,
+        body.parse()?.hash.0,
+    );
     let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
     json_response(&proposal_with_content(&state, &proposal, 0)?)
 }
 
 async fn reject(state: ApiState, call: Call, mut input: Input<RejectProposal>) -> RestResult<StoredProposal> {
-    let id = input.path_value.clone();
     let body = input.read(&state, &call).await?;
-    let (id, reason) = (params::uint64("id", Some(&id))?, body.parse()?.reason.0);
+    let (id, reason) = (
+        params::uint64("id", Some(&input.path_value))?,
+        body.parse()?.reason.0,
+    );
     let proposal = state.gateway.reject(call.auth_request(), id, reason).await?;
     json_response(&proposal_with_content(&state, &proposal, 0)?)
 }

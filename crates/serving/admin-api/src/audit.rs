@@ -282,7 +282,8 @@ fn record_view(access: &Access, found: &FoundRecord, shows_books: bool) -> Audit
     }
 }
 
-fn parse_search(access: &Access, query: Option<&str>) -> Result<SearchQuery, ApiError> {
+fn parse_search(state: &ApiState, query: Option<&str>) -> Result<SearchQuery, ApiError> {
+    let access = &state.gateway.access();
     fn parse<T>(
         name: &str,
         text: Option<&str>,
@@ -376,7 +377,7 @@ fn parse_search(access: &Access, query: Option<&str>) -> Result<SearchQuery, Api
 }
 
 async fn search(state: ApiState, call: Call, input: Input) -> RestResult<AuditPage> {
-    let query = parse_search(&state.gateway.access(), input.uri.query())?;
+    let query = parse_search(&state, input.uri.query())?;
     let (page, shows_books) = state.gateway.search_audit(call.auth_request(), query).await?;
     let access = state.gateway.access();
     json_response(&AuditPage {

@@ -62,9 +62,11 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<CaseList>
 }
 
 async fn close(state: ApiState, call: Call, mut input: Input<CloseCase>) -> RestResult<StoredCase> {
-    let id = input.path_value.clone();
     let body = input.read(&state, &call).await?;
-    let (id, note) = (params::uint64("id", Some(&id))?, body.parse()?.note.0);
+    let (id, note) = (
+        params::uint64("id", Some(&input.path_value))?,
+        body.parse()?.note.0,
+    );
     state.gateway.close_case(call.auth_request(), id, note).await?;
     let controls = state.gateway.controls(call.auth_request())?;
     json_response(&stored_case(

@@ -50,7 +50,7 @@ async fn list_alerts(state: ApiState, call: Call, input: Input) -> RestResult<Al
 }
 
 async fn get_alert(state: ApiState, call: Call, input: Input) -> RestResult<AlertContext> {
-    let alert = input.path_value.clone();
+    let alert = input.path_value;
     let [at, host] = params::parse_query(input.uri.query(), &["at", "host"])?;
     let at = time("at", at.as_deref())?.unwrap_or_else(Timestamp::now);
     let (alert, host) = (name("name", Some(&alert))?, name("host", host.as_deref())?);

@@ -4,7 +4,6 @@
 //! identity, so the same policies and key scopes apply. The methods block, and belong on a worker thread.
 
 use api::error::ApiError;
-use api::operations;
 use api::service::call::Call;
 use api::service::state::ApiState;
 use auth::{Action, AuthError, Caller, Gateway, Request, VisibleTransfer};

@@ -23,7 +23,7 @@ use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::RequestKind;
 use auth::Permission;
 use derived::DerivedSchemas;
-use fields::{id, reference};
+use fields::reference;
 use serde_json::{Map, Value, json};
 
 pub(crate) fn document(endpoints: &[Endpoint]) -> Value {

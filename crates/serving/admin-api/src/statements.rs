@@ -5,7 +5,7 @@ use crate::gateway_port::GatewayPort;
 use crate::payment_files::stored_mapping;
 use api::error::ApiError;
 use api::operations::RequiredNode::{Reader, Writer};
-use api::operations::{self, Operation, RequiredShard, RestBinding};
+use api::operations::{Operation, RequiredShard, RestBinding};
 use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::Input;
 use api::rest::params::{self, choice, flag, present};

@@ -8,7 +8,6 @@ use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::Input;
 use api::rest::params;
 use api::rest::reply::{RestResult, Untyped, rendered_response, with_content_type};
-use api::rest::requests;
 use api::service::call::Call;
 use api::service::readiness::{ReadinessRole, failed_health_checks, is_ready};
 use api::service::state::ApiState;

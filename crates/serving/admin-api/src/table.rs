@@ -5,15 +5,14 @@ use crate::{
     payment_files, privacy, recovery, regions, shards, statements, status, webhooks,
 };
 use api::Api;
-use api::operations::RequiredNode::{self, AnyNode, Reader, Writer};
-use api::operations::{LEDGER_SERVICE_PREFIX, Operation, RequiredShard, RestBinding, required_node};
+use api::operations::RequiredNode::AnyNode;
+use api::operations::{Operation, RequiredShard, RestBinding};
 use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::Input;
 use api::rest::reply::{RestResult, Untyped, with_content_type};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::Action;
-use auth::Permission::{self, CloseBooks, ManageAccess, ManageAccounts, Operate, Post, ReadBooks};
+use auth::{Action, Permission};
 use std::sync::LazyLock;
 
 const AREAS: &[fn() -> Vec<Endpoint>] = &[
@@ -101,6 +100,9 @@ async fn openapi(_: ApiState, _: Call, _: Input) -> RestResult<Untyped> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::operations::RequiredNode::{self, Reader, Writer};
+    use api::operations::{LEDGER_SERVICE_PREFIX, required_node};
+    use auth::Permission::{CloseBooks, ManageAccess, ManageAccounts, Operate, Post, ReadBooks};
     use axum::http::Method;
     use std::collections::BTreeSet;
 

@@ -13,7 +13,7 @@ pub use acceptor::serve_router;
 use crate::middleware::console::provide_local_api;
 use crate::middleware::read_only::reject_writes;
 use crate::middleware::routing::route_request;
-use crate::operations::{self, OperationTable};
+use crate::operations::OperationTable;
 use crate::rest::endpoint::Endpoint;
 use crate::service::cluster::{Cluster, build_forwarder};
 use crate::service::completion::RequestObserver;
@@ -43,7 +43,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tower::ServiceExt as _;
 use traces::Tracer;
 
 /// How long shutdown waits for the trace collector.

@@ -12,7 +12,7 @@ use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, Visible
 use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
 use node::Withheld;
 use node::{BalanceAt, NodeStatus, WriterLocation};
-use serde::ser::{Serialize, Serializer};
+use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 use std::collections::HashMap;
 use wire::flags;
@@ -112,7 +112,7 @@ pub(crate) fn transfer_result(
 
 /// The result of a transaction.
 #[derive(serde::Serialize)]
-pub struct TransactionResult {
+pub(crate) struct TransactionResult {
     pub result: &'static str,
     pub id: Decimal,
     #[serde(skip_serializing_if = "Option::is_none")]

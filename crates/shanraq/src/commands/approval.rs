@@ -265,7 +265,7 @@ fn summary(proposal: &StoredProposal, descriptions: &Descriptions) -> String {
 fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
     print_line(&summary(proposal, descriptions));
     print_line(&format!("expires {}", format_time(proposal.expires)));
-    print_line(&format!("reason {}", proposal.reason.name()));
+    print_line(&format!("reason {}", proposal.reason));
     for (name, value) in [
         ("hash", &proposal.hash),
         ("file_sha256", &proposal.file_sha256),

@@ -132,7 +132,7 @@ pub(crate) struct GivenInvitation {
 }
 
 async fn invite_actor(state: ApiState, call: Call, input: Input) -> RestResult<GivenInvitation> {
-    let name = input.path_value.clone();
+    let name = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
     let issued = state.gateway.invite(call.auth_request(), name).await?;
     json_response(&GivenInvitation {

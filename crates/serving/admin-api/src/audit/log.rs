@@ -81,16 +81,16 @@ async fn tile(state: ApiState, call: Call, input: Input) -> RestResult<Untyped> 
     ))
 }
 
-fn two_numbers(query: Option<String>, names: [&str; 2]) -> Result<(u64, u64), ApiError> {
-    let [first, second] = params::parse_query(query.as_deref(), &names)?;
+fn two_numbers(query: Option<&str>, names: [&str; 2]) -> Result<(u64, u64), ApiError> {
+    let [first, second] = params::parse_query(query, &names)?;
     Ok((
         uint64(names[0], first.as_deref())?,
         uint64(names[1], second.as_deref())?,
     ))
 }
 
-async fn inclusion_proof(state: ApiState, call: Call, _: Input) -> RestResult<LogProof> {
-    let (index, size) = two_numbers(query, ["index", "size"])?;
+async fn inclusion_proof(state: ApiState, call: Call, input: Input) -> RestResult<LogProof> {
+    let (index, size) = two_numbers(input.uri.query(), ["index", "size"])?;
     let (entry, path) = state
         .gateway
         .with_trail(call.auth_request(), move |trail| {
@@ -103,8 +103,8 @@ async fn inclusion_proof(state: ApiState, call: Call, _: Input) -> RestResult<Lo
     })
 }
 
-async fn consistency_proof(state: ApiState, call: Call, _: Input) -> RestResult<LogProof> {
-    let (old_size, size) = two_numbers(query, ["old_size", "size"])?;
+async fn consistency_proof(state: ApiState, call: Call, input: Input) -> RestResult<LogProof> {
+    let (old_size, size) = two_numbers(input.uri.query(), ["old_size", "size"])?;
     let path = state
         .gateway
         .with_trail(call.auth_request(), move |trail| {
@@ -117,8 +117,8 @@ async fn consistency_proof(state: ApiState, call: Call, _: Input) -> RestResult<
     })
 }
 
-async fn export_blocks(state: ApiState, call: Call, _: Input) -> RestResult<Untyped> {
-    let (first, last) = two_numbers(query, ["first", "last"])?;
+async fn export_blocks(state: ApiState, call: Call, input: Input) -> RestResult<Untyped> {
+    let (first, last) = two_numbers(input.uri.query(), ["first", "last"])?;
     state.gateway.require_all_books(call.auth_request())?;
     let page = state
         .gateway

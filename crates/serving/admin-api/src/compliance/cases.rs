@@ -237,7 +237,7 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
 }
 
 async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped> {
-    let id = input.path_value.clone();
+    let id = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
     let (case, gateway) = (
         details(&state, &call, params::uint64("id", Some(&id))?)?,

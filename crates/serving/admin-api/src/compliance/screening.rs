@@ -132,7 +132,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
 }
 
 async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningStatus> {
-    let source = input.path_value.clone();
+    let source = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
     let setting = ComplianceSetting::RemoveList(source.to_ascii_lowercase());
     state.gateway.set_compliance(call.auth_request(), setting).await?;

@@ -19,7 +19,6 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use auth::Permission;
 use axum::body::Body;
-use axum::extract::Path;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
@@ -67,7 +66,7 @@ struct SessionDestination {
 }
 
 async fn begin(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> {
-    let name = input.path_value.clone();
+    let name = input.path_value;
     let known_parameters = ["port", "challenge", "page", "moved"];
     let [port, challenge, page, already_redirected] =
         params::parse_query(input.uri.query(), &known_parameters)?;
@@ -160,7 +159,7 @@ fn pending_login_cookie(
     HeaderValue::from_str(&text).map_err(|_| ApiError::Internal)
 }
 
-fn redirect(url: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> RestResult<Untyped> {
+fn redirect<T>(url: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> RestResult<T> {
     let location = HeaderValue::from_str(url).map_err(|_| ApiError::Internal)?;
     let mut response = Reply::new(Response::new(Body::empty()));
     *response.status_mut() = StatusCode::SEE_OTHER;
@@ -174,7 +173,7 @@ fn redirect(url: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> RestRe
 }
 
 async fn finish(state: ApiState, call: Call, input: Input) -> RestResult<GivenSession> {
-    let name = input.path_value.clone();
+    let name = input.path_value;
     let provider = state.gateway.sign_on_provider(&name)?;
     let sign_on = state.gateway.finish_sign_on(
         call.auth_request(),
@@ -215,7 +214,7 @@ async fn finish(state: ApiState, call: Call, input: Input) -> RestResult<GivenSe
     }
     let mut response = session_response(session, SessionDelivery::ResponseBody)?;
     response.headers_mut().insert(header::SET_COOKIE, clear_cookie);
-    Ok(Reply::new(response.into_inner()))
+    Ok(response)
 }
 
 /// Exchanges a command-line client's ticket for a session.

@@ -10,7 +10,7 @@ use auth::PageToken;
 use ledger::{RowNumber, TimestampNs, TransferId};
 
 fn document() -> Value {
-    super::document(&api::complete_api().endpoints)
+    super::document(&crate::complete_api().endpoints)
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn progress(person: &Person, account: &PersonAccount) -> usize {
     }
 }
 
-fn as_operation<'a>(call: &'a Call, name: &str) -> auth::Request<'a> {
+fn as_operation<'a>(state: &ApiState, call: &'a Call, name: &str) -> auth::Request<'a> {
     auth::Request {
         action: state.operations.action_named(name),
         ..call.auth_request()
@@ -113,7 +113,7 @@ async fn labeled_accounts(
     let ids = person.accounts.iter().map(|it| it.account.id).collect();
     let found = state
         .gateway
-        .lookup_accounts(as_operation(call, "lookupAccounts"), ids)
+        .lookup_accounts(as_operation(state, call, "lookupAccounts"), ids)
         .await?;
     Ok(state.gateway.with_labels(found)?.into_inner().items)
 }
@@ -222,9 +222,10 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
             order: history::Order::OldestFirst,
             ..history::Filter::default()
         };
-        let found = state
-            .gateway
-            .query_transfers(as_operation(&call, "queryTransfers"), Some(sides), filter);
+        let found =
+            state
+                .gateway
+                .query_transfers(as_operation(&state, &call, "queryTransfers"), Some(sides), filter);
         let found = found.await?.into_inner();
         (position, after) = match found.items.last().filter(|_| found.next.is_some()) {
             Some(last) => (position, last.transfer.timestamp.0),

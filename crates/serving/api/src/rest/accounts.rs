@@ -155,7 +155,7 @@ async fn balance_series(state: ApiState, call: Call, input: Input) -> RestResult
     let span = to
         .checked_sub(from)
         .ok_or_else(|| ApiError::invalid_parameter("from", "must not be after `to`"))?;
-    let steps = count_parameter(
+    let steps = params::count_parameter(
         "points",
         points.as_deref(),
         [2, SERIES_POINTS_DEFAULT, SERIES_POINTS_MAX],
@@ -182,7 +182,7 @@ async fn balance_series(state: ApiState, call: Call, input: Input) -> RestResult
 async fn list_holds(state: ApiState, call: Call, input: Input) -> RestResult<TransferPage> {
     let account = AccountId(params::path_id(&input.path_value)?);
     let [limit, token] = params::parse_query(input.uri.query(), &["limit", "page"])?;
-    let limit = count_parameter(
+    let limit = params::count_parameter(
         "limit",
         limit.as_deref(),
         [1, LIMIT_DEFAULT, EVENTS_PER_REQUEST_MAX as u32],

@@ -10,7 +10,7 @@
 use crate::error::ApiError;
 use crate::rest::body::{Path, Value, parse, without_nulls};
 use api_types::values::RawJson;
-use serde::de::{self, DeserializeOwned, DeserializeSeed, Visitor};
+use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 use std::borrow::Cow;
 use std::marker::PhantomData;

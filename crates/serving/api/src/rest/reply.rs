@@ -19,16 +19,15 @@ pub struct Reply<T> {
     body_type: PhantomData<fn(T)>,
 }
 
-impl Reply<Untyped> {
+impl<T> Reply<T> {
+    /// Wraps a response that holds no JSON, such as a redirect.
     pub fn new(response: Response) -> Self {
         Self {
             response,
             body_type: PhantomData,
         }
     }
-}
 
-impl<T> Reply<T> {
     pub fn headers_mut(&mut self) -> &mut HeaderMap {
         self.response.headers_mut()
     }
@@ -55,10 +54,7 @@ pub fn rendered_response<T>(view: &impl Serialize) -> RestResult<T> {
 
 /// Wraps a body that is already encoded.
 pub fn with_content_type<T>(body: Body, content_type: &'static str) -> Reply<T> {
-    Reply {
-        response: build_response(body, content_type),
-        body_type: PhantomData,
-    }
+    Reply::new(build_response(body, content_type))
 }
 
 fn build_response(body: Body, content_type: &'static str) -> Response {

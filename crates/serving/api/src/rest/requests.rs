@@ -411,7 +411,7 @@ pub fn parse_description(ledger: LedgerId, body: &[u8]) -> Result<DescriptionUpd
 
 /// A requested change to a ledger's description. Omitted fields are `None`.
 #[derive(Debug)]
-pub(crate) struct DescriptionUpdate {
+pub struct DescriptionUpdate {
     pub ledger: LedgerId,
     pub name: Option<String>,
     pub currency: Option<String>,

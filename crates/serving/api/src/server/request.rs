@@ -6,7 +6,7 @@ use crate::grpc;
 use crate::middleware::body_deadline::with_deadline;
 use crate::middleware::{browser, cross_site};
 use crate::net::proxy_protocol::ClientAddress;
-use crate::operations::{self, Operation};
+use crate::operations::Operation;
 use crate::service::audit_record::PendingRecord;
 use crate::service::call::RequestContext;
 use crate::service::cluster::ForwardedTo;

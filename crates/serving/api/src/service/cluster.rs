@@ -64,9 +64,9 @@ pub(crate) enum Consistency {
 
 /// The API's handle on the cluster.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     pub members: Arc<dyn ClusterView>,
-    pub forwarder: Forwarder,
+    pub(crate) forwarder: Forwarder,
     pub read_balancer: Arc<ReadBalancer>,
 }
 
@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     /// Forwards a request and returns the writer's response, streaming both.
-    pub async fn forward(
+    pub(crate) async fn forward(
         &self,
         mut request: Request,
         gateway: &Gateway,

@@ -42,13 +42,13 @@ pub(crate) struct ResponseTrace {
 
 /// Logs and traces completed requests.
 #[derive(Debug)]
-pub(crate) struct RequestObserver {
+pub struct RequestObserver {
     pub tracer: Option<Tracer>,
     log_limiter: Arc<LogLimiter>,
 }
 
 impl RequestObserver {
-    pub fn new(tracer: Option<Tracer>) -> Self {
+    pub(crate) fn new(tracer: Option<Tracer>) -> Self {
         Self {
             tracer,
             log_limiter: Arc::new(LogLimiter::new()),

@@ -120,7 +120,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    pub fn new(operations: &'static OperationTable) -> Self {
+    pub(crate) fn new(operations: &'static OperationTable) -> Self {
         let count = operations.iter().len();
         Self {
             operations,

@@ -27,7 +27,7 @@ const READ_RATE_MIN: f64 = 50.0;
 const CLOSES_PER_ROUND_MAX: u32 = 100;
 
 /// Tracks a node's share of the reads.
-pub(crate) struct ReadBalancer {
+pub struct ReadBalancer {
     created_at: Instant,
     state: Mutex<BalancerState>,
     pub(crate) latency: DurationHistogram<{ LATENCY_BOUNDS_US.len() }>,
@@ -59,7 +59,7 @@ struct BalancerState {
 }
 
 impl ReadBalancer {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             created_at: Instant::now(),
             state: Mutex::default(),

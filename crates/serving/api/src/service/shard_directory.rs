@@ -13,7 +13,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// What a node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ShardNode {
+pub struct ShardNode {
     pub shard: u32,
     /// The node's name in its cluster, or its address.
     pub name: String,
@@ -42,7 +42,7 @@ impl Entry {
 }
 
 impl Directory {
-    pub fn new(first_shard: &[String]) -> Self {
+    pub(crate) fn new(first_shard: &[String]) -> Self {
         let entry = |address: &String| Entry {
             node: ShardNode {
                 shard: 0,
@@ -57,7 +57,7 @@ impl Directory {
         Self(first_shard.iter().map(entry).collect())
     }
 
-    pub fn record(&mut self, node: ShardNode, now: Instant) {
+    pub(crate) fn record(&mut self, node: ShardNode, now: Instant) {
         let is_obsolete = |it: &Entry| {
             it.node.shard == node.shard && !it.is_configured && !it.has_reported_within(FORGET_AFTER, now)
         };
@@ -94,7 +94,7 @@ impl Directory {
     }
 
     /// The nodes that have reported in the last seconds.
-    pub fn running(&self, now: Instant) -> Vec<ShardNode> {
+    pub(crate) fn running(&self, now: Instant) -> Vec<ShardNode> {
         let running = self
             .0
             .iter()

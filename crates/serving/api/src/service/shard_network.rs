@@ -12,7 +12,6 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
 use axum::http::{StatusCode, Version};
 use axum::response::Response;
-use axum::routing::post;
 use connect::Tls;
 use futures::future::BoxFuture;
 use node::{CallKind, ShardId, ShardTransport, TransportError};
@@ -29,7 +28,7 @@ pub(super) const EXPECTED_SHARD: &str = "shanraq-expected-shard";
 /// A trial balance for a restricted caller carries all accounts of a shard.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 31;
 
-pub(crate) struct ShardNetwork {
+pub struct ShardNetwork {
     pub(super) config: ShardsConfig,
     directory: Mutex<Directory>,
     forwarder: Forwarder,
@@ -37,7 +36,7 @@ pub(crate) struct ShardNetwork {
 }
 
 impl ShardNetwork {
-    pub fn new(config: ShardsConfig, keys: &KeyRing, tls: Tls) -> Self {
+    pub(crate) fn new(config: ShardsConfig, keys: &KeyRing, tls: Tls) -> Self {
         let directory = match &config {
             ShardsConfig::Remote { first_shard, .. } => Directory::new(first_shard),
             ShardsConfig::Embedded(_) => Directory::default(),
@@ -71,7 +70,11 @@ impl ShardNetwork {
     }
 
     /// Sends a request to a shard's most likely writer, once. Returns the response and the name of that node.
-    pub async fn send(&self, shard: ShardId, request: Request) -> Result<(Response, String), TransportError> {
+    pub(crate) async fn send(
+        &self,
+        shard: ShardId,
+        request: Request,
+    ) -> Result<(Response, String), TransportError> {
         let ShardsConfig::Embedded(shards) = &self.config else {
             let node = self.directory().candidates(shard.0).into_iter().next();
             let node = node.ok_or(TransportError::NotDelivered)?;
@@ -112,7 +115,7 @@ impl ShardNetwork {
         })
     }
 
-    pub fn request(&self, shard: ShardId, path: &str, body: &Bytes) -> Request {
+    pub(crate) fn request(&self, shard: ShardId, path: &str, body: &Bytes) -> Request {
         let request = Request::post(path)
             .header(connect::MEMBER_HEADER, &self.member_proofs.get()[0])
             .header(EXPECTED_SHARD, shard.0);
@@ -122,7 +125,7 @@ impl ShardNetwork {
     }
 
     /// Calls the shard's nodes in turn, until one is its writer. A call that `is_repeatable` survives a lost response.
-    pub async fn post(
+    pub(crate) async fn post(
         &self,
         shard: ShardId,
         path: &str,

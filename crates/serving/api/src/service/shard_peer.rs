@@ -19,7 +19,6 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use node::{ShardId, WriterLocation};
 use std::time::{Duration, Instant};
-use tower::ServiceExt as _;
 
 const REPORT_PATH: &str = "/shanraq.shards.v1/report";
 

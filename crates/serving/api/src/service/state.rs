@@ -36,16 +36,16 @@ impl std::ops::Deref for ApiState {
 }
 
 /// The contents of [`ApiState`].
-pub(crate) struct ApiServices {
+pub struct ApiServices {
     /// The only path to the node.
     pub gateway: Arc<Gateway>,
     pub operations: &'static OperationTable,
     pub config: Arc<ApiConfig>,
     pub metrics: Arc<Metrics>,
-    pub activity: Arc<ActivityRing>,
-    pub control_checks: Arc<ControlChecks>,
+    pub(crate) activity: Arc<ActivityRing>,
+    pub(crate) control_checks: Arc<ControlChecks>,
     /// The cached result of the deep health check.
-    pub health_cache: Arc<HealthCache>,
+    pub(crate) health_cache: Arc<HealthCache>,
     /// Logs and traces completed requests.
     pub observer: Arc<RequestObserver>,
     /// For payment files. An upload may wait for another's locks, so statements have their own workers.

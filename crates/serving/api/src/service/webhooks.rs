@@ -47,7 +47,7 @@ pub struct WebhookAttempt {
 
 /// The recent deliveries of one webhook.
 #[derive(Clone, Default)]
-pub(crate) struct DeliveryLog {
+pub struct DeliveryLog {
     /// Newest first.
     pub attempts: VecDeque<WebhookAttempt>,
     /// Why delivery is stuck, and since when.
@@ -58,7 +58,7 @@ pub(crate) struct DeliveryLog {
 
 /// The delivery logs of all webhooks.
 #[derive(Default)]
-pub(crate) struct Deliveries {
+pub struct Deliveries {
     logs: Mutex<BTreeMap<u128, DeliveryLog>>,
     /// The attempts that were accepted, and those that failed.
     attempt_counts: [AtomicU64; 2],

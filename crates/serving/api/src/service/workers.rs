@@ -12,7 +12,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The queue of one kind of job. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Workers {
+pub struct Workers {
     admitted: Arc<Semaphore>,
     running: Arc<Semaphore>,
 }

@@ -120,7 +120,6 @@ impl Step {
             Self::Tools => (ANY, Lane::Prepare, NOTHING, 180),
             Self::Format => (FAST, Lane::Prepare, NOTHING, 20),
             Self::Edges => (FAST, Lane::Prepare, NOTHING, 30),
-            Self::Documents => (FAST, Lane::Prepare, NOTHING, 20),
             Self::Services => (ANY, Lane::Install, BUILD_AND_TOOLS, 60),
             Self::Failover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
             Self::RegionFailover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
@@ -137,6 +136,8 @@ impl Step {
             Self::Fuzz => (INTEGRATION, Lane::Shared, BUILD, 30),
             Self::Guide => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 30),
             Self::Up => (INTEGRATION, Lane::Shared, BUILD, 20),
+            // It uses git, which a minimal machine gets from `Tools`.
+            Self::Documents => (FAST, Lane::Background, NOTHING, 20),
             Self::Lint => (FAST, Lane::Background, BUILD, 10),
             Self::Schemathesis => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 240),
             Self::Doctests => (FAST, Lane::Background, BUILD, 40),

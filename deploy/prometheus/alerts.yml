@@ -998,6 +998,18 @@ groups:
           summary: The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.
           runbook_url: docs/runbooks/incidents.md
           cause_url: http://192.0.2.1:7482/alerts/IncidentServiceFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: BackgroundTaskStuck
+        expr: |-
+          (shanraq_task_stuck > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="BackgroundTaskStuck", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 5m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The background task {{ $labels.task }} on {{ $labels.host }} hangs or keeps failing.
+          runbook_url: docs/runbooks/restart.md
+          cause_url: http://192.0.2.1:7482/alerts/BackgroundTaskStuck?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: UpdateAvailable
         expr: |-
           (max by (version) (shanraq_update_available) > 0)

@@ -805,59 +805,6 @@ export interface components {
       /** @description For a refund or the reversal of a transfer: the amount refunded, in minor units. */
       amount?: bigint;
     };
-    /** @description What became of a hold. */
-    HoldStatus: {
-      /**
-       * @description `open` while the amount is reserved.
-       * @enum {string}
-       */
-      state: "open" | "posted" | "voided" | "expired" | (string & {});
-      /** @description When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout. */
-      expires_at?: bigint;
-      /** @description When the hold was posted, voided or expired, in nanoseconds since 1970. */
-      resolved_at?: bigint;
-      /** @description The id of the transfer that posted or voided the hold. */
-      resolved_by?: bigint;
-      /** @description The part of the hold that was posted, in minor units. The rest was released. */
-      posted_amount?: bigint;
-    };
-    /** @description The refunds of a transfer, as far as you may read them. */
-    RefundStatus: {
-      /** @description The sum of the refunds, in minor units. */
-      refunded: bigint;
-      /** @description How much more can be refunded, in minor units. */
-      refundable: bigint;
-      /** @description The ids of up to 1,000 refunds, oldest first. */
-      ids: bigint[];
-    };
-    /** @description A period whose history is lost. Times are in nanoseconds since 1970. */
-    HistoryGap: {
-      /** @description `restore`, `forced_failover`, `shortened_journal` or `salvage`. */
-      cause: string;
-      /** @description The time of the last entry that survived. */
-      after: bigint;
-      /** @description The time of the last lost entry that any copy held. */
-      known_until: bigint;
-      /** @description When the ledger recorded the gap. */
-      recorded: bigint;
-      /** @description The timelines whose replay lists the ledger accepts. */
-      timelines: string[];
-    };
-    /** @description Which shard owns which ids. */
-    Placement: {
-      /** @description Ordered by number. A ledger without added shards has shard 0. */
-      shards: components["schemas"]["ShardPlacement"][];
-    };
-    /** @description One shard's ids. */
-    ShardPlacement: {
-      /**
-       * Format: int64
-       * @description Its share of new customers, relative to the other shards' weights.
-       */
-      weight: number;
-      /** @description The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids. */
-      prefix?: string;
-    };
     /** @description A page of events. */
     EventPage: {
       /** @description Oldest first. The page may be empty. */
@@ -900,6 +847,59 @@ export interface components {
       };
       /** @description The period whose history is lost. */
       gap?: components["schemas"]["HistoryGap"];
+    };
+    /** @description A period whose history is lost. Times are in nanoseconds since 1970. */
+    HistoryGap: {
+      /** @description `restore`, `forced_failover`, `shortened_journal` or `salvage`. */
+      cause: string;
+      /** @description The time of the last entry that survived. */
+      after: bigint;
+      /** @description The time of the last lost entry that any copy held. */
+      known_until: bigint;
+      /** @description When the ledger recorded the gap. */
+      recorded: bigint;
+      /** @description The timelines whose replay lists the ledger accepts. */
+      timelines: string[];
+    };
+    /** @description Which shard owns which ids. */
+    Placement: {
+      /** @description Ordered by number. A ledger without added shards has shard 0. */
+      shards: components["schemas"]["ShardPlacement"][];
+    };
+    /** @description One shard's ids. */
+    ShardPlacement: {
+      /**
+       * Format: int64
+       * @description Its share of new customers, relative to the other shards' weights.
+       */
+      weight: number;
+      /** @description The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids. */
+      prefix?: string;
+    };
+    /** @description What became of a hold. */
+    HoldStatus: {
+      /**
+       * @description `open` while the amount is reserved.
+       * @enum {string}
+       */
+      state: "open" | "posted" | "voided" | "expired" | (string & {});
+      /** @description When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout. */
+      expires_at?: bigint;
+      /** @description When the hold was posted, voided or expired, in nanoseconds since 1970. */
+      resolved_at?: bigint;
+      /** @description The id of the transfer that posted or voided the hold. */
+      resolved_by?: bigint;
+      /** @description The part of the hold that was posted, in minor units. The rest was released. */
+      posted_amount?: bigint;
+    };
+    /** @description The refunds of a transfer, as far as you may read them. */
+    RefundStatus: {
+      /** @description The sum of the refunds, in minor units. */
+      refunded: bigint;
+      /** @description How much more can be refunded, in minor units. */
+      refundable: bigint;
+      /** @description The ids of up to 1,000 refunds, oldest first. */
+      ids: bigint[];
     };
   };
   responses: never;
@@ -1106,20 +1106,6 @@ export const shapes = {
     required: ["id", "status", "timestamp", "repeated"],
     fields: { id: "u128", timestamp: "u128", amount: "u128" },
   },
-  HoldStatus: {
-    required: ["state"],
-    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128" },
-  },
-  RefundStatus: {
-    required: ["refunded", "refundable", "ids"],
-    fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
-  },
-  HistoryGap: {
-    required: ["cause", "after", "known_until", "recorded", "timelines"],
-    fields: { after: "u64", known_until: "u64", recorded: "u64" },
-  },
-  Placement: { required: ["shards"], fields: { shards: ["ShardPlacement"] } },
-  ShardPlacement: { required: ["weight"], fields: { weight: 4294967295 } },
   EventPage: { required: ["events", "cursor", "has_more"], fields: { events: ["Event"] } },
   Event: { required: ["id", "type", "timestamp", "cursor", "data"], fields: { data: "EventData" } },
   EventData: {
@@ -1131,5 +1117,19 @@ export const shapes = {
       import_id: "u128",
       gap: "HistoryGap",
     },
+  },
+  HistoryGap: {
+    required: ["cause", "after", "known_until", "recorded", "timelines"],
+    fields: { after: "u64", known_until: "u64", recorded: "u64" },
+  },
+  Placement: { required: ["shards"], fields: { shards: ["ShardPlacement"] } },
+  ShardPlacement: { required: ["weight"], fields: { weight: 4294967295 } },
+  HoldStatus: {
+    required: ["state"],
+    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128" },
+  },
+  RefundStatus: {
+    required: ["refunded", "refundable", "ids"],
+    fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
   },
 };

@@ -743,6 +743,51 @@ class Booking(ResponseModel):
     """
 
 
+class HistoryGap(ResponseModel):
+    """
+    A period whose history is lost. Times are in nanoseconds since 1970.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    cause: str
+    """
+    `restore`, `forced_failover`, `shortened_journal` or `salvage`.
+    """
+    after: U64
+    """
+    The time of the last entry that survived.
+    """
+    known_until: U64
+    """
+    The time of the last lost entry that any copy held.
+    """
+    recorded: U64
+    """
+    When the ledger recorded the gap.
+    """
+    timelines: list[str]
+    """
+    The timelines whose replay lists the ledger accepts.
+    """
+
+
+class ShardPlacement(ResponseModel):
+    """
+    One shard's ids.
+    """
+
+    weight: int
+    """
+    Its share of new customers, relative to the other shards' weights.
+    """
+    prefix: str | None = None
+    """
+    The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids.
+    """
+
+
 class HoldStatus(ResponseModel):
     """
     What became of a hold.
@@ -792,51 +837,6 @@ class RefundStatus(ResponseModel):
     ids: list[U128]
     """
     The ids of up to 1,000 refunds, oldest first.
-    """
-
-
-class HistoryGap(ResponseModel):
-    """
-    A period whose history is lost. Times are in nanoseconds since 1970.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    cause: str
-    """
-    `restore`, `forced_failover`, `shortened_journal` or `salvage`.
-    """
-    after: U64
-    """
-    The time of the last entry that survived.
-    """
-    known_until: U64
-    """
-    The time of the last lost entry that any copy held.
-    """
-    recorded: U64
-    """
-    When the ledger recorded the gap.
-    """
-    timelines: list[str]
-    """
-    The timelines whose replay lists the ledger accepts.
-    """
-
-
-class ShardPlacement(ResponseModel):
-    """
-    One shard's ids.
-    """
-
-    weight: int
-    """
-    Its share of new customers, relative to the other shards' weights.
-    """
-    prefix: str | None = None
-    """
-    The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids.
     """
 
 
@@ -963,17 +963,6 @@ class TransferResults(ResponseModel):
     """
 
 
-class Placement(ResponseModel):
-    """
-    Which shard owns which ids.
-    """
-
-    shards: list[ShardPlacement]
-    """
-    Ordered by number. A ledger without added shards has shard 0.
-    """
-
-
 class EventData(ResponseModel):
     """
     The subject of an event. Its type determines the fields.
@@ -1013,6 +1002,17 @@ class EventData(ResponseModel):
     gap: HistoryGap | None = None
     """
     The period whose history is lost.
+    """
+
+
+class Placement(ResponseModel):
+    """
+    Which shard owns which ids.
+    """
+
+    shards: list[ShardPlacement]
+    """
+    Ordered by number. A ledger without added shards has shard 0.
     """
 
 

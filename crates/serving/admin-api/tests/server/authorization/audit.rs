@@ -317,6 +317,6 @@ async fn records_stay_in_the_spool_until_the_partner_region_holds_them() {
     bank.get(&bank.root_key, "/v1/accounts/2").await.ok();
     harness::wait::eventually_async(async || gate.has_waiters()).await;
     assert!(!is_spool_empty().await);
-    copy_up_to(u64::MAX);
+    copy_up_to(u32::MAX.into());
     harness::wait::eventually_async(is_spool_empty).await;
 }

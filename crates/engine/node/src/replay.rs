@@ -10,8 +10,8 @@ use controls::compliance::Stamp;
 use controls::recovery::Stop;
 use data_encoding::BASE64;
 use ledger::{
-    Account, AccountFlags, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription,
-    Transfer, TransferFlags, TransferId,
+    Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, Transfer,
+    TransferId,
 };
 pub use shards::Origin;
 use shards::codec::{self, enum_codec, struct_codec};
@@ -82,37 +82,6 @@ pub enum StepResult {
     Differs(String),
 }
 enum_codec! { StepResult { 1 => Done, 2 => Exists, 3 => Skipped, 4 => Refused(reason), 5 => Differs(what) } }
-
-/// The result of a chain that exists in part. The ledger compares a repeated chain only up to its first existing event.
-pub const DIFFERENT_CHAIN: &str = "exists_with_different_chain";
-
-/// Whether a stored account is the one that an event creates. It may have been closed or reopened since.
-#[must_use]
-pub fn is_same_account(event: &Account, stored: &Account) -> bool {
-    let identity = |it: &Account| Account {
-        balances: event.balances,
-        timestamp: event.timestamp,
-        flags: it.flags - AccountFlags::CLOSED,
-        ..*it
-    };
-    identity(event) == identity(stored)
-}
-
-/// Whether a stored transfer moves the money that an event asks for. A capture or void may leave the rest to its hold.
-#[must_use]
-pub fn is_same_payment(event: &Transfer, stored: &Transfer) -> bool {
-    let ends_hold = event.pending_id.0 != 0;
-    let is_amount_open = event
-        .flags
-        .intersects(TransferFlags::BALANCING_DEBIT | TransferFlags::BALANCING_CREDIT)
-        || ends_hold && matches!(event.amount.0, 0 | u128::MAX);
-    event.flags - TransferFlags::SCHEDULED == stored.flags - TransferFlags::SCHEDULED
-        && event.pending_id == stored.pending_id
-        && (ends_hold
-            || event.debit_account_id == stored.debit_account_id
-                && event.credit_account_id == stored.credit_account_id)
-        && (is_amount_open || event.amount == stored.amount)
-}
 
 impl StepResult {
     /// Whether a refusal with this reason means that something else has got the step's id. What builds on the step must then

@@ -142,6 +142,7 @@ fn write_output(
         output.flush()?;
         return Ok(());
     };
+    require_regular_file(path)?;
     // Write atomically, so that a partial statement cannot pass for a complete one.
     let directory = durable_file::directory_of(path);
     let file = PendingFile::new_in(directory, Mode::PRIVATE)
@@ -151,6 +152,19 @@ fn write_output(
     let file = output.into_inner().map_err(|error| error.into_error())?;
     file.replace(path)
         .with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(())
+}
+
+/// Renaming over a link, a pipe or a device would replace it, and its reader would get nothing.
+fn require_regular_file(path: &std::path::Path) -> Result<()> {
+    let is_special = path
+        .symlink_metadata()
+        .is_ok_and(|it| !it.is_file() && !it.is_dir());
+    anyhow::ensure!(
+        !is_special,
+        "--output: {} is a link, a pipe or a device; name a regular file, or redirect standard output",
+        path.display()
+    );
     Ok(())
 }
 
@@ -164,5 +178,22 @@ impl Format {
             Self::Csv => StatementFormat::Csv,
             Self::Json => StatementFormat::Json,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_output_may_be_new_or_a_regular_file_but_no_link() {
+        let directory = tempfile::tempdir().unwrap();
+        let [new, file, link] = ["new", "file", "link"].map(|name| directory.path().join(name));
+        std::fs::write(&file, "").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        assert_eq!(
+            [new, file, link].map(|it| require_regular_file(&it).is_ok()),
+            [true, true, false]
+        );
     }
 }

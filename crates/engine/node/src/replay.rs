@@ -83,6 +83,18 @@ pub enum StepResult {
 }
 enum_codec! { StepResult { 1 => Done, 2 => Exists, 3 => Skipped, 4 => Refused(reason), 5 => Differs(what) } }
 
+/// The result of a chain that exists in part. The ledger compares a repeated chain only up to its first existing event.
+pub const DIFFERENT_CHAIN: &str = "exists_with_different_chain";
+
+/// The shortest chain that starts with this event: itself, and an unlinked copy if it is linked. If its id is in use, the chain
+/// creates nothing, and its first result says whether the stored event is the same.
+pub fn comparison_chain<E: Clone + PartialEq>(event: &E, unlink: fn(&mut E)) -> Vec<E> {
+    let mut chain = vec![event.clone(), event.clone()];
+    unlink(&mut chain[1]);
+    chain.dedup();
+    chain
+}
+
 impl StepResult {
     /// Whether a refusal with this reason means that something else has got the step's id. What builds on the step must then
     /// not be replayed.

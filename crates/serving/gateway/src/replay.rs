@@ -10,13 +10,11 @@ use controls::compliance::{ComplianceAction, Target};
 use controls::recovery::{RecoveryAction, ReplayList};
 use controls::{Action, Refusal, Setting};
 use evidence::record::SubjectKind;
-use ledger::{AccountId, ActorId, EncryptedMetadata, TransferFlags};
-use node::replay::{
-    DIFFERENT_CHAIN, Effect, Proof, Step, StepResult, hash_all, is_same_account, is_same_payment,
-};
+use ledger::{AccountFlags, AccountId, ActorId, EncryptedMetadata, EventMetadata, Events, TransferFlags};
+use node::replay::{DIFFERENT_CHAIN, Effect, Proof, Step, StepResult, comparison_chain, hash_all};
 use node::{Preconditions, Reply, RequestBody, SubmitError, TransferRecord};
 use records::{Collection, PutDocument};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 /// The most steps that are queued at once. Shards cannot keep them in order, so they get one at a time.
@@ -41,6 +39,24 @@ fn created_ids(proof: &Proof) -> Vec<Id> {
         Effect::Transfers { chain, .. } => chain.events.iter().map(|it| Id::Transfer(it.id)).collect(),
         _ => Vec::new(),
     }
+}
+
+/// The [`comparison_chain`] of each event, with its metadata.
+fn comparisons<E: Clone + PartialEq>(
+    chain: &Events<E>,
+    unlink: fn(&mut E),
+) -> impl Iterator<Item = Events<E>> {
+    let mut metadata = chain.metadata.iter().peekable();
+    (0..).zip(&chain.events).map(move |(index, event)| {
+        let own = metadata.next_if(|it| it.index == index);
+        Events {
+            events: comparison_chain(event, unlink),
+            metadata: Vec::from_iter(own.map(|it| EventMetadata {
+                index: 0,
+                sealed: it.sealed.clone(),
+            })),
+        }
+    })
 }
 
 fn caller_number(request: Request<'_>) -> u64 {
@@ -123,7 +139,7 @@ impl Gateway {
                 .await?;
             for (proof, result) in proofs.iter().zip(self.replay_steps(request, proofs).await?) {
                 results.push(Some(match result {
-                    StepResult::Exists if !self.exists_whole(&proof.step.effect).await? => {
+                    StepResult::Exists if !self.exists_whole(request, proof).await? => {
                         StepResult::Refused(DIFFERENT_CHAIN.to_owned())
                     }
                     result => result,
@@ -170,38 +186,39 @@ impl Gateway {
     }
 
     /// Whether every event of a chain is stored as the chain has it, given that one is.
-    async fn exists_whole(&self, effect: &Effect) -> Result<bool, AuthError> {
-        Ok(match effect {
+    async fn exists_whole(&self, request: Request<'_>, proof: &Proof) -> Result<bool, AuthError> {
+        let effects: Vec<Effect> = match &proof.step.effect {
             Effect::Accounts(chain) if chain.events.len() > 1 => {
-                let stored = self
-                    .node
-                    .accounts(chain.events.iter().map(|it| it.id).collect())
-                    .await?;
-                let stored: HashMap<_, _> = stored.iter().map(|it| (it.account.id, &it.account)).collect();
-                chain
-                    .events
-                    .iter()
-                    .all(|event| stored.get(&event.id).is_some_and(|it| is_same_account(event, it)))
+                comparisons(chain, |it| it.flags.remove(AccountFlags::LINKED))
+                    .map(Effect::Accounts)
+                    .collect()
             }
             Effect::Transfers { chain, .. } if chain.events.len() > 1 => {
-                let records = self
-                    .node
-                    .transfer_records(chain.events.iter().map(|it| it.id).collect())
-                    .await?;
-                chain
-                    .events
-                    .iter()
-                    .zip(&records)
-                    .all(|(event, record)| match record {
-                        TransferRecord::Scheduled(stored) | TransferRecord::Applied(stored, _) => {
-                            is_same_payment(event, stored)
-                        }
-                        TransferRecord::Failed { .. } => event.flags.contains(TransferFlags::SCHEDULED),
-                        TransferRecord::Unused => false,
+                comparisons(chain, |it| it.flags.remove(TransferFlags::LINKED))
+                    .map(|chain| Effect::Transfers {
+                        chain,
+                        is_refund: false,
                     })
+                    .collect()
             }
-            _ => true,
-        })
+            _ => return Ok(true),
+        };
+        // A comparison would create an event whose id is unused.
+        if self.used_ids(std::slice::from_ref(proof)).await?.len() < effects.len() {
+            return Ok(false);
+        }
+        let mut comparison = proof.clone();
+        comparison.step.markers = None;
+        for effect in effects {
+            comparison.step.effect = effect;
+            let results = self
+                .replay_steps(request, std::slice::from_ref(&comparison))
+                .await?;
+            if matches!(&results[0], StepResult::Refused(reason) if StepResult::is_conflict(reason)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     async fn act_as_system(&self, request: Request<'_>, action: Action) -> Result<(), AuthError> {

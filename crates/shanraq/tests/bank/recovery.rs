@@ -282,37 +282,46 @@ fn a_list_without_proofs_is_not_replayed_onto_reused_ids_either() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn a_chain_whose_first_event_exists_is_still_compared_whole() {
-    let mut bank = Bank::start(1);
-    let [first, second] = [1, 2].map(|amount| bank.own_payment(amount));
-    let send_chains = |bank: &Bank, variant: u64| {
-        let accounts = [
-            json!({ "id": 50, "ledger": 1, "code": 1, "flags": ["linked"] }),
-            json!({ "id": 51, "ledger": 1, "code": variant }),
-        ];
+    for shards in [1, 2] {
+        let mut bank = Bank::start(shards);
+        let [first, second, third] = [1, 2, 3].map(|amount| Payment {
+            id: bank.id_beside(1),
+            credit: bank.own_accounts()[2],
+            debit: 1,
+            amount,
+        });
+        let send_chains = |bank: &Bank, variant: u64| {
+            let accounts = [
+                json!({ "id": 50, "ledger": 1, "code": 1, "flags": ["linked"] }),
+                json!({ "id": 51, "ledger": 1, "code": 1, "metadata": { "customer": variant } }),
+            ];
+            bank.admin
+                .call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
+            let mut transfers = [
+                first.with("flags", json!(["linked"])),
+                second.with("flags", json!(["linked"])),
+                third.json(),
+            ];
+            transfers[1]["metadata"] = json!({ "order": variant });
+            bank.admin
+                .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
+        };
+        send_chains(&bank, 1);
+        let deposit = Payment {
+            credit: 51,
+            ..bank.own_payment(700)
+        };
+        bank.book(deposit);
+        bank.restore(0, "");
+        send_chains(&bank, 2);
+        let conflict = format!("transfer {}: exists_with_different_chain", first.id);
+        let expected = [conflict.as_str(), "account 51 is now another account"];
+        bank.replay().assert_fails(2, &expected);
         bank.admin
-            .call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
-        let transfers = [
-            first.with("flags", json!(["linked"])),
-            second.with("amount", json!(variant)),
-        ];
-        bank.admin
-            .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
-    };
-    send_chains(&bank, 1);
-    let deposit = Payment {
-        credit: 51,
-        ..bank.own_payment(700)
-    };
-    bank.book(deposit);
-    bank.restore(0, "");
-    send_chains(&bank, 2);
-    let conflict = format!("transfer {}: exists_with_different_chain", second.id);
-    let expected = [conflict.as_str(), "account 51 is now another account"];
-    bank.replay().assert_fails(2, &expected);
-    bank.admin
-        .run(&format!("{} --as-requests", bank.replay_command()))
-        .assert_fails(2, &expected);
-    assert_eq!(bank.state_of(deposit.id), "unused");
+            .run(&format!("{} --as-requests", bank.replay_command()))
+            .assert_fails(2, &expected);
+        assert_eq!(bank.state_of(deposit.id), "unused");
+    }
 }
 
 fn remove_proofs(line: &mut Value) {

@@ -11,11 +11,11 @@ use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
-use node::replay::{DIFFERENT_CHAIN, StepResult, is_same_account, is_same_payment};
+use node::replay::{DIFFERENT_CHAIN, StepResult, comparison_chain};
 use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
 use remote::grpc::GrpcClient;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use wire::convert;
 use wire::v1 as proto;
@@ -242,33 +242,35 @@ impl Replay<'_> {
             .iter()
             .map(convert::account_from_wire)
             .collect::<Result<_, _>>()?;
-        let request = proto::CreateAccountsRequest { accounts };
-        let reply = remote.call(request, async |client, request| {
-            client.create_accounts(request).await
-        })?;
+        let results = submit_accounts(remote, accounts.clone())?;
         let mut outcomes = Vec::new();
-        for (event, result) in events.iter().zip(&reply.results) {
+        for (event, result) in events.iter().zip(results) {
             outcomes.push(Outcome {
                 id: event.id.0,
                 is_linked: event.flags.contains(ledger::AccountFlags::LINKED),
-                result: convert::account_result_from_wire(result)?.result.name(),
+                result,
             });
         }
         let ids: Vec<_> = undecided_ids(&outcomes).map(Into::into).collect();
-        let mut stored = HashMap::new();
+        let mut stored = HashSet::new();
         if !ids.is_empty() {
             let page = remote.call(proto::LookupRequest { ids }, async |client, request| {
                 client.lookup_accounts(request).await
             })?;
             for account in &page.accounts {
-                let account = convert::account_from_wire(account)?;
-                stored.insert(account.id, account);
+                stored.insert(convert::account_from_wire(account)?.id.0);
             }
         }
-        for (outcome, event) in outcomes.iter_mut().zip(&events) {
-            outcome.decide(stored.get(&event.id).map(|it| is_same_account(event, it)));
+        for (outcome, account) in outcomes.iter_mut().zip(&accounts) {
+            if stored.contains(&outcome.id) {
+                let chain = comparison_chain(account, |it| {
+                    it.flags &= !u32::from(ledger::AccountFlags::LINKED.bits())
+                });
+                outcome.result = submit_accounts(remote, chain)?.first().context(UNKNOWN_RESULT)?;
+            }
         }
-        self.conflicts.add_accounts(conflicting_ids(&outcomes));
+        self.conflicts
+            .add_accounts(refuse_conflicting_chains(&mut outcomes));
         self.count_outcomes("account", &outcomes);
         Ok(())
     }
@@ -304,7 +306,7 @@ impl Replay<'_> {
             .map(convert::event_from_wire)
             .collect::<Result<_, _>>()?;
         let mut outcomes = Vec::new();
-        for (event, reply) in events.iter().zip(submit(remote, transfers)?) {
+        for (event, reply) in events.iter().zip(submit(remote, transfers.clone())?) {
             outcomes.push(Outcome {
                 id: event.id.0,
                 is_linked: event.flags.contains(TransferFlags::LINKED),
@@ -316,21 +318,30 @@ impl Replay<'_> {
             });
         }
         let ids: Vec<_> = undecided_ids(&outcomes).collect();
-        let mut stored = HashMap::new();
+        let mut stored = HashSet::new();
         if !ids.is_empty() {
             for transfer in remote
                 .lookup_transfers(&ids)?
                 .iter()
                 .filter_map(|it| it.transfer.as_ref())
             {
-                let transfer = convert::transfer_from_wire(transfer)?;
-                stored.insert(transfer.id, transfer);
+                stored.insert(convert::transfer_from_wire(transfer)?.id.0);
             }
         }
-        for (outcome, event) in outcomes.iter_mut().zip(&events) {
-            outcome.decide(stored.get(&event.id).map(|it| is_same_payment(event, it)));
+        for (outcome, transfer) in outcomes.iter_mut().zip(&transfers) {
+            if stored.contains(&outcome.id) {
+                let chain = comparison_chain(transfer, |it| {
+                    it.flags &= !u32::from(TransferFlags::LINKED.bits())
+                });
+                outcome.result = submit(remote, chain)?
+                    .first()
+                    .context(UNKNOWN_RESULT)?
+                    .result
+                    .name();
+            }
         }
-        self.conflicts.add_transfers(conflicting_ids(&outcomes));
+        self.conflicts
+            .add_transfers(refuse_conflicting_chains(&mut outcomes));
         self.count_outcomes("transfer", &outcomes);
         Ok(())
     }
@@ -373,15 +384,6 @@ struct Outcome {
     result: &'static str,
 }
 
-impl Outcome {
-    /// `is_same` says whether the record that is stored under the id, if any, is this event's.
-    fn decide(&mut self, is_same: Option<bool>) {
-        if let Some(is_same) = is_same {
-            self.result = if is_same { EXISTS } else { DIFFERENT_CHAIN };
-        }
-    }
-}
-
 /// When a chain already exists, only one event reports that. The others report a linked failure, and must be looked up.
 fn undecided_ids(outcomes: &[Outcome]) -> impl Iterator<Item = u128> {
     outcomes
@@ -390,13 +392,32 @@ fn undecided_ids(outcomes: &[Outcome]) -> impl Iterator<Item = u128> {
         .map(|it| it.id)
 }
 
-/// All ids of the chains that have a conflict.
-fn conflicting_ids(outcomes: &[Outcome]) -> impl Iterator<Item = u128> {
-    outcomes
-        .split_inclusive(|it| !it.is_linked)
+/// Marks every event of a chain that has a conflict as refused, and returns their ids.
+fn refuse_conflicting_chains(outcomes: &mut [Outcome]) -> Vec<u128> {
+    let mut ids = Vec::new();
+    let chains = outcomes.split_inclusive_mut(|it| !it.is_linked);
+    for outcome in chains
         .filter(|chain| chain.iter().any(|it| StepResult::is_conflict(it.result)))
         .flatten()
-        .map(|it| it.id)
+    {
+        if outcome.result == EXISTS {
+            outcome.result = DIFFERENT_CHAIN;
+        }
+        ids.push(outcome.id);
+    }
+    ids
+}
+
+fn submit_accounts(remote: &mut GrpcClient, accounts: Vec<proto::Account>) -> Result<Vec<&'static str>> {
+    let reply = remote.call(
+        proto::CreateAccountsRequest { accounts },
+        async |client, request| client.create_accounts(request).await,
+    )?;
+    reply
+        .results
+        .iter()
+        .map(|result| Ok(convert::account_result_from_wire(result)?.result.name()))
+        .collect()
 }
 
 fn submit(remote: &mut GrpcClient, transfers: Vec<proto::Transfer>) -> Result<Vec<TransferReply>> {

@@ -414,6 +414,7 @@ fn a_list_that_lacks_a_later_shard_is_not_reported_as_complete() {
     let target = bank.model.marks[0].transfer;
     bank.environment.while_stopped(|environment| {
         let copy = environment.path("copy");
+        std::fs::create_dir(&copy).unwrap();
         assert_eq!(
             environment
                 .run_offline(&format!(

@@ -52,7 +52,11 @@ impl TestCluster {
         let mut command = Command::new(program);
         command.args(["cluster", "up", "--hosts", "netns", "--detach"]);
         command.args(["--within-seconds", &START_TIMEOUT_S.to_string(), "--dir"]);
-        run_command(command.arg(directory)).context("the cluster did not start")?;
+        if let Err(error) = run_command(command.arg(directory)) {
+            // The startup continues in the background, and would take the CPU from later tests.
+            let _ = stop_cluster(program, directory);
+            return Err(error.context("the cluster did not start"));
+        }
         let local = LocalCluster::open(directory)?;
         Ok(Self {
             program: program.to_owned(),

@@ -4,7 +4,7 @@ use crate::history::{NamedState, ObservedRow, ObservedState};
 use crate::load::IdSpace;
 use anyhow::{Context, Result, ensure};
 use ledger::{Account, Balances, RowKind, TimestampNs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tonic::Request;
 use tonic::transport::{Channel, Endpoint};
 use wire::RESPONSE_BYTES_MAX;
@@ -12,8 +12,11 @@ use wire::convert::{account_from_wire, balances_from_wire, transfer_from_wire};
 use wire::v1;
 use wire::v1::ledger_client::LedgerClient;
 
-/// Rows in one page.
-const PAGE_SIZE: u32 = 8_190;
+/// Rows in one page. A debug build on a busy machine can miss heartbeats while it encodes a full page.
+const PAGE_SIZE: u32 = 1_000;
+/// How long a read of the whole state is retried. The writer may change once more after a fault has healed.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Whose state to read.
@@ -49,6 +52,19 @@ impl StateReader {
     /// # Errors
     /// If the node does not respond or an account is missing.
     pub async fn read_named_state(&self, name: &str, id_space: IdSpace) -> Result<NamedState> {
+        let started = Instant::now();
+        loop {
+            match self.read_once(name, id_space).await {
+                Err(error) if error.is::<tonic::Status>() && started.elapsed() < RETRY_TIMEOUT => {
+                    eprintln!("retrying: {error:#}");
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn read_once(&self, name: &str, id_space: IdSpace) -> Result<NamedState> {
         let observed = self.observe(id_space).await;
         let totals = self.totals(id_space).await;
         Ok(NamedState {

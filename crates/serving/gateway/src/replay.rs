@@ -214,7 +214,7 @@ impl Gateway {
             let results = self
                 .replay_steps(request, std::slice::from_ref(&comparison))
                 .await?;
-            if matches!(&results[0], StepResult::Refused(reason) if StepResult::is_conflict(reason)) {
+            if results[0] != StepResult::Exists {
                 return Ok(false);
             }
         }

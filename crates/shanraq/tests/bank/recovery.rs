@@ -324,6 +324,28 @@ fn a_chain_whose_first_event_exists_is_still_compared_whole() {
     }
 }
 
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_chain_whose_later_event_is_unused_or_has_failed_is_a_conflict() {
+    for state in ["unused", "failed"] {
+        let mut bank = Bank::start(1);
+        let [first, lost, replacement] = [1, 2, 3].map(|amount| bank.own_payment(amount));
+        let send_chain = |bank: &Bank, last: Payment| {
+            let transfers = [first.with("flags", json!(["linked"])), last.json()];
+            bank.admin
+                .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
+        };
+        send_chain(&bank, lost);
+        bank.restore(0, "");
+        send_chain(&bank, replacement);
+        if state == "failed" {
+            send(&bank.admin, &Payment { credit: 99, ..lost }.json());
+        }
+        bank.replay().assert_fails(2, &["exists_with_different_chain"]);
+        assert_eq!(bank.state_of(lost.id), state);
+    }
+}
+
 fn remove_proofs(line: &mut Value) {
     line.as_object_mut().unwrap().remove("proofs");
 }

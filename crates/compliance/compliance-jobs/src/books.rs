@@ -8,6 +8,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use ledger::{AccountId, TimestampNs, TransferId};
 use node::{AccountEntryFilter, SystemClock};
+use payment_view::Ancestry;
 use reconciliation::{Book, Break, Import, LedgerEntry, Options, Record, Side, Statement};
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
@@ -112,16 +113,20 @@ impl Service {
         if ids.is_empty() {
             return Ok(());
         }
-        let transfers = self
-            .node
-            .transfers(ids)
-            .await?
-            .into_iter()
-            .map(|view| view.row.transfer);
-        let erased = transfers.filter(|it| {
-            self.node.is_erased(it.debit_account_id) || self.node.is_erased(it.credit_account_id)
-        });
-        let erased: Vec<TransferId> = erased.map(|transfer| transfer.id).collect();
+        let transfers = self.node.transfers(ids).await?;
+        let ancestry = Ancestry::of(&self.node, &transfers).await?;
+        let is_erased = |view: &node::TransferView| {
+            let accounts = [
+                view.row.transfer.debit_account_id,
+                view.row.transfer.credit_account_id,
+            ];
+            view.withheld == Some(node::Withheld::Erased)
+                || accounts.iter().any(|id| self.node.is_erased(*id))
+        };
+        let erased = transfers
+            .iter()
+            .filter(|it| ancestry.lineage(it).into_iter().any(is_erased));
+        let erased: Vec<TransferId> = erased.map(|it| it.row.transfer.id).collect();
         for it in breaks
             .iter_mut()
             .filter(|it| transfer_id(it).is_some_and(|id| erased.contains(&id)))
@@ -167,19 +172,9 @@ impl Service {
         loop {
             let page = self.node.query_transfers(Some(both_sides), filter).await?;
             let posted: Vec<_> = page.items.into_iter().filter(|it| posts_money(&it.row)).collect();
-            // The references of a posted hold are usually in the hold's metadata.
-            let holds: Vec<_> = posted
-                .iter()
-                .map(|it| it.row.transfer.pending_id)
-                .filter(|id| id.0 != 0)
-                .collect();
-            let holds = if holds.is_empty() {
-                Vec::new()
-            } else {
-                self.node.transfers(holds).await?
-            };
+            let ancestry = Ancestry::of(&self.node, &posted).await?;
             let (account, zone) = (*account, zone.clone());
-            entries.extend(compute(move || to_entries(account, &zone, &posted, holds)).await?);
+            entries.extend(compute(move || to_entries(account, &zone, &posted, &ancestry)).await?);
             if entries.len() > LEDGER_ENTRIES_MAX {
                 return Err(ComplianceError::TooManyEntries(LEDGER_ENTRIES_MAX));
             }
@@ -222,17 +217,16 @@ fn to_entries(
     account: AccountId,
     zone: &TimeZone,
     posted: &[node::TransferView],
-    holds: Vec<node::TransferView>,
+    ancestry: &Ancestry,
 ) -> Vec<LedgerEntry> {
-    let holds: HashMap<_, _> = holds
-        .into_iter()
-        .filter_map(|it| Some((it.row.transfer.id, it.metadata?)))
-        .collect();
     let to_entry = |view: &node::TransferView| {
         let transfer = &view.row.transfer;
         let time =
             jiff::Timestamp::from_nanosecond(transfer.timestamp.0.into()).expect("64 bits are in range");
-        let metadata = view.metadata.iter().chain(holds.get(&transfer.pending_id));
+        let metadata = ancestry
+            .lineage(view)
+            .into_iter()
+            .filter_map(|it| it.metadata.as_ref());
         LedgerEntry {
             transfer_id: transfer.id.0,
             amount: transfer.amount.0,

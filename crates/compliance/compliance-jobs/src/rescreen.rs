@@ -7,6 +7,7 @@ use crate::{ComplianceError, Screener, Service, compute, oldest_first};
 use controls::compliance::{ComplianceAction, Target};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, TimestampNs, Transfer, TransferId};
 use node::ScheduledQuery;
+use payment_view::Ancestry;
 use records::Collection;
 use std::sync::Arc;
 
@@ -35,9 +36,17 @@ impl Service {
         let holds = self.node.all_open_holds().await?;
         let holds: Vec<TransferId> = holds.iter().map(|hold| hold.id).collect();
         for ids in holds.chunks(EVENTS_PER_REQUEST_MAX) {
-            let holds = self.node.transfers(ids.to_vec()).await?.into_iter();
-            let items = holds.filter_map(|it| Some(waiting(it.row.transfer, it.metadata?)));
-            self.rescreen(&screener, items.collect()).await?;
+            let holds = self.node.transfers(ids.to_vec()).await?;
+            let (ancestry, mut items) = (Ancestry::of(&self.node, &holds).await?, Vec::new());
+            // Each leg of a held transaction can be posted alone.
+            for hold in &holds {
+                let texts = ancestry
+                    .lineage(hold)
+                    .into_iter()
+                    .filter_map(|it| it.metadata.clone());
+                items.extend(texts.map(|json| waiting(hold.row.transfer, json)));
+            }
+            self.rescreen(&screener, items).await?;
         }
         let records = self.node.records();
         let labels = records.documents_after(Collection::AccountLabels, TimestampNs(0));

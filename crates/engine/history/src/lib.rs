@@ -10,6 +10,7 @@
 mod append_only;
 mod appender;
 mod bloom;
+mod chains;
 mod codec;
 mod cover;
 mod error;

@@ -60,7 +60,8 @@ pub use limits::BackpressureLimits;
 pub use messages::*;
 pub use metadata::{MetadataCipher, Withheld};
 pub use node::sharding::{
-    CLIENT_CACHE_WAIT, CallKind, GrowthError, ShardStatus, ShardTransport, TransportError, page_end,
+    CLIENT_CACHE_WAIT, CallKind, GrowthError, Relations, ShardStatus, ShardTransport, TransportError,
+    page_end,
 };
 pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus, run_query};
 pub use options::NodeOptions;

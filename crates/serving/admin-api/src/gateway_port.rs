@@ -542,7 +542,7 @@ impl StatementPort for GatewayPort {
                 PaymentsError::Statement("a policy hides some entries of this period from you".to_owned());
             return Err(self.fail(ApiError::from(&error)));
         };
-        let rows = page.entries.into_iter().map(|entry| EntryRow {
+        let rows = page.entries.into_iter().map(|mut entry| EntryRow {
             // Only the order of the numbers matters, and timestamps have the same one.
             number: RowNumber(entry.transfer.timestamp.0),
             kind: if entry.is_expiry {
@@ -551,7 +551,9 @@ impl StatementPort for GatewayPort {
                 RowKind::Applied
             },
             transfer: entry.transfer,
-            metadata: metadata_text(entry.metadata),
+            metadata: Some(
+                api::views::take_payment_facts(&mut entry).into_statement_metadata(entry.metadata.as_deref()),
+            ),
         });
         Ok(EntryPage {
             rows: rows.collect(),

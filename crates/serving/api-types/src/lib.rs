@@ -40,6 +40,7 @@ pub mod hand_written;
 pub mod incidents;
 pub mod ledgers;
 pub mod payment_files;
+pub mod payments;
 pub mod privacy;
 pub mod queries;
 pub mod recovery;

@@ -1,6 +1,7 @@
 //! Transfers, previews, holds and refunds.
 
 use crate::accounts::{NetBalance, Totals};
+use crate::payments::PaymentFacts;
 use crate::values::{Decimal, Id, Metadata, MinorUnits, Uint64};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -106,7 +107,7 @@ pub struct RefundStatus {
     pub ids: Vec<Decimal>,
 }
 
-/// A row of the history. Only `getTransfer` reports `hold`, `refunds` and `refund_of`.
+/// A row of the history. Only `getTransfer` and payments report `hold` and `refunds`, and only the former `leg_ids`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StoredTransfer {
@@ -143,8 +144,10 @@ pub struct StoredTransfer {
     pub hold: Option<HoldStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refunds: Option<RefundStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub refund_of: Option<Decimal>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leg_ids: Vec<Decimal>,
+    #[serde(flatten)]
+    pub facts: PaymentFacts,
 }
 
 impl StoredTransfer {

@@ -6,6 +6,7 @@ use crate::service::page::{self, Kind};
 use crate::service::settings::SettingsStatus;
 use api_types::accounts::{Balance, NetBalance, Side, Totals};
 use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
+use api_types::payments::{Party, PaymentFacts};
 use api_types::transactions::Posting;
 use api_types::values::{Decimal, SignedDecimal};
 use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
@@ -175,8 +176,35 @@ pub fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Se
     })
 }
 
+/// Takes the facts of its payment out of a row.
+pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
+    let facts = *view.facts.take().unwrap_or_default();
+    let party = |auth::Party {
+                     name,
+                     account_number,
+                     bank,
+                 }| {
+        Some(Party {
+            name,
+            account_number,
+            bank,
+        })
+        .filter(|it| *it != Party::default())
+    };
+    PaymentFacts {
+        transaction_id: view.transaction_id.map(Decimal),
+        refund_of: facts.refund_of.map(|id| Decimal(id.0)),
+        reference: view.reference.take().or(facts.inherited_reference),
+        description: facts.description,
+        debtor: party(facts.debtor),
+        creditor: party(facts.creditor),
+        inherited_metadata: Some(facts.inherited_metadata).filter(|it| !it.is_empty()),
+        incomplete: facts.is_incomplete,
+    }
+}
+
 /// A history row as JSON.
-pub fn transfer(view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
+pub fn transfer(mut view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transfer<F: Serialize> {
         kind: &'static str,
@@ -201,9 +229,13 @@ pub fn transfer(view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
         metadata: Option<Box<RawValue>>,
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
+        #[serde(flatten)]
+        facts: PaymentFacts,
     }
+    let facts = take_payment_facts(&mut view);
     let transfer = &view.transfer;
     Ok(Transfer {
+        facts,
         kind: if view.is_expiry { "expiry" } else { "transfer" },
         id: Decimal(transfer.id.0),
         debit_account_id: Decimal(transfer.debit_account_id.0),
@@ -271,8 +303,15 @@ pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<imp
     }
     let mut legs = legs.into_inner();
     let postings = postings(&legs)?;
-    // The transaction's metadata is stored with its first transfer.
+    // The transaction's metadata is stored with its first transfer, and shown only once.
     let transaction_metadata = raw_metadata(legs[0].metadata.take())?;
+    for facts in legs
+        .iter_mut()
+        .filter_map(|leg| leg.facts.as_mut())
+        .filter(|_| transaction_metadata.is_some())
+    {
+        facts.inherited_metadata.clear();
+    }
     let (first_leg, withheld) = (legs[0].transfer, legs[0].withheld.take());
     Ok(Transaction {
         id: Decimal(id),

@@ -11,7 +11,9 @@ mod feed;
 mod idempotency;
 mod imports;
 mod labels;
+mod payment_facts;
 mod payment_files;
+mod payments;
 mod preview;
 mod read_filter;
 mod reads;
@@ -29,7 +31,7 @@ pub use customer_text::HasAccounts;
 pub use details::{HoldState, RefundState, TransferDetails};
 pub(crate) use documents::decrypt;
 pub use event_cursor::EventCursor;
-pub use events::{EVENT_TYPES, Event, EventPage, EventQuery, EventSubject};
+pub use events::{EVENT_TYPES, Event, EventPage, EventQuery, EventSubject, FailedTransfer};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
 pub use idempotency::RequestKey;
 pub use labels::{AccountLabel, LabeledAccount};
@@ -37,6 +39,8 @@ pub use payment_files::{
     PaymentOutcome, Receipt, ReceiptEntry, ReceiptPage, ReceiptQuery, StoredMapping, UploadStatus,
     VisiblePayment, VisibleReceipt,
 };
+pub use payment_view::{Party, PaymentFacts};
+pub use payments::Payment;
 pub use preview::Preview;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};

@@ -13,10 +13,11 @@ use controls::{Refusal, Setting};
 use evidence::record::SubjectKind;
 use ledger::{Account, AccountId, Events, Height, Transfer, TransferFlags, TransferId};
 use node::{Preconditions, ReadError, Reply, RequestBody, Screened, SubmitError};
+use payment_view::Ancestry;
 use policy::{Environment, Verdict};
 use reconciliation::Report;
 use records::PutDocument;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -69,24 +70,32 @@ impl Gateway {
     /// A refund pays the parties of its original, whose names may have been listed since.
     async fn refund_subjects(&self, refunds: &[Transfer]) -> Result<Vec<Subject>, ReadError> {
         let originals = refunds.iter().map(|refund| TransferId(refund.user_data_128));
-        let mut stored = self.node.transfers(originals.collect()).await?;
-        let holds = stored.iter().map(|it| it.row.transfer.pending_id);
-        let holds: Vec<TransferId> = holds.filter(|id| id.0 != 0).collect();
-        if !holds.is_empty() {
-            stored.extend(self.node.transfers(holds).await?);
+        let originals = self.node.transfers(originals.collect()).await?;
+        let ancestry = Ancestry::of(&self.node, &originals).await?;
+        let by_id: HashMap<u128, _> = originals.iter().map(|it| (it.row.transfer.id.0, it)).collect();
+        let (mut subjects, mut screened) = (Vec::new(), HashSet::new());
+        for refund in refunds {
+            let lineage = by_id.get(&refund.user_data_128).map(|it| ancestry.lineage(it));
+            for view in lineage.unwrap_or_default() {
+                if view.withheld == Some(node::Withheld::KeyUnavailable) {
+                    self.node.key_set()?;
+                }
+                if screened.insert(view.row.transfer.id) {
+                    subjects.push(Subject {
+                        target: Target::Payment(refund.id.0),
+                        transfer: Some(*refund),
+                        metadata: self
+                            .node
+                            .encrypt_metadata(view.metadata.as_deref().unwrap_or(b"{}")),
+                    });
+                }
+            }
+            // One hit fails a whole chain, so each chain needs each text once.
+            if !refund.flags.contains(TransferFlags::LINKED) {
+                screened.clear();
+            }
         }
-        let by_id: HashMap<u128, _> = stored.iter().map(|it| (it.row.transfer.id.0, it)).collect();
-        let subjects = refunds.iter().flat_map(|refund| {
-            let original = by_id.get(&refund.user_data_128);
-            let hold = original.and_then(|it| by_id.get(&it.row.transfer.pending_id.0));
-            [original, hold].map(|view| Subject {
-                target: Target::Payment(refund.id.0),
-                transfer: Some(*refund),
-                metadata: (self.node)
-                    .encrypt_metadata(view.and_then(|it| it.metadata.as_deref()).unwrap_or(b"{}")),
-            })
-        });
-        Ok(subjects.collect())
+        Ok(subjects)
     }
 
     async fn screen_transfers(

@@ -266,6 +266,7 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
             as_operation("lookupTransfers"),
             ids.iter().copied().map(TransferId).collect(),
         );
+        let found = gateway.with_payment_facts(as_operation("lookupTransfers"), found.await?);
         for transfer in found.await?.into_inner().items {
             transfers.push(json!(views::transfer(transfer)?));
         }

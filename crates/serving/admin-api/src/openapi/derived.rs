@@ -30,6 +30,7 @@ impl DerivedSchemas {
         // Only hand-written schemas refer to these.
         self.responses.subschema_for::<HoldStatus>();
         self.responses.subschema_for::<RefundStatus>();
+        self.responses.subschema_for::<api_types::payments::Party>();
         let mut all = self.requests.take_definitions(true);
         all.extend(self.responses.take_definitions(true));
         all

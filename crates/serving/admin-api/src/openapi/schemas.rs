@@ -256,7 +256,7 @@ fn transfer_schemas() -> Vec<Field> {
         (
             "StoredTransfer",
             response_schema(
-                "An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`.",
+                "An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`.",
                 join_fields(transfer_fields, user_data_fields(uint128)),
                 join_fields(
                     account_totals_fields(),
@@ -266,6 +266,38 @@ fn transfer_schemas() -> Vec<Field> {
                         ("hold", reference("HoldStatus")),
                         ("refunds", reference("RefundStatus")),
                         ("refund_of", uint128("The transfer that this one refunds.")),
+                        (
+                            "transaction_id",
+                            uint128(
+                                "The transaction of which it is a leg. Absent if that was booked before rules version 9.",
+                            ),
+                        ),
+                        (
+                            "leg_ids",
+                            string_array(
+                                "Only from `getTransfer`: the transfers of its linked chain, if you may read several.",
+                            ),
+                        ),
+                        (
+                            "reference",
+                            text("Its own reference, or that of its transaction, hold or refunded original."),
+                        ),
+                        (
+                            "description",
+                            text("The `remittance` or `description` of its own or its inherited metadata."),
+                        ),
+                        ("debtor", reference("Party")),
+                        ("creditor", reference("Party")),
+                        (
+                            "inherited_metadata",
+                            any_object(
+                                "What the metadata of its transaction, hold and refunded original adds to its own.",
+                            ),
+                        ),
+                        (
+                            "incomplete",
+                            json!({ "type": "boolean", "description": "True if what it inherits is missing, because another shard could not be reached." }),
+                        ),
                     ],
                 ),
             ),

@@ -222,10 +222,12 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
             order: history::Order::OldestFirst,
             ..history::Filter::default()
         };
-        let found =
-            state
-                .gateway
-                .query_transfers(as_operation(&state, &call, "queryTransfers"), Some(sides), filter);
+        let request = as_operation(&state, &call, "queryTransfers");
+        let found = state
+            .gateway
+            .query_transfers(request, Some(sides), filter)
+            .await?;
+        let found = state.gateway.with_payment_facts(request, found);
         let found = found.await?.into_inner();
         (position, after) = match found.items.last().filter(|_| found.next.is_some()) {
             Some(last) => (position, last.transfer.timestamp.0),
@@ -239,6 +241,8 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
             // A counterparty's balance is not the person's data.
             visible.debit_balances.take_if(|_| !is_own(debit));
             visible.credit_balances.take_if(|_| !is_own(credit));
+            // Nor is all that a transaction's metadata says, which may list a whole payroll.
+            visible.facts.get_or_insert_default().inherited_metadata.clear();
             if debit == account.account.id || !is_own(debit) {
                 transfers.push(views::transfer(visible)?);
             }

@@ -21,6 +21,7 @@ mod metrics;
 mod monitoring;
 mod openapi;
 mod passkeys;
+mod payments;
 mod recovery;
 mod refunds;
 mod rest;

@@ -50,6 +50,21 @@ struct EventData {
     /// The scheduled transfer that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     transfer_id: Option<Decimal>,
+    /// The account that the failed transfer would have debited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    debit_account_id: Option<Decimal>,
+    /// The account that it would have credited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    credit_account_id: Option<Decimal>,
+    /// Its amount, in minor units.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<Decimal>,
+    /// Its ledger.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ledger: Option<u32>,
+    /// Its reference.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reference: Option<String>,
     /// Why it failed, such as `exceeds_credits`.
     #[serde(skip_serializing_if = "Option::is_none")]
     result: Option<&'static str>,
@@ -102,8 +117,14 @@ impl Event {
             EventSubject::Transfer(it) => {
                 data.transfer = Some(TransferJson(raw_json(&views::transfer(*it)?)))
             }
-            EventSubject::FailedTransfer(id, result) => {
-                (data.transfer_id, data.result) = (Some(Decimal(id.0)), Some(result.name()));
+            EventSubject::FailedTransfer(failed) => {
+                data.transfer_id = Some(Decimal(failed.transfer.id.0));
+                data.debit_account_id = Some(Decimal(failed.transfer.debit_account_id.0));
+                data.credit_account_id = Some(Decimal(failed.transfer.credit_account_id.0));
+                data.amount = Some(Decimal(failed.transfer.amount.0));
+                data.ledger = Some(failed.transfer.ledger.0);
+                data.reference = failed.reference;
+                data.result = Some(failed.result.name());
             }
             EventSubject::Gap(gap) => data.gap = Some(history_gap(event.timestamp.0, &gap)),
             EventSubject::Proposal(id) => data.proposal_id = id.map(views::decimal64),

@@ -196,5 +196,9 @@ async fn list_holds(state: ApiState, call: Call, input: Input) -> RestResult<Tra
         .gateway
         .open_holds(call.auth_request(), account, before, limit as usize)
         .await?;
+    let holds = state
+        .gateway
+        .with_payment_facts(call.auth_request(), holds)
+        .await?;
     rendered_response(&views::transfer_page(holds)?)
 }

@@ -242,7 +242,12 @@ async fn lookup_transfers(state: ApiState, call: Call, mut input: Input<Lookup>)
     let applied_ids: HashSet<TransferId> = found.items.iter().map(|it| it.transfer.id).collect();
     let missing_ids: Vec<TransferId> = ids.into_iter().filter(|id| !applied_ids.contains(id)).collect();
     let scheduled = state.gateway.due_times(call.auth_request(), &missing_ids).await?;
-    let mut page = views::transfer_page(found)?;
+    let mut page = views::transfer_page(
+        state
+            .gateway
+            .with_payment_facts(call.auth_request(), found)
+            .await?,
+    )?;
     page.scheduled = scheduled.iter().map(|(id, _)| Decimal(id.0)).collect();
     rendered_response(&page)
 }
@@ -265,12 +270,15 @@ async fn query_transfers(
 ) -> RestResult<TransferPage> {
     let body = input.read(&state, &call).await?;
     let filter = requests::parse_filter(&body.bytes, Kind::Transfers)?;
-    rendered_response(&views::transfer_page(
-        state
-            .gateway
-            .query_transfers(call.auth_request(), None, filter)
-            .await?,
-    )?)
+    let page = state
+        .gateway
+        .query_transfers(call.auth_request(), None, filter)
+        .await?;
+    let page = state
+        .gateway
+        .with_payment_facts(call.auth_request(), page)
+        .await?;
+    rendered_response(&views::transfer_page(page)?)
 }
 
 async fn get_account(state: ApiState, call: Call, input: Input) -> RestResult<StoredAccount> {
@@ -289,6 +297,10 @@ async fn get_transaction(state: ApiState, call: Call, input: Input) -> RestResul
     let id = params::path_id(&input.path_value)?;
     params::parse_query(input.uri.query(), &[])?;
     let legs = state.gateway.transaction(call.auth_request(), id).await?;
+    let legs = state
+        .gateway
+        .with_payment_facts(call.auth_request(), legs)
+        .await?;
     rendered_response(&views::transaction(id, legs)?)
 }
 
@@ -303,6 +315,10 @@ async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestRes
     let page = state
         .gateway
         .query_transfers(call.auth_request(), account_filter, filter)
+        .await?;
+    let page = state
+        .gateway
+        .with_payment_facts(call.auth_request(), page)
         .await?;
     rendered_response(&views::transfer_page(page)?)
 }

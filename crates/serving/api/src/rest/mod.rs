@@ -10,6 +10,7 @@ pub mod endpoint;
 mod events;
 pub mod input;
 pub mod params;
+mod payments;
 pub mod reply;
 pub mod requests;
 mod schedule;
@@ -29,6 +30,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         batches::endpoints(),
         transfers::endpoints(),
         accounts::endpoints(),
+        payments::endpoints(),
         schedule::endpoints(),
         events::endpoints(),
     ]

@@ -269,7 +269,7 @@ async fn preview(
     })
 }
 
-fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
+pub(super) fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
     let (state, resolution) = match state {
         HoldState::Open => ("open", None),
         HoldState::Resolved(row) if row.is_expiry => ("expired", Some(row.transfer)),
@@ -291,17 +291,6 @@ fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
 }
 
 async fn get_transfer(state: ApiState, call: Call, input: Input) -> RestResult<StoredTransfer> {
-    #[derive(Serialize)]
-    struct Details<T> {
-        #[serde(flatten)]
-        transfer: T,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        hold: Option<HoldStatus>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        refunds: Option<RefundStatus>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        refund_of: Option<Decimal>,
-    }
     let id = TransferId(params::path_id(&input.path_value)?);
     params::parse_query(input.uri.query(), &[])?;
     let Some(details) = state.gateway.transfer_details(call.auth_request(), id).await? else {
@@ -311,21 +300,5 @@ async fn get_transfer(state: ApiState, call: Call, input: Input) -> RestResult<S
             None => ApiError::NotFound("transfer"),
         });
     };
-    let TransferDetails {
-        transfer: visible,
-        hold,
-        refunds,
-        refund_of,
-    } = details.into_inner();
-    let transfer = visible.transfer;
-    rendered_response(&Details {
-        transfer: views::transfer(visible)?,
-        hold: hold.map(|state| hold_status(&transfer, &state)),
-        refunds: refunds.map(|refunds| RefundStatus {
-            refunded: Decimal(refunds.total.0),
-            refundable: Decimal(transfer.amount.0 - refunds.total.0),
-            ids: refunds.ids.iter().map(|id| Decimal(id.0)).collect(),
-        }),
-        refund_of: refund_of.map(|id| Decimal(id.0)),
-    })
+    rendered_response(&super::payments::details_view(details.into_inner())?)
 }

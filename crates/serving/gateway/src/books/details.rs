@@ -4,6 +4,8 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
 use ledger::{Amount, TransferFlags, TransferId};
+use node::ReadError;
+use payment_view::Completeness;
 
 /// The details list at most this many refunds.
 const LISTED_REFUNDS_MAX: usize = 1_000;
@@ -16,8 +18,8 @@ pub struct TransferDetails {
     pub hold: Option<HoldState>,
     /// `None` unless the transfer can have refunds.
     pub refunds: Option<RefundState>,
-    /// The transfer that this one refunds.
-    pub refund_of: Option<TransferId>,
+    /// The readable transfers of its linked chain, if there are several. Only [`Gateway::transfer_details`] lists them.
+    pub leg_ids: Vec<TransferId>,
 }
 
 #[derive(Debug)]
@@ -32,7 +34,7 @@ pub enum HoldState {
 pub struct RefundState {
     pub total: Amount,
     /// Oldest first.
-    pub ids: Vec<TransferId>,
+    pub transfers: Vec<VisibleTransfer>,
 }
 
 impl Gateway {
@@ -43,29 +45,76 @@ impl Gateway {
         id: TransferId,
     ) -> Result<Option<Filtered<TransferDetails>>, AuthError> {
         let found = self.lookup_transfers(request, vec![id]).await?.into_inner();
-        let Some(visible) = found.items.into_iter().next() else {
+        let filter = self.read_filter(request, None)?;
+        let Some(mut details) = self
+            .details_of(request, &filter, found.items, Completeness::BestEffort)
+            .await?
+            .pop()
+        else {
             return Ok(None);
         };
-        let (filter, transfer) = (self.read_filter(request, None)?, visible.transfer);
-        let hold = match transfer.flags.contains(TransferFlags::PENDING) {
-            true => self.hold_state(request, &filter, id).await?,
-            false => None,
+        let mut ids = match self.await_read(request.deadline, self.node.chain(id)).await {
+            // During an update, the home shard may not know this call yet. The facts are then marked as incomplete.
+            Err(AuthError::Read(ReadError::ShardUnavailable(_)))
+                if details.transfer.facts.as_ref().is_some_and(|it| it.is_incomplete) =>
+            {
+                Vec::new()
+            }
+            ids => ids?,
         };
-        let records = self
-            .node
-            .refund_records(vec![id, TransferId(transfer.user_data_128)]);
-        let records = self.await_read(request.deadline, records).await?;
-        let refund_of = records.original_of(&transfer);
-        let refunds = match records::is_refundable(&transfer) && refund_of.is_none() {
-            true => Some(self.refund_state(request, &filter, &records, id).await?),
-            false => None,
+        if ids.len() > 1 && !filter.shows_all_records() {
+            let legs = self.visible_transfers(request, &filter, ids).await?;
+            ids = legs.iter().map(|it| it.transfer.id).collect();
+        }
+        if ids.len() > 1 {
+            details.leg_ids = ids;
+        }
+        Ok(Some(Filtered(details)))
+    }
+
+    /// The details of rows that have one home shard.
+    pub(super) async fn details_of(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        mut rows: Vec<VisibleTransfer>,
+        completeness: Completeness,
+    ) -> Result<Vec<TransferDetails>, AuthError> {
+        self.add_payment_facts(request, &[filter], &mut rows, completeness)
+            .await?;
+        let originals: Vec<TransferId> = rows
+            .iter()
+            .filter(|it| !it.is_expiry)
+            .flat_map(|it| [it.transfer.id, TransferId(it.transfer.user_data_128)])
+            .collect();
+        let records = match originals.is_empty() {
+            true => Default::default(),
+            false => {
+                self.await_read(request.deadline, self.node.refund_records(originals))
+                    .await?
+            }
         };
-        Ok(Some(Filtered(TransferDetails {
-            transfer: visible,
-            hold,
-            refunds,
-            refund_of,
-        })))
+        let mut details = Vec::with_capacity(rows.len());
+        for mut visible in rows {
+            let (transfer, is_applied) = (visible.transfer, !visible.is_expiry);
+            let hold = match is_applied && transfer.flags.contains(TransferFlags::PENDING) {
+                true => self.hold_state(request, filter, transfer.id).await?,
+                false => None,
+            };
+            let refund_of = records.original_of(&transfer);
+            visible.facts.get_or_insert_default().refund_of = refund_of;
+            let refunds = match is_applied && records::is_refundable(&transfer) && refund_of.is_none() {
+                true => Some(self.refund_state(request, filter, &records, transfer.id).await?),
+                false => None,
+            };
+            details.push(TransferDetails {
+                transfer: visible,
+                hold,
+                refunds,
+                leg_ids: Vec::new(),
+            });
+        }
+        Ok(details)
     }
 
     pub(super) async fn hold_state(
@@ -92,17 +141,16 @@ impl Gateway {
         id: TransferId,
     ) -> Result<RefundState, AuthError> {
         let ids: Vec<TransferId> = records.refund_ids(id).take(LISTED_REFUNDS_MAX).collect();
-        let mut refunds = match ids.is_empty() {
-            true => Vec::new(),
-            false => self.visible_transfers(request, filter, ids).await?,
-        };
+        let mut refunds = self.visible_transfers(request, filter, ids).await?;
         refunds.sort_unstable_by_key(|refund| refund.transfer.timestamp);
         let total = match filter.shows_all_records() {
             true => records.refunded(id),
             false => Amount(refunds.iter().map(|refund| refund.transfer.amount.0).sum()),
         };
-        let ids = refunds.iter().map(|refund| refund.transfer.id).collect();
-        Ok(RefundState { total, ids })
+        Ok(RefundState {
+            total,
+            transfers: refunds,
+        })
     }
 
     /// Whether a transfer that the caller has just submitted, or repeated unchanged, is still scheduled.

@@ -3,6 +3,7 @@
 //! Events are not stored. They are derived from the journal whenever they are read, under the policies of that
 //! moment. Each has the ledger timestamp of its cause, which is unique within a shard.
 
+use super::accounts::account_ids;
 use super::event_cursor::{END_OF_BLOCK, EventCursor, hash_prefix};
 use super::feed::{belongs_in_feed, produces_row, rows_between};
 use super::payment_files::read_receipt;
@@ -14,11 +15,12 @@ use controls::recovery::{Gap, RecoveryAction};
 use foldhash::HashMap;
 use journal::{Entry, Results};
 use ledger::{
-    CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer, TransferFlags,
-    TransferId,
+    CommandBody, CreateTransferResult, EncryptedMetadata, Events, Height, TimestampNs, Transfer,
+    TransferFlags,
 };
 use node::replay::Origin;
 use node::{ReadError, Withheld};
+use payment_view::Completeness;
 use records::{Collection, Document};
 use state::Command;
 use std::time::{Duration, Instant};
@@ -84,11 +86,19 @@ pub struct Event {
 #[derive(Debug)]
 pub enum EventSubject {
     Transfer(Box<VisibleTransfer>),
-    FailedTransfer(TransferId, CreateTransferResult),
+    FailedTransfer(Box<FailedTransfer>),
     /// The number of a new proposal is unknown once the controls no longer keep it.
     Proposal(Option<u64>),
     Import(u128, Receipt),
     Gap(Box<Gap>),
+}
+
+/// A scheduled transfer that failed when it was due.
+#[derive(Debug)]
+pub struct FailedTransfer {
+    pub transfer: Transfer,
+    pub result: CreateTransferResult,
+    pub reference: Option<String>,
 }
 
 /// Events in the order of their timestamps.
@@ -112,7 +122,7 @@ struct Cause {
 enum Source {
     /// The history row with this timestamp.
     Row(TimestampNs),
-    FailedTransfer(Box<Transfer>, CreateTransferResult),
+    FailedTransfer(Box<Transfer>, CreateTransferResult, Option<EncryptedMetadata>),
     NewProposal {
         maker: u64,
     },
@@ -145,7 +155,7 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
             _,
             Some(body @ (CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events))),
             Results::Transfers(results),
-        ) => transfer_cause(body, events.events.get(index)?, *results.get(index)?, timestamp)?,
+        ) => transfer_cause(body, events, index, *results.get(index)?, timestamp)?,
         _ => return None,
     };
     Some(Cause {
@@ -161,13 +171,25 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
 
 fn transfer_cause(
     body: &CommandBody,
-    transfer: &Transfer,
+    events: &Events<Transfer>,
+    index: usize,
     result: CreateTransferResult,
     timestamp: TimestampNs,
 ) -> Option<(&'static str, Source)> {
+    let transfer = events.events.get(index)?;
     let is_due = matches!(body, CommandBody::ApplyScheduled(_));
     if !produces_row(body, transfer, result) {
-        return is_due.then(|| (FAILED, Source::FailedTransfer(Box::new(*transfer), result)));
+        let position = events
+            .metadata
+            .binary_search_by_key(&index, |it| it.index as usize)
+            .ok();
+        let text = || position.map(|at| events.metadata[at].sealed.clone());
+        return is_due.then(|| {
+            (
+                FAILED,
+                Source::FailedTransfer(Box::new(*transfer), result, text()),
+            )
+        });
     }
     let has = |flag| transfer.flags.contains(flag);
     let kind = match () {
@@ -333,7 +355,7 @@ impl Gateway {
         for (cause, _) in &causes {
             match &cause.source {
                 Source::Row(timestamp) => row_times.push(*timestamp),
-                Source::FailedTransfer(transfer, result) => {
+                Source::FailedTransfer(transfer, result, _) => {
                     attempts.push(**transfer);
                     results.push(*result);
                 }
@@ -355,9 +377,19 @@ impl Gateway {
                     row.filter(|it| it.transfer.ledger != PROBE_LEDGER)
                         .map(|it| EventSubject::Transfer(Box::new(it)))
                 }
-                Source::FailedTransfer(transfer, _) => (failures.next())
-                    .filter(|(is_shown, _)| *is_shown)
-                    .map(|(_, result)| EventSubject::FailedTransfer(transfer.id, result)),
+                Source::FailedTransfer(transfer, _, text) => {
+                    let (_, reference) = self
+                        .node
+                        .read_annotations(account_ids(&transfer), text.as_deref())?;
+                    let shown = failures.next().filter(|(is_shown, _)| *is_shown);
+                    shown.map(|(_, result)| {
+                        EventSubject::FailedTransfer(Box::new(FailedTransfer {
+                            transfer: *transfer,
+                            result,
+                            reference,
+                        }))
+                    })
+                }
                 Source::NewProposal { maker } => {
                     let controls = self.node.controls();
                     let proposal = controls
@@ -403,7 +435,15 @@ impl Gateway {
         if (rows.iter().flatten()).any(|it| it.withheld == Some(Withheld::KeyUnavailable)) {
             self.node.key_set()?;
         }
-        Ok(timestamps.into_iter().zip(rows).collect())
+        let mut rows: Vec<VisibleTransfer> = rows.into_iter().flatten().collect();
+        self.add_payment_facts(request, &[filter], &mut rows, Completeness::Required)
+            .await?;
+        let visible = rows.into_iter().map(|it| (it.transfer.timestamp, Some(it)));
+        Ok(timestamps
+            .into_iter()
+            .map(|it| (it, None))
+            .chain(visible)
+            .collect())
     }
 
     /// Like the proposal itself, its events are for its maker and for reviewers.

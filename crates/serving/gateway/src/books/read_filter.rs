@@ -51,6 +51,14 @@ pub struct VisibleTransfer {
     pub metadata: Option<Vec<u8>>,
     /// Why stored metadata is missing here.
     pub withheld: Option<node::Withheld>,
+    /// The transaction of which it is a leg, if that was journaled.
+    pub transaction_id: Option<u128>,
+    /// Its own reference.
+    pub reference: Option<String>,
+    /// Present once [`Gateway::with_payment_facts`] has added them.
+    pub facts: Option<Box<payment_view::PaymentFacts>>,
+    /// It counts hidden rows too, so it must not reach the client.
+    pub(super) number: ledger::RowNumber,
 }
 
 /// What one caller may read. A part that is `None` allows nothing.
@@ -179,33 +187,28 @@ impl Gateway {
                 .await?
             }
         };
-        let visible = rows.into_iter().enumerate().map(
-            |(
-                index,
-                TransferView {
-                    row,
-                    metadata,
-                    withheld,
-                    ..
-                },
-            )| {
-                let (ids, facts) = (account_ids(&row.transfer), transfer_accounts.for_transfer(index));
-                filter
-                    .shows_transfer(&row.transfer, facts)
-                    .then(|| VisibleTransfer {
-                        transfer: row.transfer,
-                        is_expiry: row.kind == RowKind::Expired,
-                        debit_balances: (row.debit != AccountNumber::NONE
-                            && filter.shows_totals(ids[0], facts[0]))
-                        .then_some(row.debit_balances),
-                        credit_balances: (row.credit != AccountNumber::NONE
-                            && filter.shows_totals(ids[1], facts[1]))
-                        .then_some(row.credit_balances),
-                        metadata,
-                        withheld,
-                    })
-            },
-        );
+        let visible = rows.into_iter().enumerate().map(|(index, view)| {
+            let row = view.row;
+            let (ids, facts) = (account_ids(&row.transfer), transfer_accounts.for_transfer(index));
+            filter
+                .shows_transfer(&row.transfer, facts)
+                .then(|| VisibleTransfer {
+                    transfer: row.transfer,
+                    is_expiry: row.kind == RowKind::Expired,
+                    debit_balances: (row.debit != AccountNumber::NONE
+                        && filter.shows_totals(ids[0], facts[0]))
+                    .then_some(row.debit_balances),
+                    credit_balances: (row.credit != AccountNumber::NONE
+                        && filter.shows_totals(ids[1], facts[1]))
+                    .then_some(row.credit_balances),
+                    metadata: view.metadata.map(wire::metadata::repaired),
+                    withheld: view.withheld,
+                    transaction_id: view.transaction_id,
+                    reference: view.reference,
+                    facts: None,
+                    number: view.number,
+                })
+        });
         Ok(visible.collect())
     }
 

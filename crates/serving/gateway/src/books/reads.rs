@@ -89,6 +89,9 @@ impl Gateway {
         ids: Vec<TransferId>,
     ) -> Result<Filtered<Page<VisibleTransfer>>, AuthError> {
         let (filter, requested_count) = (self.read_filter(request, None)?, ids.len());
+        if ids.is_empty() {
+            return Err(ReadError::InvalidIdCount.into());
+        }
         request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let found = self.visible_transfers(request, &filter, ids).await?;
         self.note_read_ledgers(request.caller, found.iter().map(|it| it.transfer.ledger));
@@ -103,6 +106,9 @@ impl Gateway {
         filter: &ReadFilter,
         ids: Vec<TransferId>,
     ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
         let rows = self
             .await_read(request.deadline, self.node.transfers(ids))
             .await?;
@@ -313,7 +319,7 @@ impl Gateway {
 
 /// Collects one page of readable items. For a restricted caller it keeps reading until it has one item more
 /// than the page holds, so that neither a short page nor a token reveals a hidden item.
-struct Pager<T> {
+pub(super) struct Pager<T> {
     query: Filter,
     limit: usize,
     is_restricted: bool,
@@ -322,7 +328,7 @@ struct Pager<T> {
 }
 
 impl<T> Pager<T> {
-    fn new(query: Filter, filter: &ReadFilter) -> Result<Self, AuthError> {
+    pub(super) fn new(query: Filter, filter: &ReadFilter) -> Result<Self, AuthError> {
         query.validate().map_err(ReadError::from)?;
         let is_restricted = !filter.shows_all_records();
         if is_restricted && query.after.is_some() {
@@ -340,20 +346,20 @@ impl<T> Pager<T> {
         })
     }
 
-    fn next_query(&mut self) -> Option<Filter> {
+    pub(super) fn next_query(&mut self) -> Option<Filter> {
         if self.is_restricted {
             self.query.limit = (2 * self.query.limit).min(EVENTS_PER_REQUEST_MAX as u32);
         }
         (!self.is_done).then_some(self.query)
     }
 
-    fn add(&mut self, visible: impl IntoIterator<Item = T>, next: Option<RowNumber>) {
+    pub(super) fn add(&mut self, visible: impl IntoIterator<Item = T>, next: Option<RowNumber>) {
         self.items.extend(visible);
         self.query.after = next;
         self.is_done = !self.is_restricted || next.is_none() || self.items.len() > self.limit;
     }
 
-    fn finish(mut self, timestamp_of: impl Fn(&T) -> TimestampNs) -> Filtered<Page<T>> {
+    pub(super) fn finish(mut self, timestamp_of: impl Fn(&T) -> TimestampNs) -> Filtered<Page<T>> {
         let next = match self.is_restricted {
             true => {
                 let end = node::page_end(&self.items, self.limit, &timestamp_of);

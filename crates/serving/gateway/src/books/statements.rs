@@ -6,6 +6,7 @@ use crate::{Action, AuthError, Gateway, Request};
 use history::Filter;
 use ledger::{AccountId, RowKind, RowNumber, TransferFlags};
 use node::AccountEntryFilter;
+use payment_view::Completeness;
 
 /// One page of an account's entries.
 #[derive(Debug)]
@@ -61,12 +62,19 @@ impl Gateway {
             }
         }
         let shown = self.filter_rows(request.deadline, &filter, rows).await?;
-        let entries: Option<Vec<_>> = shown.into_iter().collect();
-        Ok(entries.map(|entries| {
-            Filtered(StatementPage {
-                entries,
-                next: page.next_cursor,
-            })
-        }))
+        let Some(mut entries) = shown.into_iter().collect::<Option<Vec<_>>>() else {
+            return Ok(None);
+        };
+        self.add_payment_facts(
+            request,
+            &[&filter, &statement_filter],
+            &mut entries,
+            Completeness::BestEffort,
+        )
+        .await?;
+        Ok(Some(Filtered(StatementPage {
+            entries,
+            next: page.next_cursor,
+        })))
     }
 }

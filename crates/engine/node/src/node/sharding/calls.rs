@@ -223,4 +223,6 @@ reads! {
     26 => all_open_holds() -> Vec<Transfer>;
     27 => text_census(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextCensus;
     28 => channel_end(peer: ShardId) -> super::rollback::ChannelEnd;
+    29 => relations(ids: Vec<TransferId>) -> Vec<super::Relations>;
+    30 => chain(id: TransferId) -> Vec<TransferId>;
 }

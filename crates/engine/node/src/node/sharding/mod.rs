@@ -9,6 +9,7 @@ mod encoding;
 mod growth;
 mod own_shard;
 mod reads;
+mod relations;
 mod rollback;
 mod surveys;
 mod writes;
@@ -17,6 +18,7 @@ pub use calls::{CallKind, ShardTransport, TransportError};
 pub use channels::ShardStatus;
 pub use growth::{CLIENT_CACHE_WAIT, GrowthError};
 pub use reads::page_end;
+pub use relations::Relations;
 
 use super::Node;
 use crate::{ReadError, Reply, Request, RequestBody, Share, StepsApplied, SubmitError};

@@ -30,7 +30,7 @@ const CLOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy)]
 pub(in crate::node) struct OwnShard<'a> {
-    node: &'a Node,
+    pub(super) node: &'a Node,
     placement: &'a Arc<Placement>,
 }
 

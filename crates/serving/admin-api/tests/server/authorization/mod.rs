@@ -3,7 +3,7 @@
 mod approvals;
 mod audit;
 pub mod bank;
-mod compliance;
+pub mod compliance;
 mod controls_report;
 mod effects;
 mod events;

@@ -80,7 +80,7 @@ impl RequestGenerator {
             debit.into(),
             credit.into(),
             amount.into(),
-            json!({ "ledger": self.ledger, "metadata": { "note": amount } }),
+            json!({ "ledger": self.ledger, "metadata": { "note": amount }, "reference": "order" }),
         );
         match self.random.random_range(0..10) {
             0..3 => {}
@@ -539,6 +539,13 @@ impl Transcript<'_> {
             );
         }
         for id in (100..105).chain(598..630) {
+            self.record_rest(
+                "getPayment",
+                "GET",
+                &format!("/v1/transfers/{id}/payment"),
+                Value::Null,
+            )
+            .await;
             self.record_rest("getTransfer", "GET", &format!("/v1/transfers/{id}"), Value::Null)
                 .await;
             self.record_rest(
@@ -549,6 +556,9 @@ impl Transcript<'_> {
             )
             .await;
         }
+        let query = json!({ "reference": "order", "limit": 3 });
+        self.record_rest("queryPayments", "POST", "/v1/payments/query", query)
+            .await;
         for ledger in [978, 840, 826] {
             self.record_rest(
                 "trialBalance",

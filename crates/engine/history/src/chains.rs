@@ -1,0 +1,66 @@
+//! Finds linked chains. The transfers of one are consecutive rows, of which all but the last are linked.
+
+use crate::view::{RecordKind, RecordReader};
+use crate::{HistoryError, Reader};
+use ledger::{Row, RowKind, RowNumber, TransferFlags, TransferId};
+use std::collections::{BTreeMap, BTreeSet};
+
+fn is_linked(row: &Row) -> bool {
+    row.kind == RowKind::Applied && row.transfer.flags.contains(TransferFlags::LINKED)
+}
+
+impl Reader {
+    /// For each of these rows that continues a chain, the id of the chain's first transfer. Reads each row at most once.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn first_legs(
+        &self,
+        numbers: &BTreeSet<RowNumber>,
+    ) -> Result<BTreeMap<RowNumber, TransferId>, HistoryError> {
+        let view = self.current_view.load_full();
+        let mut rows = RecordReader::new(&view, RecordKind::Rows);
+        let mut first_legs = BTreeMap::new();
+        for number in numbers {
+            let mut first = None;
+            for earlier in (0..number.0).rev() {
+                let (row, _) = rows.row(earlier)?;
+                if !is_linked(&row) {
+                    break;
+                }
+                let known = first_legs.get(&RowNumber(earlier)).copied();
+                first = known.or(Some(row.transfer.id));
+                if known.is_some() {
+                    break;
+                }
+            }
+            first_legs.extend(first.map(|id| (*number, id)));
+        }
+        Ok(first_legs)
+    }
+
+    /// The ids of the chain that contains a transfer, in order. It is empty unless the transfer was applied.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn chain(&self, id: TransferId) -> Result<Vec<TransferId>, HistoryError> {
+        let Some(member) = self.lookup_transfers(&[id])?.pop().flatten() else {
+            return Ok(Vec::new());
+        };
+        let view = self.current_view.load_full();
+        let mut rows = RecordReader::new(&view, RecordKind::Rows);
+        let mut first = member.number.0;
+        while first > 0 && is_linked(&rows.row(first - 1)?.0) {
+            first -= 1;
+        }
+        let mut ids = Vec::new();
+        for number in first..view.end(RecordKind::Rows) {
+            let (row, _) = rows.row(number)?;
+            ids.push(row.transfer.id);
+            if !is_linked(&row) {
+                break;
+            }
+        }
+        Ok(ids)
+    }
+}

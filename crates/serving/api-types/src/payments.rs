@@ -1,0 +1,120 @@
+//! Payments: what transfers belong to, and their reference, text and parties.
+
+use crate::transfers::StoredTransfer;
+use crate::values::Decimal;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Party {
+    /// The name of the person or company.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// An IBAN or another account number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_number: Option<String>,
+    /// The BIC or clearing system member id that the payment states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bank: Option<String>,
+}
+
+/// The fields of a stored transfer that describe its payment.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(JsonSchema))]
+pub struct PaymentFacts {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction_id: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refund_of: Option<Decimal>,
+    /// Its own reference, or the one that it inherits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub debtor: Option<Party>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creditor: Option<Party>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inherited_metadata: Option<Map<String, Value>>,
+    /// Whether what it inherits is missing, because its home shard could not be reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
+}
+
+impl PaymentFacts {
+    /// The transfer's `own` metadata together with these facts, under the keys that statements read.
+    #[must_use]
+    pub fn into_statement_metadata(self, own: Option<&[u8]>) -> String {
+        let mut fields: Map<String, Value> = own
+            .and_then(|json| serde_json::from_slice(json).ok())
+            .unwrap_or_default();
+        fields.extend(self.inherited_metadata.unwrap_or_default());
+        for (side, party) in [("debtor", self.debtor), ("creditor", self.creditor)] {
+            let party = party.unwrap_or_default();
+            fields.extend(party.name.map(|name| (format!("{side}_name"), name.into())));
+            // A structured account says more than its number.
+            if !["account_other", "proxy"]
+                .iter()
+                .any(|key| fields.contains_key(&format!("{side}_{key}")))
+            {
+                fields.extend(
+                    party
+                        .account_number
+                        .map(|number| (format!("{side}_account"), number.into())),
+                );
+            }
+        }
+        if let Some(reference) = &self.reference {
+            fields
+                .entry("references")
+                .or_insert_with(|| json!([{ "reference": reference }]));
+        }
+        fields.extend(
+            self.description
+                .or(self.reference)
+                .map(|text| ("remittance".to_owned(), text.into())),
+        );
+        Value::Object(fields).to_string()
+    }
+}
+
+/// A payment with everything that has happened to it, as far as you may read its transfers.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Payment")]
+pub struct Payment<T = StoredTransfer> {
+    /// `held` while any leg is reserved. `refunded` once all that was posted has been refunded.
+    #[schemars(extend("enum" = ["held", "booked", "voided", "expired", "partly_refunded", "refunded"]))]
+    pub state: String,
+    /// The transfer or hold with which it began, or the legs of that transaction in order.
+    pub legs: Vec<T>,
+    /// Its captures, voids, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
+    pub follow_ups: Vec<T>,
+}
+
+/// Selects payments by their reference.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct QueryPayments {
+    /// The whole reference, exactly as it was booked.
+    pub reference: String,
+    /// The most payments to return, from 1 to 100. The default is 20.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u32>,
+    /// The `next_page` of the previous page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+}
+
+/// A page of payments.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PaymentPage")]
+pub struct PaymentPage<T = StoredTransfer> {
+    /// Newest first. A payment in which several transfers state the reference may appear on several pages.
+    pub payments: Vec<Payment<T>>,
+    /// Pass it as `page` to continue. Absent on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_page: Option<String>,
+}

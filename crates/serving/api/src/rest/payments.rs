@@ -1,0 +1,120 @@
+//! Handlers that show whole payments.
+
+use super::transfers::hold_status;
+use crate::error::ApiError;
+use crate::operations::RequiredNode::Reader;
+use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::body::Path as BodyPath;
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::reply::{RestResult, rendered_response};
+use crate::rest::{params, requests};
+use crate::service::call::Call;
+use crate::service::page::{self, Kind};
+use crate::service::state::ApiState;
+use crate::views;
+use api_types::payments::{Payment, PaymentPage, QueryPayments};
+use api_types::transfers::{HoldStatus, RefundStatus};
+use api_types::values::Decimal;
+use auth::{Permission, TransferDetails, action};
+use ledger::TransferId;
+use serde::Serialize;
+
+const LIMIT_DEFAULT: u32 = 20;
+const LIMIT_MAX: u32 = 100;
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Reader, Permission::ReadBooks, "getPayment", "Get the whole payment to which a transfer belongs: its legs, captures and refunds.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
+            .rest(RestBinding::new("GET", "/v1/transfers/{id}/payment").parameters(&["TransferId"]).error_statuses(&[404]))
+            .handler(get_payment),
+        Operation::new(Reader, Permission::ReadBooks, "queryPayments", "Find the payments that have a reference, each with its legs, captures and refunds.")
+            .with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
+            .rest(RestBinding::new("POST", "/v1/payments/query").max_body_bytes(SMALL_BODY_BYTES_MAX))
+            .handler(query_payments),
+    ]
+}
+
+/// A transfer as JSON, with what has happened to it.
+pub(super) fn details_view(details: TransferDetails) -> Result<impl Serialize, ApiError> {
+    #[derive(Serialize)]
+    struct Details<T> {
+        #[serde(flatten)]
+        transfer: T,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        hold: Option<HoldStatus>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        refunds: Option<RefundStatus>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        leg_ids: Vec<Decimal>,
+    }
+    let transfer = details.transfer.transfer;
+    Ok(Details {
+        transfer: views::transfer(details.transfer)?,
+        hold: details.hold.map(|state| hold_status(&transfer, &state)),
+        refunds: details.refunds.map(|refunds| RefundStatus {
+            refunded: Decimal(refunds.total.0),
+            refundable: Decimal(transfer.amount.0 - refunds.total.0),
+            ids: refunds
+                .transfers
+                .iter()
+                .map(|it| Decimal(it.transfer.id.0))
+                .collect(),
+        }),
+        leg_ids: details.leg_ids.iter().map(|id| Decimal(id.0)).collect(),
+    })
+}
+
+fn payment_view(payment: auth::Payment) -> Result<Payment<impl Serialize>, ApiError> {
+    let render =
+        |rows: Vec<TransferDetails>| rows.into_iter().map(details_view).collect::<Result<Vec<_>, _>>();
+    Ok(Payment {
+        state: payment.state().to_owned(),
+        legs: render(payment.legs)?,
+        follow_ups: render(payment.follow_ups)?,
+    })
+}
+
+async fn get_payment(state: ApiState, call: Call, input: Input) -> RestResult<Payment> {
+    let id = TransferId(params::path_id(&input.path_value)?);
+    params::parse_query(input.uri.query(), &[])?;
+    let payment = state.gateway.payment(call.auth_request(), id).await?;
+    rendered_response(&payment_view(payment.into_inner())?)
+}
+
+async fn query_payments(
+    state: ApiState,
+    call: Call,
+    mut input: Input<QueryPayments>,
+) -> RestResult<PaymentPage> {
+    let query = input.read(&state, &call).await?.parse_with_nulls()?;
+    let invalid = |field, detail: &str| BodyPath::Key(&BodyPath::Root, field).invalid(detail);
+    requests::check_reference(&query.reference).map_err(|detail| invalid("reference", detail))?;
+    let mut filter = history::Filter {
+        limit: query.limit.unwrap_or(LIMIT_DEFAULT),
+        ..history::Filter::default()
+    };
+    if !(1..=LIMIT_MAX).contains(&filter.limit) {
+        return Err(invalid("limit", &format!("must be from 1 to {LIMIT_MAX}")));
+    }
+    if let Some(token) = &query.page {
+        page::parse_continuation(token, Kind::Transfers)
+            .map_err(|detail| invalid("page", detail))?
+            .apply_to(&mut filter);
+    }
+    let found = state
+        .gateway
+        .payments_with_reference(call.auth_request(), &query.reference, filter)
+        .await?
+        .into_inner();
+    rendered_response(&PaymentPage {
+        payments: found
+            .items
+            .into_iter()
+            .map(payment_view)
+            .collect::<Result<_, _>>()?,
+        next_page: found.next.map(|after| page::format_token(Kind::Transfers, after)),
+    })
+}

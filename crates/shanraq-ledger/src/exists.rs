@@ -5,6 +5,7 @@
 //! know about the chain's other events must look them up and compare them itself.
 
 use crate::chain::{Rejection, refuse_if};
+use crate::envelope::ciphertext;
 use crate::transfers::{Decision, OriginalTransfer};
 use crate::{
     Account, AccountFlags, AccountId, Amount, Archive, Code as BusinessCode, CreateAccountResult,
@@ -59,7 +60,7 @@ impl Ledger {
         };
         compare_fields(&with_inherited_fields(event, &stored, pending.as_ref()), &stored)?;
         refuse_if!(
-            encrypted_metadata != metadata.as_ref(),
+            ciphertext(encrypted_metadata) != ciphertext(metadata.as_ref()),
             Code::ExistsWithDifferentMetadata
         );
         let (debit, credit) = (stored.debit_account_id, stored.credit_account_id);

@@ -14,6 +14,7 @@ mod command;
 mod cow;
 mod create_accounts;
 mod describe;
+pub mod envelope;
 mod exists;
 mod expiry;
 mod guard;

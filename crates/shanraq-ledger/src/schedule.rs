@@ -5,6 +5,7 @@
 //! accepted.
 
 use crate::chain::{EventContext, MetadataCursor, Rejection, refuse_if};
+use crate::envelope::ciphertext;
 use crate::pending::{DueItem, expiry_time};
 use crate::transfers::{Decision, OriginalTransfer, check_fields, rejection_reply};
 use crate::{
@@ -107,7 +108,7 @@ impl Ledger {
         );
         refuse_if!(event.amount != stored.amount, Code::ExistsWithDifferentAmount);
         refuse_if!(
-            encrypted_metadata != scheduled.metadata.as_ref(),
+            ciphertext(encrypted_metadata) != ciphertext(scheduled.metadata.as_ref()),
             Code::ExistsWithDifferentMetadata
         );
         Ok(Decision::Retry(OriginalTransfer {

@@ -341,8 +341,11 @@ impl TextReader<'_> {
         else {
             return Ok(None);
         };
-        match self.cipher.decrypt(encrypted).context("metadata")? {
-            Ok(json) => Ok(Some(RawValue::from_string(String::from_utf8(json)?)?)),
+        match self.cipher.decrypt_text(encrypted).context("metadata")? {
+            Ok(text) => match text.metadata {
+                Some(json) => Ok(Some(RawValue::from_string(String::from_utf8(json)?)?)),
+                None => Ok(None),
+            },
             Err(Withheld::KeyUnavailable) => {
                 static WARNING: std::sync::Once = std::sync::Once::new();
                 WARNING.call_once(|| {

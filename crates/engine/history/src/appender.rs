@@ -8,6 +8,7 @@ use crate::hash::{KeyHasher, KeyKind};
 use crate::memory::{AccountIds, LastKeyCache, MemTable, WriteBuffer};
 use crate::page::{PageBuilder, RecordPage};
 use crate::run::IdRange;
+use ledger::envelope::Envelope;
 use ledger::{Account, AccountNumber, EncryptedMetadata, Row, RowKind, TimestampNs};
 use std::sync::Arc;
 
@@ -217,7 +218,12 @@ impl Appender {
             row.transfer.timestamp,
             self.record_bytes.as_slice(),
         );
-        self.index_row(row, keys, relative_record_number(number, &self.buffer.rows));
+        let relative_number = relative_record_number(number, &self.buffer.rows);
+        self.index_row(row, keys, relative_number);
+        if let Some(hash) = metadata.and_then(|stored| Envelope::parse(stored).reference_hash) {
+            let key = self.hasher.key(KeyKind::Reference, u128::from(hash));
+            self.buffer.rows.add_posting(key, relative_number);
+        }
         self.last_row_time = row.transfer.timestamp;
         self.next_row += 1;
         Ok(())

@@ -18,6 +18,8 @@ pub(crate) enum KeyKind {
     UserData32 = 7,
     Ledger = 8,
     Code = 9,
+    /// The short hash of a transfer's reference.
+    Reference = 10,
 }
 
 /// SipHash-1-3 under a secret seed.

@@ -139,8 +139,12 @@ pub(crate) fn has_row_at_time(view: &View, time: TimestampNs, before_row: u64) -
     Ok(false)
 }
 
-/// Returns the applied and expired rows that match the filter.
-pub(crate) fn query_rows(view: &View, filter: &Filter) -> Result<Matches<StoredRow>, HistoryError> {
+/// Returns the applied and expired rows that match the filter. The caller must verify a match of `reference_hash`.
+pub(crate) fn query_rows(
+    view: &View,
+    filter: &Filter,
+    reference_hash: Option<u32>,
+) -> Result<Matches<StoredRow>, HistoryError> {
     filter.validate()?;
     let mut groups = filter_postings(view, RecordKind::Rows, filter);
     if let Some(side) = filter.account {
@@ -154,6 +158,11 @@ pub(crate) fn query_rows(view: &View, filter: &Filter) -> Result<Matches<StoredR
                 filter.order,
             ),
         );
+    }
+    if let Some(hash) = reference_hash {
+        let key = view.hasher.key(KeyKind::Reference, u128::from(hash));
+        let postings = PostingCursor::new(view, RecordKind::Rows, key, filter.order);
+        groups.insert(0, PostingUnion(vec![postings]));
     }
     let (low, high) = record_range(view, RecordKind::Rows, filter)?;
     let mut candidates = Candidates::new(groups, filter.order, low, high);

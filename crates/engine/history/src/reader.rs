@@ -64,7 +64,20 @@ impl Reader {
     /// # Errors
     /// [`HistoryError::Filter`], or the files cannot be read.
     pub fn query_transfers(&self, filter: &Filter) -> Result<Matches<StoredRow>, HistoryError> {
-        query::query_rows(&self.current_view.load_full(), filter)
+        query::query_rows(&self.current_view.load_full(), filter, None)
+    }
+
+    /// Like [`Self::query_transfers`], among the rows that are indexed under this hash of a reference. Different
+    /// references share a hash, so the caller must confirm each row.
+    ///
+    /// # Errors
+    /// [`HistoryError::Filter`], or the files cannot be read.
+    pub fn reference_candidates(
+        &self,
+        hash: u32,
+        filter: &Filter,
+    ) -> Result<Matches<StoredRow>, HistoryError> {
+        query::query_rows(&self.current_view.load_full(), filter, Some(hash))
     }
 
     /// Accounts that match; `filter.account` is not used.

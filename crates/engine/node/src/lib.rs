@@ -58,7 +58,7 @@ pub use idempotency::{is_marker_command, markers_in};
 pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;
 pub use messages::*;
-pub use metadata::{MetadataCipher, Withheld};
+pub use metadata::{MetadataCipher, PlainText, Withheld};
 pub use node::sharding::{
     CLIENT_CACHE_WAIT, CallKind, GrowthError, ShardStatus, ShardTransport, TransportError, page_end,
 };

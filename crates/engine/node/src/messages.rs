@@ -272,6 +272,10 @@ pub struct TransferView {
     /// Of kind `Applied` or `Expired`. If an account is on another shard than the row, its number is
     /// [`ledger::AccountNumber::NONE`] and its totals are unknown.
     pub row: Row,
+    /// The transaction of which it is a leg. `None` for a leg that was booked before rules version 9.
+    pub transaction_id: Option<u128>,
+    /// Its own reference, unless that is withheld.
+    pub reference: Option<String>,
     /// The JSON text as submitted.
     pub metadata: Option<Vec<u8>>,
     /// Why stored metadata is missing here.
@@ -437,6 +441,8 @@ pub struct ScheduledTransferView {
     pub transfer: Transfer,
     /// When the transfer was accepted.
     pub accepted_at: TimestampNs,
+    /// Its reference, unless that is withheld.
+    pub reference: Option<String>,
     /// The JSON text as submitted.
     pub metadata: Option<Vec<u8>>,
     /// Why stored metadata is missing here.

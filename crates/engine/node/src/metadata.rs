@@ -5,8 +5,10 @@
 //! nonce with probability 2^-96 per pair. Destroying the key leaves the ciphertext and its hashes unchanged.
 //!
 //! While privacy is on, customers' text is encrypted under the keys of its accounts instead; see [`account_keys`].
+//! A transfer's ciphertext may follow the headers of an [`Envelope`].
 
 use account_keys::{AccountCipher, AccountKeys, Header, KeySet, KeyStore};
+use ledger::envelope::Envelope;
 use ledger::{AccountId, EncryptedMetadata};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +18,57 @@ const KEY_ID_BYTES: usize = 4;
 const HEADER_BYTES: usize = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES;
 const ENCRYPTION_KEY_CONTEXT: &[u8] = b"metadata encryption";
 const NONCE_KEY_CONTEXT: &[u8] = b"metadata nonce";
+const REFERENCE_KEY_CONTEXT: &[u8] = b"reference index";
+/// The hash outlives an erasure, so it is only as long as a fast search needs. It is part of the journal format.
+const REFERENCE_HASH_BITS: u32 = 20;
+
+/// The decrypted text of an event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PlainText {
+    /// The JSON text as submitted.
+    pub metadata: Option<Vec<u8>>,
+    /// Only a transfer can have one.
+    pub reference: Option<String>,
+}
+
+impl PlainText {
+    /// The bytes that are encrypted. A reference follows the metadata after a zero byte, which JSON never contains.
+    #[must_use]
+    pub fn into_bytes(self) -> Vec<u8> {
+        let mut bytes = self.metadata.unwrap_or_default();
+        if let Some(reference) = self.reference {
+            bytes.push(0);
+            bytes.extend_from_slice(reference.as_bytes());
+        }
+        bytes
+    }
+
+    fn from_bytes(bytes: Vec<u8>, has_reference: bool) -> Self {
+        if has_reference && let Some(end) = bytes.iter().position(|byte| *byte == 0) {
+            return Self {
+                metadata: (end > 0).then(|| bytes[..end].to_vec()),
+                reference: Some(String::from_utf8_lossy(&bytes[end + 1..]).into_owned()),
+            };
+        }
+        Self {
+            metadata: Some(bytes),
+            reference: None,
+        }
+    }
+}
+
+/// The header of stored text that is encrypted under account keys.
+pub(crate) fn account_header(stored: &[u8]) -> Option<Header<'_>> {
+    Header::parse(Envelope::parse(stored).ciphertext?)
+}
 
 /// Encrypts and decrypts metadata with the keys of a key ring.
 #[derive(Debug)]
 pub struct MetadataCipher {
     keys: KeyRing,
     current: Derived<MetadataKeys>,
+    /// Derived from the oldest data key, which a ring never loses, so that a rotation changes no hash.
+    reference_key: Derived<DataKey>,
     account_ciphers: Derived<BTreeMap<KeyId, AccountCipher>>,
     account_keys: Arc<AccountKeys>,
 }
@@ -79,6 +126,7 @@ impl MetadataCipher {
     pub fn new(keys: KeyRing, key_store: Option<Arc<dyn KeyStore>>) -> Self {
         Self {
             current: Derived::new(&keys, |keys| MetadataKeys::new(&keys.current())),
+            reference_key: Derived::new(&keys, |keys| keys.oldest().derive(REFERENCE_KEY_CONTEXT)),
             account_ciphers: Derived::new(&keys, |keys| {
                 let keys = keys.all_keys().into_iter();
                 keys.map(|key| (key.id(), AccountCipher::new(&key))).collect()
@@ -110,7 +158,7 @@ impl MetadataCipher {
 
     /// The accounts whose keys encrypt a text. There are none for text under a data key alone.
     pub fn owners(encrypted: &[u8]) -> impl Iterator<Item = AccountId> {
-        Header::parse(encrypted)
+        account_header(encrypted)
             .into_iter()
             .flat_map(|it| it.accounts())
             .map(AccountId)
@@ -139,7 +187,26 @@ impl MetadataCipher {
             .collect()
     }
 
-    /// Decrypts metadata with the keys that its header names.
+    /// The key under which the index lists a reference.
+    pub(crate) fn reference_hash(&self, reference: &str) -> u32 {
+        let mac = self.reference_key.get().mac(reference.as_bytes());
+        u32::from_be_bytes([mac[0], mac[1], mac[2], mac[3]]) >> (u32::BITS - REFERENCE_HASH_BITS)
+    }
+
+    /// Decrypts stored text, which may have the headers of an [`Envelope`].
+    ///
+    /// # Errors
+    /// Same as [`Self::decrypt`].
+    pub fn decrypt_text(&self, stored: &[u8]) -> Result<Result<PlainText, Withheld>, KeyError> {
+        let envelope = Envelope::parse(stored);
+        let Some(ciphertext) = envelope.ciphertext else {
+            return Ok(Ok(PlainText::default()));
+        };
+        let decrypted = self.decrypt(ciphertext)?;
+        Ok(decrypted.map(|bytes| PlainText::from_bytes(bytes, envelope.reference_hash.is_some())))
+    }
+
+    /// Decrypts a bare ciphertext with the keys that it names.
     ///
     /// # Errors
     /// [`KeyError`] if the data key is missing or the ciphertext was modified.

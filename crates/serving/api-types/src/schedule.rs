@@ -25,6 +25,8 @@ pub struct ScheduledTransfer {
     pub accepted: Decimal,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
     /// Absent if there is none, or if it is hidden or withheld.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,

@@ -1,9 +1,11 @@
 //! Encrypts and decrypts the text that belongs to accounts, and withholds that of erased ones.
 
 use super::Node;
-use crate::{ReadError, Withheld};
-use account_keys::{ACCOUNTS_MAX, AccountKeys, Header, KeySet};
+use crate::metadata::account_header;
+use crate::{PlainText, ReadError, Withheld};
+use account_keys::{ACCOUNTS_MAX, AccountKeys, KeySet};
 use history::{AccountSide, Filter, HistoryError, Order, Reader, StoredRow};
+use ledger::envelope::{self, Envelope};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, RowKind, TransferFlags};
 use records::Collection;
 use std::collections::BTreeSet;
@@ -15,7 +17,7 @@ pub type StoredText = (Option<Vec<u8>>, Option<Withheld>);
 /// The text that a set of accounts has in the books.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TextCensus {
-    /// The transfers with metadata, each counted once.
+    /// The transfers with metadata or a reference, each counted once.
     pub transfers: u64,
     /// Those of them whose other account is not in the set.
     pub shared_transfers: u64,
@@ -26,7 +28,7 @@ pub struct TextCensus {
 }
 
 fn is_indestructible(encrypted: &[u8]) -> u64 {
-    Header::parse(encrypted).is_none().into()
+    account_header(encrypted).is_none().into()
 }
 
 /// The first transfer of the linked chain that a row continues. It holds the metadata of a transaction.
@@ -84,6 +86,29 @@ impl Node {
         encrypted.unwrap_or_else(|| cipher.encrypt(text))
     }
 
+    /// Like [`Node::encrypt_text`], with the headers for a transaction's id and for a reference.
+    #[must_use]
+    pub fn encrypt_event_text(
+        &self,
+        set: Option<&KeySet>,
+        accounts: &[AccountId],
+        transaction_id: Option<u128>,
+        text: PlainText,
+    ) -> EncryptedMetadata {
+        let cipher = &self.inner.metadata_cipher;
+        let reference_hash = text.reference.as_deref().map(|it| cipher.reference_hash(it));
+        let ciphertext = self.encrypt_text(set, accounts, &text.into_bytes());
+        if transaction_id.is_none() && reference_hash.is_none() {
+            return ciphertext;
+        }
+        let stored = Envelope {
+            transaction_id,
+            reference_hash,
+            ciphertext: Some(&ciphertext[..]),
+        };
+        stored.encode()
+    }
+
     /// Makes sure that a later erasure can destroy this text. Text that no account key can encrypt is discarded.
     ///
     /// # Errors
@@ -94,11 +119,18 @@ impl Node {
         accounts: [AccountId; 2],
         encrypted: &mut EncryptedMetadata,
     ) -> Result<(), ReadError> {
-        if Header::parse(encrypted).is_none() {
-            let text = self.decrypt(encrypted)?.unwrap_or_default();
-            let erasable = self.inner.metadata_cipher.encrypt_for(set, &accounts, &text);
-            *encrypted = erasable.unwrap_or_else(|| account_keys::UNREADABLE.as_slice().into());
+        let stored = Envelope::parse(encrypted);
+        if stored.ciphertext.is_none() || account_header(encrypted).is_some() {
+            return Ok(());
         }
+        let text = self.decrypt(encrypted)?.unwrap_or_default().into_bytes();
+        let erasable = self.inner.metadata_cipher.encrypt_for(set, &accounts, &text);
+        let replacement = Envelope {
+            transaction_id: stored.transaction_id,
+            reference_hash: stored.reference_hash.filter(|_| erasable.is_some()),
+            ciphertext: Some(erasable.as_deref().unwrap_or(account_keys::UNREADABLE.as_slice())),
+        };
+        *encrypted = replacement.encode();
         Ok(())
     }
 
@@ -124,24 +156,49 @@ impl Node {
         accounts: [AccountId; 2],
         encrypted: Option<&[u8]>,
     ) -> Result<StoredText, ReadError> {
-        let Some(encrypted) = encrypted else {
-            return Ok((None, None));
+        let (text, withheld) = self.read_plain_text(accounts, encrypted)?;
+        Ok((text.metadata, withheld))
+    }
+
+    /// The transaction id and the reference that are stored with a transfer. A withheld reference is `None`.
+    ///
+    /// # Errors
+    /// [`ReadError::HistoryUnreadable`] if the text is damaged.
+    pub fn read_annotations(
+        &self,
+        accounts: [AccountId; 2],
+        encrypted: Option<&[u8]>,
+    ) -> Result<(Option<u128>, Option<String>), ReadError> {
+        let stored = encrypted.map(Envelope::parse).unwrap_or_default();
+        let with_reference = encrypted.filter(|_| stored.reference_hash.is_some());
+        let (text, _) = self.read_plain_text(accounts, with_reference)?;
+        Ok((stored.transaction_id, text.reference))
+    }
+
+    /// Like [`Node::read_text`], with the reference.
+    pub(super) fn read_plain_text(
+        &self,
+        accounts: [AccountId; 2],
+        encrypted: Option<&[u8]>,
+    ) -> Result<(PlainText, Option<Withheld>), ReadError> {
+        let Some(encrypted) = encrypted.filter(|it| Envelope::parse(it).ciphertext.is_some()) else {
+            return Ok((PlainText::default(), None));
         };
         let decrypted = self.decrypt(encrypted)?;
         // The ciphertext also names the accounts that a post inherits, and the other accounts of a transaction.
-        let is_erased = match Header::parse(encrypted) {
+        let is_erased = match account_header(encrypted) {
             Some(header) => header.accounts().any(|id| self.is_erased(AccountId(id))),
             None => accounts.into_iter().any(|id| self.is_erased(id)),
         };
         Ok(match decrypted {
-            _ if is_erased => (None, Some(Withheld::Erased)),
-            Ok(text) => (Some(text), None),
-            Err(reason) => (None, Some(reason)),
+            _ if is_erased => (PlainText::default(), Some(Withheld::Erased)),
+            Ok(text) => (text, None),
+            Err(reason) => (PlainText::default(), Some(reason)),
         })
     }
 
     /// Decrypts anything from a block or from history for the node's own use, even if its erasure is pending.
-    /// Returns `None` for text whose key no longer exists.
+    /// Returns `None` for text whose key no longer exists, and an empty object for a reference without metadata.
     ///
     /// # Errors
     /// [`ReadError::HistoryUnreadable`] if it is damaged, or [`ReadError::AccountKeysUnavailable`].
@@ -149,21 +206,36 @@ impl Node {
         &self,
         encrypted: Option<EncryptedMetadata>,
     ) -> Result<Option<Vec<u8>>, ReadError> {
-        match encrypted.map(|it| self.decrypt(&it)).transpose()? {
-            Some(Err(Withheld::KeyUnavailable)) => self.key_set().map(|_| None),
-            decrypted => Ok(decrypted.and_then(Result::ok)),
+        let Some(encrypted) = encrypted else {
+            return Ok(None);
+        };
+        let PlainText { metadata, reference } = self.decrypt_text(&encrypted)?;
+        Ok(metadata.or_else(|| reference.is_some().then(|| b"{}".to_vec())))
+    }
+
+    /// Like [`Node::decrypt_metadata`], with the reference.
+    ///
+    /// # Errors
+    /// Same as [`Node::decrypt_metadata`].
+    pub fn decrypt_text(&self, encrypted: &[u8]) -> Result<PlainText, ReadError> {
+        match self.decrypt(encrypted)? {
+            Err(Withheld::KeyUnavailable) => self.key_set().map(|_| PlainText::default()),
+            decrypted => Ok(decrypted.unwrap_or_default()),
         }
     }
 
-    fn decrypt(&self, encrypted: &[u8]) -> Result<Result<Vec<u8>, Withheld>, ReadError> {
+    fn decrypt(&self, encrypted: &[u8]) -> Result<Result<PlainText, Withheld>, ReadError> {
         // A follower can get text under a new key set before its background work has loaded that.
-        if Header::parse(encrypted).is_some() {
+        if account_header(encrypted).is_some() {
             let _ = self.key_set();
         }
-        self.inner.metadata_cipher.decrypt(encrypted).map_err(|error| {
-            tracing::error!(%error, code = "NOD-0019", "cannot decrypt metadata");
-            ReadError::HistoryUnreadable
-        })
+        self.inner
+            .metadata_cipher
+            .decrypt_text(encrypted)
+            .map_err(|error| {
+                tracing::error!(%error, code = "NOD-0019", "cannot decrypt metadata");
+                ReadError::HistoryUnreadable
+            })
     }
 
     /// This shard's part of [`Node::text_census`]. A transfer counts on its home shard, which has its whole chain.
@@ -213,11 +285,11 @@ impl Node {
                 });
                 let (page, cursor) = page.await?;
                 for stored in page.items.iter().filter(|it| it.row.kind == RowKind::Applied) {
-                    let Some(metadata) = &stored.metadata else {
+                    let Some(metadata) = envelope::ciphertext(stored.metadata.as_ref()) else {
                         continue;
                     };
                     let transfer = &stored.row.transfer;
-                    let owners: Vec<AccountId> = match Header::parse(metadata) {
+                    let owners: Vec<AccountId> = match account_header(metadata) {
                         Some(header) => header.accounts().map(AccountId).collect(),
                         None => vec![transfer.debit_account_id, transfer.credit_account_id],
                     };

@@ -8,6 +8,7 @@ use crate::{
     trial_balance,
 };
 use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
+use ledger::envelope::Envelope;
 use ledger::{
     Account, AccountId, AccountNumber, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber,
     TimestampNs, TransferId,
@@ -258,11 +259,14 @@ impl Node {
     pub(super) fn transfer_view(&self, stored: StoredRow) -> Result<TransferView, ReadError> {
         let transfer = &stored.row.transfer;
         let accounts = [transfer.debit_account_id, transfer.credit_account_id];
-        let (metadata, withheld) = self.read_text(accounts, stored.metadata.as_deref())?;
+        let encrypted = stored.metadata.as_deref();
+        let (text, withheld) = self.read_plain_text(accounts, encrypted)?;
         Ok(TransferView {
             number: stored.number,
             row: stored.row,
-            metadata,
+            transaction_id: encrypted.and_then(|it| Envelope::parse(it).transaction_id),
+            reference: text.reference,
+            metadata: text.metadata,
             withheld,
         })
     }

@@ -66,11 +66,12 @@ impl Node {
             scheduled.transfer.debit_account_id,
             scheduled.transfer.credit_account_id,
         ];
-        let (metadata, withheld) = self.read_text(accounts, scheduled.metadata.as_deref())?;
+        let (text, withheld) = self.read_plain_text(accounts, scheduled.metadata.as_deref())?;
         Ok(ScheduledTransferView {
             transfer: scheduled.transfer,
             accepted_at: scheduled.accepted,
-            metadata,
+            reference: text.reference,
+            metadata: text.metadata,
             withheld,
         })
     }

@@ -9,12 +9,28 @@ use crate::{NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::Finding;
 use controls::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
-use ledger::{ActorId, Archive, TimestampNs};
+use ledger::{ActorId, Archive, EventMetadata, TimestampNs};
 use state::Command;
 
 /// An actor id beyond 64 bits was never assigned, so it maps to a number that matches no user.
 pub(super) fn actor_number(actor: ActorId) -> u64 {
     u64::try_from(actor.0).unwrap_or(u64::MAX)
+}
+
+fn hash_of(content: &Content) -> String {
+    storage::hex(digest(&SHA256, &content.encode()).as_ref())
+}
+
+/// The same request as it was proposed before rules version 9.
+fn without_headers(mut content: Content) -> Content {
+    if let Content::Transfers { events, .. } = &mut content {
+        events.metadata = events
+            .metadata
+            .iter()
+            .filter_map(EventMetadata::without_headers)
+            .collect();
+    }
+    content
 }
 
 impl<A: Archive> Sequencer<A> {
@@ -77,22 +93,23 @@ impl<A: Archive> Sequencer<A> {
         reason: Reason,
         preconditions: Option<&Preconditions>,
     ) -> Result<SubmitError, NodeError> {
-        let (maker, hash) = (
-            actor_number(maker),
-            storage::hex(digest(&SHA256, &content.encode()).as_ref()),
-        );
-        if let Some(rejected) = self.state.controls().rejected_proposal(maker, &hash, now) {
+        let (maker, hash) = (actor_number(maker), hash_of(&content));
+        let hashes = [hash.clone(), hash_of(&without_headers(content.clone()))];
+        let controls = self.state.controls();
+        if let Some(rejected) = hashes
+            .iter()
+            .find_map(|hash| controls.rejected_proposal(maker, hash, now))
+        {
             return Ok(SubmitError::ApprovalRequired {
                 reason,
                 proposal: Some(rejected.id),
             });
         }
         let pending_id = |sequencer: &Self| {
-            let pending = sequencer.state.controls().pending_proposal(
-                maker,
-                &hash,
-                sequencer.state.next_timestamp(now),
-            );
+            let (controls, at) = (sequencer.state.controls(), sequencer.state.next_timestamp(now));
+            let pending = hashes
+                .iter()
+                .find_map(|hash| controls.pending_proposal(maker, hash, at));
             pending.map(|proposal| proposal.id)
         };
         let proposer = preconditions.and_then(|it| it.proposer.clone());
@@ -102,7 +119,7 @@ impl<A: Archive> Sequencer<A> {
         ) {
             let proposal = NewProposal {
                 content,
-                hash: hash.clone(),
+                hash,
                 reason,
                 api_key: proposer.api_key,
                 approver_part: proposer.approver_part,

@@ -97,7 +97,8 @@ impl<A: Archive> Sequencer<A> {
         transfers: Option<(&Events<Transfer>, bool)>,
     ) -> Result<bool, NodeError> {
         for transfer in transfers.iter().flat_map(|(it, is_refund)| {
-            let with_metadata = it.metadata.iter().map(|at| &it.events[at.index as usize]);
+            let with_text = it.metadata.iter().filter(|at| at.has_text());
+            let with_metadata = with_text.map(|at| &it.events[at.index as usize]);
             with_metadata.chain(it.events.iter().filter(move |_| *is_refund))
         }) {
             if !transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER)

@@ -4,11 +4,14 @@ use crate::error::ApiError;
 use crate::rest::body::{Path, Value, parse, without_nulls};
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::time;
+use auth::PaymentText;
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
     LedgerId, Posting, Side, TimestampNs, TransactionHead, Transfer, TransferFlags, TransferId,
 };
 use wire::flags;
+
+const REFERENCE_CHARS_MAX: usize = 140;
 
 /// Fields of an account.
 pub const ACCOUNT_FIELDS: [&str; 13] = [
@@ -28,7 +31,7 @@ pub const ACCOUNT_FIELDS: [&str; 13] = [
 ];
 
 /// Fields of a transfer.
-pub const TRANSFER_FIELDS: [&str; 15] = [
+pub const TRANSFER_FIELDS: [&str; 16] = [
     "id",
     "debit_account_id",
     "credit_account_id",
@@ -44,10 +47,11 @@ pub const TRANSFER_FIELDS: [&str; 15] = [
     "timestamp",
     "not_before",
     "metadata",
+    "reference",
 ];
 
 /// Fields of a transaction.
-pub const TRANSACTION_FIELDS: [&str; 7] = [
+pub const TRANSACTION_FIELDS: [&str; 10] = [
     "id",
     "postings",
     "code",
@@ -55,6 +59,9 @@ pub const TRANSACTION_FIELDS: [&str; 7] = [
     "user_data_64",
     "user_data_32",
     "metadata",
+    "reference",
+    "pending",
+    "timeout",
 ];
 
 /// Fields of a posting.
@@ -84,6 +91,8 @@ pub struct Batch<E> {
     pub events: Vec<E>,
     /// Event index and metadata in stored form, in ascending index order.
     pub metadata: Vec<(u32, String)>,
+    /// Event index and reference, in ascending index order. Accounts have none.
+    pub references: Vec<(u32, String)>,
     /// The indexes of events without an id, in ascending order.
     pub indexes_without_id: Vec<u32>,
 }
@@ -96,6 +105,20 @@ pub struct ParsedTransaction {
     pub has_id: bool,
     pub postings: Vec<Posting>,
     pub metadata: Option<String>,
+    pub reference: Option<String>,
+    /// Set if the transaction is a hold: the seconds until it expires, or 0 for never.
+    pub hold_timeout: Option<u32>,
+}
+
+/// Validates a payment's reference. The error completes a sentence that starts with the field's name.
+pub fn check_reference(reference: &str) -> Result<(), &'static str> {
+    if !(1..=REFERENCE_CHARS_MAX).contains(&reference.chars().count()) {
+        return Err("must have from 1 to 140 characters");
+    }
+    if reference.contains(char::is_control) {
+        return Err("must not contain control characters");
+    }
+    Ok(())
 }
 
 /// Reads an object's fields by name, using a fixed table of known names.
@@ -166,6 +189,24 @@ impl<'a, 'p, const N: usize> FieldReader<'a, 'p, N> {
         Ok(text.transpose()?.map(std::borrow::Cow::into_owned))
     }
 
+    fn reference(&self) -> Result<Option<String>, ApiError> {
+        let Some((value, path)) = self.value("reference") else {
+            return Ok(None);
+        };
+        let reference = value.string(&path)?;
+        check_reference(&reference).map_err(|detail| path.invalid(detail))?;
+        Ok(Some(reference.into_owned()))
+    }
+
+    fn hold_timeout(&self) -> Result<Option<u32>, ApiError> {
+        let pending = self.value("pending").map(|(value, path)| value.boolean(&path));
+        match (pending.transpose()?, self.value("timeout")) {
+            (Some(true), _) => self.small_integer("timeout", u32::MAX).map(Some),
+            (_, Some((_, path))) => Err(path.invalid("must be omitted unless `pending` is true")),
+            (_, None) => Ok(None),
+        }
+    }
+
     /// The timestamp of an imported event. It is always taken as nanoseconds, with no check for other units.
     fn import_timestamp(&self) -> Result<TimestampNs, ApiError> {
         let value = self.value("timestamp");
@@ -208,9 +249,11 @@ fn parse_batch<'a, const N: usize, E>(
     let mut batch = Batch {
         events: Vec::with_capacity(elements.len()),
         metadata: Vec::new(),
+        references: Vec::new(),
         indexes_without_id: Vec::new(),
     };
     let array_path = Path::Key(&Path::Root, array_name);
+    let has_references = field_names.contains(&"reference");
     for (position, (index, element)) in (0u32..).zip(elements).enumerate() {
         let reader = FieldReader::new(element, Path::Index(&array_path, position), field_names)?;
         batch.events.push(read_event(&reader)?);
@@ -219,6 +262,9 @@ fn parse_batch<'a, const N: usize, E>(
         }
         if let Some((value, path)) = reader.value("metadata") {
             batch.metadata.push((index, value.metadata(&path)?));
+        }
+        if has_references && let Some(reference) = reader.reference()? {
+            batch.references.push((index, reference));
         }
     }
     Ok(batch)
@@ -255,8 +301,8 @@ pub fn parse_transfers(body: &[u8]) -> Result<Batch<Transfer>, ApiError> {
     parse_batch(body, "transfers", &TRANSFER_FIELDS, read_transfer)
 }
 
-/// One transfer, with its metadata. `null` counts as absent, and the id is 0 if there is none.
-pub fn parse_transfer(body: &[u8]) -> Result<(Transfer, Option<String>), ApiError> {
+/// One transfer, with its text. `null` counts as absent, and the id is 0 if there is none.
+pub fn parse_transfer(body: &[u8]) -> Result<(Transfer, PaymentText), ApiError> {
     let body = without_nulls(body)?;
     let fields = FieldReader::new(parse(&body)?, Path::Root, &TRANSFER_FIELDS)?;
     let transfer = read_transfer(&fields)?;
@@ -267,7 +313,11 @@ pub fn parse_transfer(body: &[u8]) -> Result<(Transfer, Option<String>), ApiErro
     let metadata = fields
         .value("metadata")
         .map(|(value, path)| value.metadata(&path));
-    Ok((transfer, metadata.transpose()?))
+    let text = PaymentText {
+        metadata: metadata.transpose()?,
+        reference: fields.reference()?,
+    };
+    Ok((transfer, text))
 }
 
 #[inline]
@@ -370,6 +420,8 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
         has_id: fields.value("id").is_some(),
         postings,
         metadata,
+        reference: fields.reference()?,
+        hold_timeout: fields.hold_timeout()?,
     })
 }
 

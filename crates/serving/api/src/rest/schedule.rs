@@ -167,6 +167,8 @@ fn scheduled_view(visible: VisibleScheduledTransfer) -> Result<impl Serialize, A
         #[serde(skip_serializing_if = "Option::is_none")]
         author: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
+        reference: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         metadata: Option<Box<RawValue>>,
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
@@ -188,6 +190,7 @@ fn scheduled_view(visible: VisibleScheduledTransfer) -> Result<impl Serialize, A
         not_before: decimal64(transfer.timestamp.0),
         accepted: decimal64(waiting.accepted_at.0),
         author: visible.author,
+        reference: waiting.reference,
         metadata: raw_metadata(waiting.metadata)?,
         metadata_withheld: waiting.withheld.map(node::Withheld::name),
     })

@@ -8,11 +8,21 @@ use controls::compliance::{ComplianceAction, ComplianceSetting};
 use controls::contract::PersonalData;
 use controls::privacy::{PrivacyAction, PrivacySetting};
 use controls::{Action, Setting};
+use ledger::envelope::{Envelope, HEADERS_SINCE};
 use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
-use node::RequestBody;
-use std::collections::BTreeSet;
+use node::{PlainText, RequestBody};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
+
+/// The text that a client sends with a payment.
+#[derive(Clone, Debug, Default)]
+pub struct PaymentText {
+    /// Compact JSON.
+    pub metadata: Option<String>,
+    /// Indexed text, such as an order number.
+    pub reference: Option<String>,
+}
 
 /// An event whose metadata belongs to one or two accounts.
 pub trait HasAccounts {
@@ -32,6 +42,18 @@ impl HasAccounts for Transfer {
     }
 }
 
+/// The accounts whose keys encrypt the text of a chain, which must not be empty.
+fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> Vec<AccountId> {
+    let first = legs[0].accounts();
+    if legs.len() == 1 || first.into_iter().any(&is_destroyed) {
+        return first.to_vec();
+    }
+    let mut seen = BTreeSet::new();
+    let accounts = legs.iter().flat_map(Transfer::accounts);
+    let accounts = accounts.filter(|id| seen.insert(*id) && !is_destroyed(*id));
+    accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect()
+}
+
 impl Gateway {
     /// Builds events with their metadata encrypted. `metadata` is compact JSON, in ascending index order.
     ///
@@ -42,50 +64,134 @@ impl Gateway {
         events: Vec<E>,
         metadata: Vec<(u32, String)>,
     ) -> Result<Events<E>, AuthError> {
+        let texts = metadata.into_iter().map(|(index, json)| {
+            let text = PaymentText {
+                metadata: Some(json),
+                reference: None,
+            };
+            (index, text)
+        });
+        self.encrypt_texts(events, texts)
+    }
+
+    /// Like [`Self::build_events`], for transfers that may have references.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`].
+    pub fn build_transfers(
+        &self,
+        transfers: Vec<Transfer>,
+        metadata: Vec<(u32, String)>,
+        references: Vec<(u32, String)>,
+    ) -> Result<Events<Transfer>, AuthError> {
+        if references.is_empty() {
+            return self.build_events(transfers, metadata);
+        }
+        let mut texts = BTreeMap::<u32, PaymentText>::new();
+        for (index, json) in metadata {
+            texts.entry(index).or_default().metadata = Some(json);
+        }
+        for (index, reference) in references {
+            texts.entry(index).or_default().reference = Some(reference);
+        }
+        self.encrypt_texts(transfers, texts.into_iter())
+    }
+
+    fn encrypt_texts<E: HasAccounts>(
+        &self,
+        events: Vec<E>,
+        texts: impl Iterator<Item = (u32, PaymentText)>,
+    ) -> Result<Events<E>, AuthError> {
         let set = self.node.key_set().ok().flatten();
-        let metadata = metadata.into_iter().map(|(index, json)| {
-            if card_numbers::contains_in_json(json.as_bytes()) {
-                self.found_card_number(match events.len() {
-                    1 => "metadata".to_owned(),
-                    _ => format!("the metadata at index {index}"),
-                })?;
-            }
+        let metadata = texts.map(|(index, text)| {
+            let text = self.checked_text(text, (events.len() > 1).then_some(index))?;
             let accounts = events[index as usize].accounts();
-            let sealed = self.node.encrypt_text(set.as_deref(), &accounts, json.as_bytes());
+            let sealed = self
+                .node
+                .encrypt_event_text(set.as_deref(), &accounts, None, text);
             Ok(EventMetadata { index, sealed })
         });
         let metadata = metadata.collect::<Result<_, AuthError>>()?;
         Ok(Events { events, metadata })
     }
 
-    /// Builds the linked transfers of a transaction. The first one holds the metadata, which belongs to the accounts of
-    /// all of them, up to a limit.
+    /// Checks for card numbers. `index` is the event's position in a batch.
+    fn checked_text(&self, text: PaymentText, index: Option<u32>) -> Result<PlainText, AuthError> {
+        let field = |name: &str| match index {
+            Some(index) => format!("the {name} at index {index}"),
+            None => name.to_owned(),
+        };
+        let (metadata, reference) = (text.metadata.map(String::into_bytes), text.reference);
+        if let Some(json) = &metadata
+            && card_numbers::contains_in_json(json)
+        {
+            self.found_card_number(field("metadata"))?;
+        }
+        if let Some(reference) = &reference
+            && card_numbers::contains(reference)
+        {
+            self.found_card_number(field("reference"))?;
+        }
+        Ok(PlainText { metadata, reference })
+    }
+
+    /// Builds a single transfer, or the linked transfers of a transaction. The first one holds the text, which belongs to
+    /// the accounts of all of them, up to a limit. From rules version 9, every leg records the transaction's `id`.
     ///
     /// # Errors
-    /// [`AuthError::CardNumber`].
+    /// [`AuthError::CardNumber`], or [`AuthError::Internal`] if a leg's id is not derived from `id`.
     pub fn build_transaction(
         &self,
+        id: Option<u128>,
         legs: Vec<Transfer>,
-        metadata: Option<&str>,
+        text: &PaymentText,
     ) -> Result<Events<Transfer>, AuthError> {
-        let mut legs = self.build_events(
-            legs,
-            metadata.map(|json| (0, json.to_owned())).into_iter().collect(),
-        )?;
-        if let (Some(json), Ok(Some(set)), [_, _, ..]) = (metadata, self.node.key_set(), &legs.events[..]) {
-            let mut seen = BTreeSet::new();
-            let accounts = legs
-                .events
-                .iter()
-                .flat_map(Transfer::accounts)
-                .filter(|id| seen.insert(*id));
-            let accounts = accounts.filter(|id| !set.is_destroyed(id.0));
-            let accounts: Vec<AccountId> = accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect();
-            if legs.events[0].accounts().iter().all(|id| accounts.contains(id)) {
-                legs.metadata[0].sealed = self.node.encrypt_text(Some(&set), &accounts, json.as_bytes());
-            }
+        if let Some(id) = id
+            && (0u32..)
+                .zip(&legs)
+                .any(|(index, leg)| leg.id.0 != self.leg_id(id, index))
+        {
+            return Err(AuthError::Internal);
         }
-        Ok(legs)
+        // A request with a reference is only queued under the rules that have headers.
+        let id = id.filter(|_| text.reference.is_some() || self.node.rules_version() >= HEADERS_SINCE);
+        let text = self.checked_text(text.clone(), None)?;
+        let mut metadata = Vec::new();
+        if text != PlainText::default() && !legs.is_empty() {
+            let set = self.node.key_set().ok().flatten();
+            let owners = text_owners(&legs, |account| {
+                set.as_ref().is_some_and(|set| set.is_destroyed(account.0))
+            });
+            let sealed = self.node.encrypt_event_text(set.as_deref(), &owners, id, text);
+            metadata.push(EventMetadata { index: 0, sealed });
+        }
+        if id.is_some() {
+            let header = Envelope {
+                transaction_id: id,
+                ..Envelope::default()
+            };
+            let sealed = header.encode();
+            let without_text = (0u32..).take(legs.len()).skip(metadata.len());
+            metadata.extend(without_text.map(|index| EventMetadata {
+                index,
+                sealed: sealed.clone(),
+            }));
+        }
+        Ok(Events {
+            events: legs,
+            metadata,
+        })
+    }
+
+    /// Makes sure that the active rules can store the references of these transfers.
+    pub(super) fn require_rules_for_references(&self, metadata: &[EventMetadata]) -> Result<(), AuthError> {
+        match metadata
+            .iter()
+            .any(|at| Envelope::parse(&at.sealed).reference_hash.is_some())
+        {
+            true => self.require_rules(HEADERS_SINCE),
+            false => Ok(()),
+        }
     }
 
     /// Checks the text that staff put into a command of the controls.
@@ -153,8 +259,12 @@ impl Gateway {
         Events { events, metadata }: &mut Events<Transfer>,
     ) -> Result<Vec<TransferId>, AuthError> {
         let inherits = |it: &Transfer| resolves_hold(it) && it.accounts().contains(&AccountId(0));
-        let inheriting = metadata.iter().map(|at| &events[at.index as usize]);
-        let inheriting: Vec<&Transfer> = inheriting.filter(|it| inherits(it)).collect();
+        let inheriting: Vec<&Transfer> = metadata
+            .iter()
+            .filter(|at| at.has_text())
+            .map(|at| &events[at.index as usize])
+            .filter(|it| inherits(it))
+            .collect();
         let Some(set) = self
             .node
             .key_set()
@@ -168,11 +278,14 @@ impl Gateway {
         holds.add_from_request(events);
         for at in metadata
             .iter_mut()
-            .filter(|at| inherits(&events[at.index as usize]))
+            .filter(|at| at.has_text() && inherits(&events[at.index as usize]))
         {
             let accounts = holds.effective_transfer(&events[at.index as usize]).accounts();
-            let json = super::decrypt(&self.node, &at.sealed)?;
-            at.sealed = self.node.encrypt_text(Some(&set), &accounts, &json);
+            let transaction_id = Envelope::parse(&at.sealed).transaction_id;
+            let text = self.node.decrypt_text(&at.sealed)?;
+            at.sealed = self
+                .node
+                .encrypt_event_text(Some(&set), &accounts, transaction_id, text);
         }
         Ok(holds.unused_ids)
     }
@@ -228,7 +341,7 @@ impl Gateway {
         &self,
         Events { events, metadata }: &mut Events<E>,
     ) -> Result<(), AuthError> {
-        if !metadata.is_empty()
+        if metadata.iter().any(EventMetadata::has_text)
             && let Some(set) = self.node.key_set()?
         {
             for at in metadata {

@@ -74,6 +74,7 @@ impl Gateway {
         {
             self.require_rules(SCHEDULED_SINCE)?;
         }
+        self.require_rules_for_references(&chain.metadata)?;
         let preview = self.node.preview(request.caller.actor_id(), chain);
         let (replies, refused_by) = self.await_read(deadline, preview).await?;
         let results = self.filter_transfer_results(deadline, &result_filter, transfers, replies);

@@ -1,19 +1,21 @@
-//! Compares the metadata of a retry semantically.
+//! Compares the metadata and the reference of a retry by decoded value.
 //!
-//! The ledger compares ciphertext, which differs if the client ordered the JSON members differently or if the
+//! The ledger compares ciphertext, which differs if the client wrote the same JSON value differently or if the
 //! data key has changed. A difference that the ledger reports is therefore rechecked in plaintext, and an
 //! idempotency key also matches the markers that the request would have left in those other forms.
 
 use super::Write;
+use super::accounts::account_ids;
 use crate::{AuthError, Gateway};
+use ledger::envelope::HEADERS_SINCE;
 use ledger::{
     Account, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, EncryptedMetadata,
-    EventMetadata, Events, TimestampNs, Transfer, TransferId, TransferReply,
+    EventMetadata, Events, TimestampNs, TransferId, TransferReply,
 };
-use node::{IdempotencyMarkers, Node, ReadError, Reply};
-use std::collections::HashMap;
+use node::{IdempotencyMarkers, Node, PlainText, ReadError, Reply};
+use std::collections::{BTreeSet, HashMap};
 use std::time::Instant;
-use wire::metadata::canonical;
+use wire::metadata::{canonical, normalized};
 
 /// What the ledger stores under the id of an event.
 pub(super) struct StoredEvent {
@@ -21,8 +23,8 @@ pub(super) struct StoredEvent {
     pub timestamp: TimestampNs,
     /// The debited and credited accounts of a transfer.
     pub account_ids: [AccountId; 2],
-    pub metadata: Option<Vec<u8>>,
-    /// Whether it has metadata that cannot be read.
+    pub text: PlainText,
+    /// Whether it has text that cannot be read.
     pub is_withheld: bool,
 }
 
@@ -40,7 +42,10 @@ pub(super) async fn stored_accounts(
             StoredEvent {
                 timestamp,
                 account_ids: [id; 2],
-                metadata: view.metadata,
+                text: PlainText {
+                    metadata: view.metadata,
+                    reference: None,
+                },
                 is_withheld: view.withheld.is_some(),
             },
         )
@@ -54,33 +59,32 @@ pub(super) async fn stored_transfers(
     ids: &[u128],
 ) -> Result<HashMap<u128, StoredEvent>, ReadError> {
     let ids: Vec<TransferId> = ids.iter().copied().map(TransferId).collect();
-    let scheduled = node.lookup_scheduled(ids.clone()).await?.into_iter();
-    let scheduled = scheduled.map(|it| (it.transfer, it.accepted_at, it.metadata, it.withheld));
-    let applied = node.transfers(ids).await?.into_iter();
-    let applied = applied.map(|view| {
-        (
-            view.row.transfer,
-            view.row.transfer.timestamp,
-            view.metadata,
-            view.withheld,
-        )
-    });
-    let stored =
-        scheduled
-            .chain(applied)
-            .map(|(transfer, timestamp, metadata, withheld): (Transfer, _, _, _)| {
-                let account_ids = super::accounts::account_ids(&transfer);
-                (
-                    transfer.id.0,
-                    StoredEvent {
-                        timestamp,
-                        account_ids,
-                        metadata,
-                        is_withheld: withheld.is_some(),
-                    },
-                )
-            });
-    Ok(stored.collect())
+    let mut stored = HashMap::new();
+    for view in node.lookup_scheduled(ids.clone()).await? {
+        let event = StoredEvent {
+            timestamp: view.accepted_at,
+            account_ids: account_ids(&view.transfer),
+            text: PlainText {
+                metadata: view.metadata,
+                reference: view.reference,
+            },
+            is_withheld: view.withheld.is_some(),
+        };
+        stored.insert(view.transfer.id.0, event);
+    }
+    for view in node.transfers(ids).await? {
+        let event = StoredEvent {
+            timestamp: view.row.transfer.timestamp,
+            account_ids: account_ids(&view.row.transfer),
+            text: PlainText {
+                metadata: view.metadata,
+                reference: view.reference,
+            },
+            is_withheld: view.withheld.is_some(),
+        };
+        stored.insert(view.row.transfer.id.0, event);
+    }
+    Ok(stored)
 }
 
 /// The replies to retries of stored transfers: when each was stored, and the current totals of its accounts.
@@ -109,10 +113,21 @@ pub(super) async fn retry_replies(
     replies.collect()
 }
 
-fn plaintext(node: &Node, encrypted: &EncryptedMetadata) -> Result<Vec<u8>, ReadError> {
-    Ok(node
-        .decrypt_metadata(Some(encrypted.clone()))?
-        .unwrap_or_default())
+/// Rewrites JSON without changing its value.
+type JsonForm = fn(&[u8]) -> Vec<u8>;
+
+/// The bytes to encrypt for each text, with its metadata in the given form.
+fn in_form(texts: &[PlainText], form: JsonForm) -> Vec<Vec<u8>> {
+    let rewritten = texts.iter().map(|text| PlainText {
+        metadata: text.metadata.as_deref().map(form),
+        reference: text.reference.clone(),
+    });
+    rewritten.map(PlainText::into_bytes).collect()
+}
+
+fn is_same_text(one: &PlainText, other: &PlainText) -> bool {
+    one.reference == other.reference
+        && one.metadata.as_deref().map(normalized) == other.metadata.as_deref().map(normalized)
 }
 
 /// The metadata of a request, retained for comparison in case the ledger reports a difference.
@@ -167,8 +182,8 @@ impl RequestMetadata {
             let Some(found) = stored.get(id) else {
                 continue;
             };
-            let submitted_json = canonical(&plaintext(&self.node, &submitted.sealed)?);
-            if found.is_withheld || found.metadata.as_deref().map(canonical) == Some(submitted_json) {
+            let text = self.node.decrypt_text(&submitted.sealed)?;
+            if found.is_withheld || is_same_text(&found.text, &text) {
                 matching.push((submitted.index as usize, found));
             }
         }
@@ -211,14 +226,14 @@ impl RequestMetadata {
 }
 
 fn metadata_with_ids<E>(events: &Events<E>, id_of: impl Fn(&E) -> u128) -> Vec<(u128, EventMetadata)> {
-    let metadata = events.metadata.iter();
+    let metadata = events.metadata.iter().filter(|entry| entry.has_text());
     metadata
         .map(|entry| (id_of(&events.events[entry.index as usize]), entry.clone()))
         .collect()
 }
 
 impl Write {
-    fn metadata(&self) -> &[EventMetadata] {
+    pub(super) fn metadata(&self) -> &[EventMetadata] {
         match self {
             Self::Accounts(events) => &events.metadata,
             Self::Transfers(events) => &events.metadata,
@@ -230,10 +245,12 @@ impl Write {
         !self.metadata().is_empty()
     }
 
+    /// Replaces each text, and drops the transaction's id, on which idempotency markers must not depend.
     fn with_metadata(&self, encrypted: impl IntoIterator<Item = EncryptedMetadata>) -> Self {
         let mut copy = self.clone();
         if let Self::Accounts(Events { metadata, .. }) | Self::Transfers(Events { metadata, .. }) = &mut copy
         {
+            metadata.retain(EventMetadata::has_text);
             metadata
                 .iter_mut()
                 .zip(encrypted)
@@ -244,23 +261,26 @@ impl Write {
 }
 
 impl Gateway {
-    fn decrypted_metadata(&self, write: &Write) -> Result<Vec<Vec<u8>>, ReadError> {
-        write
-            .metadata()
-            .iter()
-            .map(|entry| plaintext(&self.node, &entry.sealed))
+    fn decrypted_texts(&self, write: &Write) -> Result<Vec<PlainText>, ReadError> {
+        let with_text = write.metadata().iter().filter(|entry| entry.has_text());
+        with_text
+            .map(|entry| self.node.decrypt_text(&entry.sealed))
             .collect()
     }
 
-    /// The request with its metadata in the canonical form, from which its idempotency markers are computed.
+    /// The request in the form from which its idempotency markers are computed.
     pub(super) fn canonical_request(&self, write: &Write) -> Result<Write, AuthError> {
-        let plaintexts = self.decrypted_metadata(write)?;
-        let plaintexts: Vec<Vec<u8>> = plaintexts.iter().map(|json| canonical(json)).collect();
+        let texts = self.decrypted_texts(write)?;
+        // Under earlier rules, the retry may reach a node that does not know the normalized form.
+        let plaintexts = match self.node.rules_version() >= HEADERS_SINCE {
+            true => in_form(&texts, normalized),
+            false => in_form(&texts, canonical),
+        };
         Ok(write.with_metadata(self.node.encrypt_all_metadata(&plaintexts)))
     }
 
-    /// Whether the request has left its idempotency markers in another form: under an earlier data key, or
-    /// with the JSON members in their original order, as releases up to `3974bf1` did.
+    /// Whether the request has left its idempotency markers in another form: under an earlier data key, with the JSON
+    /// members only sorted, as before rules version 9, or in their original order, as releases up to `3974bf1` did.
     pub(super) async fn has_markers_in_another_form(
         &self,
         deadline: Instant,
@@ -281,22 +301,24 @@ impl Gateway {
                     .await?
             }
         };
-        let as_submitted = self.decrypted_metadata(write)?;
-        let as_canonical: Vec<Vec<u8>> = as_submitted.iter().map(|json| canonical(json)).collect();
-        let as_stored =
-            ids.iter()
-                .zip(&as_submitted)
-                .zip(&as_canonical)
-                .map(|((id, submitted_json), canonical_json)| {
-                    let stored = stored.get(id).and_then(|stored| stored.metadata.as_ref());
-                    stored
-                        .filter(|stored| canonical(stored) == *canonical_json)
-                        .unwrap_or(submitted_json)
-                        .clone()
-                });
-        let as_stored: Vec<Vec<u8>> = as_stored.collect();
+        let as_submitted = self.decrypted_texts(write)?;
+        let mut as_stored = as_submitted.clone();
+        for (id, text) in ids.iter().zip(&mut as_stored) {
+            if let Some(found) = stored.get(id)
+                && is_same_text(&found.text, text)
+            {
+                text.clone_from(&found.text);
+            }
+        }
+        let forms = BTreeSet::from([
+            in_form(&as_submitted, normalized),
+            in_form(&as_submitted, canonical),
+            in_form(&as_submitted, <[u8]>::to_vec),
+            in_form(&as_stored, canonical),
+            in_form(&as_stored, <[u8]>::to_vec),
+        ]);
         let mut candidates = Vec::new();
-        for form in [as_submitted, as_canonical, as_stored] {
+        for form in forms {
             for encrypted in self.node.encrypt_all_metadata_with_each_key(&form) {
                 candidates.push(markers_of(&write.with_metadata(encrypted)).request);
             }

@@ -186,6 +186,7 @@ impl Gateway {
                 self.require_rules(SCHEDULED_SINCE)?;
                 self.prefer_rules(ACCEPTANCE_ORDER_SINCE)?;
             }
+            self.require_rules_for_references(write.metadata())?;
             let (metadata, restriction) = (
                 RequestMetadata::from_write(&self.node, &write),
                 self.result_restriction(request, &write),

@@ -223,4 +223,5 @@ reads! {
     26 => all_open_holds() -> Vec<Transfer>;
     27 => text_census(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextCensus;
     28 => channel_end(peer: ShardId) -> super::rollback::ChannelEnd;
+    29 => with_reference_until(cut: TimestampNs, query: Query, reference: String) -> Page<TransferView>;
 }

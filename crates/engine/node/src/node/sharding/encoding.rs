@@ -27,10 +27,8 @@ struct_codec! { Page<(ledger::Row, bool)> { items, next_cursor } }
 struct_codec! { crate::TextCensus { transfers, shared_transfers, counterparties, indestructible } }
 struct_codec! { Proposer { api_key, approver_part } }
 struct_codec! { ScheduledPage { items, next_cursor } }
-struct_codec! { ScheduledTransferView { transfer, accepted_at, metadata, withheld } }
 struct_codec! { ShardStatus { height, in_doubt, in_doubt_since, open_attempts, backlog, faults } }
 struct_codec! { StepsApplied { refusal, receipt } }
-struct_codec! { TransferView { number, row, metadata, withheld } }
 struct_codec! { TrialBalanceLine { code, account_count, balances } }
 enum_codec! { NotAcrossShards { 1 => Chain, 2 => ReservedId, 3 => FirstShardOnly, 4 => Preview } }
 enum_codec! { Withheld { 1 => Erased, 2 => KeyUnavailable } }
@@ -50,6 +48,72 @@ macro_rules! codec_via {
             }
         }
     };
+}
+
+/// Announces the fields that rules version 9 adds to a view. They precede an `Option`, which starts with 0 or 1. A view
+/// without them keeps the encoding that nodes of earlier versions use.
+const EXTENSION_TAG: u8 = 2;
+
+fn write_extension<T: Codec + Default + PartialEq>(fields: &T, out: &mut Vec<u8>) {
+    if *fields != T::default() {
+        out.push(EXTENSION_TAG);
+        fields.write(out);
+    }
+}
+
+fn read_extension<T: Codec + Default>(input: &mut &[u8]) -> Result<T, DecodeError> {
+    if input.first() != Some(&EXTENSION_TAG) {
+        return Ok(T::default());
+    }
+    u8::read(input)?;
+    T::read(input)
+}
+
+impl Codec for TransferView {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.number.write(out);
+        self.row.write(out);
+        write_extension(&(self.transaction_id, self.reference.clone()), out);
+        self.metadata.write(out);
+        self.withheld.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        let (number, row) = Codec::read(input)?;
+        let (transaction_id, reference) = read_extension(input)?;
+        let (metadata, withheld) = Codec::read(input)?;
+        Ok(Self {
+            number,
+            row,
+            transaction_id,
+            reference,
+            metadata,
+            withheld,
+        })
+    }
+}
+
+impl Codec for ScheduledTransferView {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.transfer.write(out);
+        self.accepted_at.write(out);
+        write_extension(&self.reference, out);
+        self.metadata.write(out);
+        self.withheld.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        let (transfer, accepted_at) = Codec::read(input)?;
+        let reference = read_extension(input)?;
+        let (metadata, withheld) = Codec::read(input)?;
+        Ok(Self {
+            transfer,
+            accepted_at,
+            reference,
+            metadata,
+            withheld,
+        })
+    }
 }
 
 /// A filter without an account.
@@ -366,4 +430,24 @@ codec_via! {
         EncodedReadError::AccountKeysUnavailable => Self::AccountKeysUnavailable,
         EncodedReadError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use shards::codec::{decode, encode};
+
+    #[test]
+    fn a_view_keeps_its_earlier_encoding_unless_it_has_a_new_field() {
+        let text = (Some(b"{}".to_vec()), None::<Withheld>);
+        let earlier = encode(&((Transfer::default(), ledger::TimestampNs(5)), text));
+        let mut view: ScheduledTransferView = decode(&earlier).unwrap();
+        assert_eq!(encode(&view), earlier);
+        view.reference = Some("B-42".to_owned());
+        let decoded: ScheduledTransferView = decode(&encode(&view)).unwrap();
+        assert_eq!(
+            (decoded.reference, decoded.metadata),
+            (view.reference, view.metadata)
+        );
+    }
 }

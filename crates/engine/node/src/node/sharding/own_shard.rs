@@ -198,6 +198,29 @@ impl OwnShard<'_> {
         self.visible_rows(None, query.0).await
     }
 
+    /// Like [`Self::transfers_until`], for the transfers with a reference. The page may hold more than the limit.
+    pub(super) async fn with_reference_until(
+        self,
+        cut: TimestampNs,
+        query: Query,
+        reference: String,
+    ) -> Result<Page<TransferView>, ReadError> {
+        self.reach(cut).await?;
+        let read = |filter| {
+            let reference = reference.clone();
+            async move {
+                let mut page = self
+                    .node
+                    .local_transfers_with_reference(reference, filter)
+                    .await?;
+                page.items.retain(|it| self.is_home_of(it));
+                page.items = self.present_all(page.items);
+                Ok(page)
+            }
+        };
+        fill_page(query.0, read).await
+    }
+
     /// Like [`Self::transfers_until`], without metadata. Each row comes with whether it is a refund.
     pub(super) async fn rows_until(
         self,

@@ -163,6 +163,17 @@ impl AllShards {
             .await
     }
 
+    pub(in crate::node) async fn transfers_with_reference(
+        &self,
+        reference: String,
+        filter: Filter,
+    ) -> Read<Page<TransferView>> {
+        let read =
+            move |shard, cut, query| Target::with_reference_until(shard, cut, query, reference.clone());
+        self.merged(filter, read, |it: &TransferView| it.row.transfer.timestamp)
+            .await
+    }
+
     pub(in crate::node) async fn query_accounts(&self, filter: Filter) -> Read<Page<AccountView>> {
         (self.merged(filter, Target::accounts_until, |it| it.account.timestamp)).await
     }

@@ -1,0 +1,108 @@
+//! The unencrypted headers that may precede a transfer's encrypted text.
+//!
+//! The layout is `[marker (8) · transaction id (16)] · [marker (8) · reference hash (4)] · [ciphertext]`, with
+//! little-endian numbers. A ciphertext starts with a key id and a nonce, which do not form a marker.
+
+use crate::{EncryptedMetadata, EventMetadata};
+
+/// The rules version from which transfers may have these headers.
+pub const HEADERS_SINCE: u32 = 9;
+
+const TRANSACTION_MARKER: &[u8] = b"\xff\xff\xff\xfftxid";
+const REFERENCE_MARKER: &[u8] = b"\xff\xff\xff\xffrefh";
+
+/// The parts of a transfer's [`EncryptedMetadata`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Envelope<'a> {
+    /// The transaction of which the transfer is a leg.
+    pub transaction_id: Option<u128>,
+    /// The index key of the reference, if the ciphertext holds one.
+    pub reference_hash: Option<u32>,
+    /// `None` if the transfer has neither metadata nor a reference.
+    pub ciphertext: Option<&'a [u8]>,
+}
+
+fn split_header<'a, const N: usize>(stored: &'a [u8], marker: &[u8]) -> (Option<[u8; N]>, &'a [u8]) {
+    let header = stored
+        .strip_prefix(marker)
+        .and_then(|rest| rest.split_first_chunk::<N>());
+    header.map_or((None, stored), |(value, rest)| (Some(*value), rest))
+}
+
+impl<'a> Envelope<'a> {
+    /// Splits stored bytes. Bytes without a header are all ciphertext.
+    #[must_use]
+    pub fn parse(stored: &'a [u8]) -> Self {
+        let (transaction_id, rest) = split_header::<16>(stored, TRANSACTION_MARKER);
+        let (reference_hash, rest) = split_header::<4>(rest, REFERENCE_MARKER);
+        Self {
+            transaction_id: transaction_id.map(u128::from_le_bytes),
+            reference_hash: reference_hash.map(u32::from_le_bytes),
+            ciphertext: (transaction_id.is_none() || !rest.is_empty()).then_some(rest),
+        }
+    }
+
+    /// The stored form.
+    #[must_use]
+    pub fn encode(&self) -> EncryptedMetadata {
+        let mut stored = Vec::new();
+        if let Some(id) = self.transaction_id {
+            stored.extend_from_slice(TRANSACTION_MARKER);
+            stored.extend_from_slice(&id.to_le_bytes());
+        }
+        if let Some(hash) = self.reference_hash {
+            stored.extend_from_slice(REFERENCE_MARKER);
+            stored.extend_from_slice(&hash.to_le_bytes());
+        }
+        stored.extend_from_slice(self.ciphertext.unwrap_or_default());
+        stored.into()
+    }
+}
+
+/// The part that a retry must repeat. The headers follow from the transfer's id and text, so they are never compared.
+#[must_use]
+pub fn ciphertext(stored: Option<&EncryptedMetadata>) -> Option<&[u8]> {
+    Envelope::parse(stored?).ciphertext
+}
+
+impl EventMetadata {
+    /// Whether the event has metadata or a reference, and not only the id of its transaction.
+    #[must_use]
+    pub fn has_text(&self) -> bool {
+        Envelope::parse(&self.sealed).ciphertext.is_some()
+    }
+
+    /// The entry without its headers, or `None` if it has no text.
+    #[must_use]
+    pub fn without_headers(&self) -> Option<Self> {
+        Some(Self {
+            index: self.index,
+            sealed: Envelope::parse(&self.sealed).ciphertext?.into(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_combination_of_headers_round_trips() {
+        let text = Some([0xff_u8; 40].as_slice());
+        for (transaction_id, reference_hash, ciphertext) in [
+            (None, None, text),
+            (None, None, Some(b"".as_slice())),
+            (None, Some(0), text),
+            (Some(7), None, None),
+            (Some(7), None, text),
+            (Some(7), Some(9), text),
+        ] {
+            let envelope = Envelope {
+                transaction_id,
+                reference_hash,
+                ciphertext,
+            };
+            assert_eq!(Envelope::parse(&envelope.encode()), envelope);
+        }
+    }
+}

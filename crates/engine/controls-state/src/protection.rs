@@ -6,6 +6,7 @@ use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
 use access::{Access, Change, ChangeResult};
+use ledger::envelope::ciphertext;
 use ledger::{ActorId, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -327,7 +328,7 @@ impl Controls {
                 true => is_in_same_chain((&plan.events, position), (&events.events, index)),
                 false => undated(&plan.events[position]) == undated(transfer),
             };
-            Some(is_same && metadata_at(plan, position) == metadata_at(events, index))
+            Some(is_same && ciphertext(metadata_at(plan, position)) == ciphertext(metadata_at(events, index)))
         };
         self.approved_payments.get(&transfer.id).and_then(matches_plan) == Some(true)
     }

@@ -209,6 +209,8 @@ pub struct NewTransfer {
     pub user_data_32: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
 }
 
 /// The results of a batch of transfers, in order.

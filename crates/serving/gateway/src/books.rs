@@ -25,7 +25,7 @@ mod statements;
 mod writes;
 
 pub(crate) use accounts::AccountCache;
-pub use customer_text::HasAccounts;
+pub use customer_text::{HasAccounts, PaymentText};
 pub use details::{HoldState, RefundState, TransferDetails};
 pub(crate) use documents::decrypt;
 pub use event_cursor::EventCursor;

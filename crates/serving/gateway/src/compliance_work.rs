@@ -28,6 +28,7 @@ pub(crate) fn payment_subjects(transfers: &Events<Transfer>) -> Vec<Subject> {
     let with_metadata = transfers
         .metadata
         .iter()
+        .filter(|at| at.has_text())
         .map(|at| (transfers.events[at.index as usize], &at.sealed));
     with_metadata
         .filter(|(transfer, _)| !transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER))

@@ -2,7 +2,7 @@
 
 use crate::openapi::fields::{
     Field, any_object, code, flag_array, id, int32, page_token, request_array_of, request_schema,
-    string_enum, timestamp, uint32, uint64, uint128,
+    string_enum, text, timestamp, uint32, uint64, uint128,
 };
 use api::service::page::Kind;
 use ledger::EVENTS_PER_REQUEST_MAX;
@@ -11,6 +11,11 @@ use wire::flags;
 
 pub(super) const METADATA_DESCRIPTION: &str =
     "Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.";
+
+pub(super) fn own_reference() -> Field {
+    let description = "Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.";
+    ("reference", text(description))
+}
 
 /// User data: the client's own references.
 pub(super) fn user_data_fields(user_data_128_schema: fn(&str) -> Value) -> Vec<Field> {
@@ -128,6 +133,7 @@ fn new_transfer_schema(import_timestamp: Value) -> Value {
                 "The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then.",
             ),
         ),
+        own_reference(),
         ("metadata", any_object(METADATA_DESCRIPTION)),
     ];
     optional.extend(user_data_fields(id));

@@ -11,7 +11,7 @@ use crate::openapi::fields::{
 };
 use crate::openapi::node_schemas::node_schemas;
 use crate::openapi::request_schemas::{
-    METADATA_DESCRIPTION, new_event_schemas, posting_fields, query_schemas, user_data_fields,
+    METADATA_DESCRIPTION, new_event_schemas, own_reference, posting_fields, query_schemas, user_data_fields,
 };
 use ledger::{CancelTransferResult, CreateAccountResult, CreateTransferResult, DescribeLedgerResult};
 use serde_json::{Map, Value, json};
@@ -401,6 +401,7 @@ fn schedule_schemas() -> Vec<Field> {
                         "author",
                         text("The user who scheduled it. Absent for an anonymous client."),
                     ),
+                    own_reference(),
                     ("metadata", any_object(METADATA_DESCRIPTION)),
                     metadata_withheld(),
                 ],
@@ -433,6 +434,15 @@ fn transaction_schemas() -> Vec<Field> {
             ),
         ),
         ("metadata", any_object(METADATA_DESCRIPTION)),
+        own_reference(),
+        (
+            "pending",
+            json!({ "type": "boolean", "description": "Whether to hold the amounts until the transaction is captured or voided." }),
+        ),
+        (
+            "timeout",
+            uint32("With `pending`: seconds until the hold expires, or 0 for never."),
+        ),
     ];
     let result_fields = vec![
         (

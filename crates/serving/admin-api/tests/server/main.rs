@@ -22,6 +22,7 @@ mod monitoring;
 mod openapi;
 mod passkeys;
 mod recovery;
+mod references;
 mod refunds;
 mod rest;
 mod schedule;

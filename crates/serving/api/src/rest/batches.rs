@@ -173,7 +173,9 @@ async fn create_transfers(
     let ids = fill_ids(key.as_ref(), &mut batch, |transfer, id| {
         transfer.id = TransferId(id);
     });
-    let events = state.gateway.build_events(batch.events, batch.metadata)?;
+    let events = state
+        .gateway
+        .build_transfers(batch.events, batch.metadata, batch.references)?;
     let replies = state
         .gateway
         .create_transfers(call.auth_request(), events, key.as_ref(), None)

@@ -104,17 +104,14 @@ fn is_accepted(reply: &TransferReply) -> bool {
 async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Booking> {
     let id = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?;
-    let (transfer, metadata) = requests::parse_transfer(&body.bytes)?;
+    let (transfer, text) = requests::parse_transfer(&body.bytes)?;
     if ![TransferId(0), id].contains(&transfer.id) {
         return Err(
             BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
         );
     }
     let (gateway, transfer) = (&state.gateway, Transfer { id, ..transfer });
-    let events = gateway.build_events(
-        vec![transfer],
-        metadata.into_iter().map(|json| (0, json)).collect(),
-    )?;
+    let events = gateway.build_transaction(None, vec![transfer], &text)?;
     let results = gateway
         .create_transfers(call.auth_request(), events, None, None)
         .await?;
@@ -217,11 +214,11 @@ fn unused_id() -> u128 {
 
 async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Preview> {
     let body = input.read(&state, &call).await?;
-    let (mut transfer, metadata) = requests::parse_transfer(&body.bytes)?;
+    let (mut transfer, text) = requests::parse_transfer(&body.bytes)?;
     if transfer.id.0 == 0 {
         transfer.id.0 = unused_id();
     }
-    let preview = preview(&state, &call, &PUT_TRANSFER, vec![transfer], metadata).await?;
+    let preview = preview(&state, &call, &PUT_TRANSFER, vec![transfer], &text).await?;
     json_response(&Preview {
         failed_transfer: None,
         ..preview
@@ -239,7 +236,11 @@ async fn preview_transaction(
         parsed.head.id = unused_id();
     }
     let transfers = split_transaction(&state.gateway, &parsed.head, &parsed.postings)?;
-    json_response(&preview(&state, &call, &CREATE_TRANSACTION, transfers, parsed.metadata).await?)
+    let text = auth::PaymentText {
+        metadata: parsed.metadata,
+        reference: parsed.reference,
+    };
+    json_response(&preview(&state, &call, &CREATE_TRANSACTION, transfers, &text).await?)
 }
 
 async fn preview(
@@ -247,10 +248,9 @@ async fn preview(
     call: &Call,
     booked_by: &Action,
     transfers: Vec<Transfer>,
-    metadata: Option<String>,
+    text: &auth::PaymentText,
 ) -> Result<Preview, ApiError> {
-    let metadata = metadata.into_iter().map(|json| (0, json)).collect();
-    let chain = state.gateway.build_events(transfers, metadata)?;
+    let chain = state.gateway.build_transaction(None, transfers, text)?;
     let preview = state
         .gateway
         .preview(call.auth_request(), booked_by, chain)

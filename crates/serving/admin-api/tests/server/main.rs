@@ -23,6 +23,7 @@ mod openapi;
 mod passkeys;
 mod payments;
 mod recovery;
+mod references;
 mod refunds;
 mod rest;
 mod schedule;

@@ -225,4 +225,5 @@ reads! {
     28 => channel_end(peer: ShardId) -> super::rollback::ChannelEnd;
     29 => relations(ids: Vec<TransferId>) -> Vec<super::Relations>;
     30 => chain(id: TransferId) -> Vec<TransferId>;
+    31 => with_reference_until(cut: TimestampNs, query: Query, reference: String) -> Page<TransferView>;
 }

@@ -40,6 +40,7 @@ impl ModelControls {
                     ledger,
                     subject,
                     caps,
+                    calendar: None,
                 } => {
                     self.limits.remove(&(*ledger, *subject));
                     self.limits.extend(caps.map(|caps| ((*ledger, *subject), caps)));
@@ -139,7 +140,9 @@ impl ControlGenerator {
                         hourly_amount: self.cap(600),
                         daily_count: self.cap(30).map(|cap| cap as u32),
                         daily_amount: self.cap(2_000),
+                        has_local_days: false,
                     }),
+                    calendar: None,
                 }
             }
             13..15 => {
@@ -149,6 +152,7 @@ impl ControlGenerator {
                     ledger,
                     subject,
                     caps: None,
+                    calendar: None,
                 }
             }
             15 if model.last_timestamp > controls.closed_before => ComplianceSetting::ClosePeriod {

@@ -193,6 +193,16 @@ impl Mapping {
             .map(|zone| zone.get_ref().as_str())
     }
 
+    /// Replaces the mapping's own zone with the ledger's.
+    ///
+    /// # Errors
+    /// Fails if this machine does not know the zone.
+    pub fn set_time_zone(&mut self, name: &str) -> Result<(), jiff::Error> {
+        TimeZone::get(name)?;
+        self.file.bank.time_zone = Some(toml::Spanned::new(0..0, name.to_owned()));
+        Ok(())
+    }
+
     /// The bank's time zone.
     #[must_use]
     pub fn zone(&self) -> TimeZone {

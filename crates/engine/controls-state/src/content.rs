@@ -140,6 +140,7 @@ impl Setting {
     pub(crate) fn first_rules_version(&self) -> u32 {
         match self {
             Self::Approval(_) | Self::Audit { .. } => ledger::CONTROLS_SINCE,
+            Self::Compliance(setting) if setting.uses_time_zone() => crate::TIME_ZONE_SINCE,
             Self::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Self::Privacy(_) => ledger::PRIVACY_SINCE,
             Self::Allow(_) | Self::BeginReplay(_) | Self::WaiveReplay => ledger::RECOVERY_SINCE,

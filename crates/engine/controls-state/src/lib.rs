@@ -43,8 +43,11 @@ use std::sync::Arc;
 /// The role whose holders may approve proposals.
 pub const APPROVER: &str = "approver";
 
+/// The first rules version with a time zone.
+pub const TIME_ZONE_SINCE: u32 = 9;
+
 const SECOND_NS: u64 = 1_000_000_000;
-/// The period of daily totals and limits.
+/// The period of daily totals.
 pub const DAY_NS: u64 = 86_400 * SECOND_NS;
 
 /// The state of all controls. A clone shares its memory with the original.

@@ -81,6 +81,7 @@ impl History {
                 ..Caps::default()
             };
             let limit = ComplianceSetting::Limit {
+                calendar: None,
                 ledger: LIMITED_LEDGER.0,
                 subject: LimitSubject::Account(account),
                 caps: Some(caps),

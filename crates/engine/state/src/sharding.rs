@@ -63,7 +63,7 @@ impl shards::Controls for ShardControls<'_> {
     }
 
     fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs) {
-        self.usage.release(transfer, debit, admitted_at);
+        self.usage.release(self.compliance, transfer, debit, admitted_at);
     }
 
     fn veto(

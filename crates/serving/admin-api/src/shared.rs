@@ -1,6 +1,5 @@
 //! What handlers of several areas share: paging, periods, names of users, and waiting for background work.
 
-use crate::payment_files::stored_mapping;
 use access::Access;
 use api::error::{ApiError, ErrorLocation};
 use api::rest::params;
@@ -8,7 +7,7 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use ledger::ActorId;
 use node::SystemClock;
-use payments::{Mapping, PeriodError, StatementPeriod};
+use payments::{PeriodError, StatementPeriod};
 use std::time::Instant;
 
 /// The size of a page of limits, freezes or breaks.
@@ -31,15 +30,15 @@ pub(crate) fn invalid_field(name: &str, detail: impl Into<String>) -> ApiError {
     ApiError::invalid_field(ErrorLocation::Pointer(format!("/{name}")), detail)
 }
 
-/// Parses a range of dates or times. The default zone is that of the payment mapping, or else UTC.
+/// Parses a range of dates or times. The default zone is the bank's.
 pub(crate) fn parse_period(
     state: &ApiState,
     bounds: [Option<&str>; 2],
     zone: Option<&str>,
     to_error: impl FnOnce(PeriodError) -> ApiError,
 ) -> Result<StatementPeriod, ApiError> {
-    let mapping = stored_mapping(state)?;
-    let zone = zone.or(mapping.as_ref().and_then(Mapping::time_zone_name));
+    let bank = state.gateway.time_zone()?;
+    let zone = zone.or(bank.name.as_deref());
     let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
     StatementPeriod::parse(bounds, zone, now).map_err(to_error)
 }

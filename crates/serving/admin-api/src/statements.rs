@@ -113,7 +113,8 @@ async fn build_statement(
     let [from, to, format, zone, pending] = present(&values);
     let (format, with_pending) = (choice("format", format, &FORMATS)?, flag("pending", pending)?);
     let mapping = stored_mapping(state)?;
-    let zone = zone.or(mapping.as_ref().and_then(Mapping::time_zone_name));
+    let bank = state.gateway.time_zone()?;
+    let zone = zone.or(bank.name.as_deref());
     let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
     let period = StatementPeriod::parse([from, to], zone, now)
         .map_err(|error| ApiError::invalid_parameter(error.parameter, error.text))?;

@@ -1,8 +1,7 @@
-//! Formats the API's timestamps, in UTC. The server does this because browsers lack Kazakh month names.
+//! Formats the API's timestamps, in the bank's time zone. The server does this because browsers lack Kazakh month names.
 
 use crate::visitor::Visitor;
-use jiff::Timestamp;
-use jiff::tz::Offset;
+use jiff::{Timestamp, Zoned};
 use maud::{Markup, html};
 
 /// Converts nanoseconds since 1970. A time beyond the calendar's range becomes its last instant.
@@ -15,9 +14,18 @@ pub(crate) fn timestamp(nanoseconds: u128) -> Timestamp {
 }
 
 impl Visitor {
+    pub(crate) fn zone_name(&self) -> &str {
+        self.zone.iana_name().unwrap_or("UTC")
+    }
+
+    /// Converts nanoseconds since 1970 to the bank's time.
+    pub(crate) fn local_time(&self, nanoseconds: u128) -> Zoned {
+        timestamp(nanoseconds).to_zoned(self.zone.clone())
+    }
+
     /// The day of a time in nanoseconds since 1970: `27 Dec 2026`.
     pub(crate) fn date(&self, nanoseconds: u128) -> String {
-        let date = Offset::UTC.to_datetime(timestamp(nanoseconds));
+        let date = self.local_time(nanoseconds);
         let months = t!(self, "months");
         let month = months
             .split(' ')
@@ -38,9 +46,10 @@ impl Visitor {
 
     fn time_as(&self, nanoseconds: u128, clock_format: &str) -> Markup {
         let time = timestamp(nanoseconds);
+        let local = self.local_time(nanoseconds);
         html! {
-            time datetime=(format!("{time:.3}")) title=(time.strftime("%F %T UTC")) {
-                (self.date(nanoseconds)) ", " (time.strftime(clock_format))
+            time datetime=(format!("{time:.3}")) title=(local.strftime("%F %T %Z")) {
+                (self.date(nanoseconds)) ", " (local.strftime(clock_format))
             }
         }
     }

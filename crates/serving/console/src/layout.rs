@@ -214,7 +214,7 @@ fn footer(v: &Visitor) -> Markup {
                     }
                 }
             }
-            p { (t!(v, "footer-note")) }
+            p { (t!(v, "footer-note", zone = v.zone_name())) }
         }
     }
 }

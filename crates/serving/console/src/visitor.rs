@@ -13,6 +13,7 @@ use axum::http::request::{Builder, Parts};
 use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
+use jiff::tz::TimeZone;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -29,6 +30,8 @@ const UNAVAILABLE: &str = "API-0010";
 pub(crate) struct Visitor {
     pub(crate) language: Language,
     pub(crate) theme: Theme,
+    /// The bank's time zone.
+    pub(crate) zone: TimeZone,
     /// The response of `GET /v1/access/me`.
     pub(crate) me: Arc<Value>,
     /// Where to return after a login or a change of preferences: this page, or its section after a `POST`.
@@ -159,6 +162,7 @@ impl Visitor {
             theme: cookie(headers, THEME_COOKIE)
                 .and_then(Theme::from_name)
                 .unwrap_or(Theme::System),
+            zone: TimeZone::UTC,
             me: Arc::default(),
             location: location.to_owned(),
             api,
@@ -193,7 +197,13 @@ pub(crate) async fn identify(mut request: Request, next: Next) -> Response {
         Ok(me) if me["closed"] == true && me["name"].is_null() => {
             return visitor.failure(&Problem::from_status(StatusCode::UNAUTHORIZED));
         }
-        Ok(me) => visitor.me = Arc::new(me),
+        Ok(me) => {
+            let zone = me["bank"]["time_zone"]
+                .as_str()
+                .and_then(|name| TimeZone::get(name).ok());
+            visitor.zone = zone.unwrap_or(TimeZone::UTC);
+            visitor.me = Arc::new(me);
+        }
         Err(problem) => return visitor.failure(&problem),
     }
     request.extensions_mut().insert(visitor.clone());

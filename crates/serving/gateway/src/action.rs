@@ -35,7 +35,7 @@ pub enum Permission {
     ReadControls,
     /// Manage sanctions lists, limits, freezes and monitoring rules, and work on their cases.
     Compliance,
-    /// Reconcile statements and close periods.
+    /// Reconcile statements, close periods and set the time zone.
     CloseBooks,
     /// Export and erase a person's data, and manage legal holds, retention and account keys.
     Privacy,

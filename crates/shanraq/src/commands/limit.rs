@@ -13,7 +13,7 @@ use remote::response::Response;
 
 const PATH: &str = "/v1/limits";
 
-/// Limit the count and the sum of transfers per account or user, per UTC hour and day.
+/// Limit the count and the sum of transfers per account or user, per hour and day.
 #[derive(Debug, Args)]
 pub struct LimitArgs {
     #[command(flatten)]
@@ -176,5 +176,13 @@ fn describe(limit: &LimitInForce, descriptions: &Descriptions) -> String {
     owners.extend(limit.account_id.map(|id| format!("account {id}")));
     owners.extend(limit.user.as_ref().map(|user| format!("user {user}")));
     owners.extend(limit.every.as_ref().map(|kind| format!("every {kind}")));
-    format!("ledger {}, {}: {caps}", limit.ledger, owners.join(", like "))
+    let days = limit
+        .time_zone
+        .as_ref()
+        .map_or_else(String::new, |zone| format!("; days in {zone}"));
+    format!(
+        "ledger {}, {}: {caps}{days}",
+        limit.ledger,
+        owners.join(", like ")
+    )
 }

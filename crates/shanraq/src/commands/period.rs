@@ -26,7 +26,7 @@ enum Action {
     Close {
         /// The period's last month (2026-11), day (2026-11-30) or time (RFC 3339), or `now`.
         through: String,
-        /// The zone of a month or a day, such as Asia/Almaty. Default: that of the payment mapping, or UTC.
+        /// The zone of a month or a day, such as Asia/Almaty. Default: the bank's time zone.
         #[arg(long)]
         time_zone: Option<String>,
         /// A name for the period. Default: its last month, day or time.

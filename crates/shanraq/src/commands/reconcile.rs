@@ -95,7 +95,7 @@ struct ImportArgs {
     /// A credit on the statement is a credit of the clearing account. By default it is a debit, as for a nostro account.
     #[arg(long)]
     same_side: bool,
-    /// The zone of the booking days, such as Asia/Almaty. Default: that of the payment mapping, or UTC.
+    /// The zone of the booking days, such as Asia/Almaty. Default: the bank's time zone.
     #[arg(long)]
     time_zone: Option<String>,
     /// Report the outcome without storing it.

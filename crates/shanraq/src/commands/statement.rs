@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use payments::{Mapping, StatementFormat, StatementPeriod, StatementRequest, write_statement_in_zone};
 use remote::account_lookup;
-use remote::grpc::GrpcClient;
+use remote::grpc::RemoteArgs;
 use remote::port::GrpcPort;
 use service::tls_config::TlsArgs;
 use std::io::{BufWriter, Write};
@@ -36,11 +36,11 @@ pub struct StatementArgs {
     /// End of the period, inclusive. A date means the end of that day. Default and maximum: now.
     #[arg(long)]
     to: Option<String>,
-    /// Time zone for dates, such as Asia/Almaty or +05:00. Default: the mapping's, then the offset in --from
+    /// Time zone for dates, such as Asia/Almaty or +05:00. Default: the bank's, then the offset in --from
     /// or --to, then UTC.
     #[arg(long)]
     time_zone: Option<String>,
-    /// The import mapping file, which provides the time zone and the bank's BIC.
+    /// The import mapping file, which provides the bank's BIC, and the time zone unless that is set.
     #[arg(long)]
     mapping: Option<PathBuf>,
     /// Output format.
@@ -73,17 +73,22 @@ enum Format {
 
 /// Runs the command.
 pub fn run(args: &StatementArgs) -> Result<()> {
-    // Validate the arguments before contacting a node.
     let mapping = args.mapping.as_deref().map(Mapping::read).transpose()?;
     let times = [args.from.as_deref(), args.to.as_deref()];
-    let mapping_zone = mapping.as_ref().and_then(Mapping::time_zone_name);
+    let node = RemoteArgs {
+        address: args.address.clone(),
+        json: false,
+        tls: args.tls.clone(),
+    };
+    // An invalid argument is reported before a failed connection.
+    let connection = node.connect();
+    let zone = match &args.time_zone {
+        None if connection.is_ok() => super::time_zone::resolve(&node, mapping.as_ref()),
+        given => given.clone(),
+    };
     let now_ns = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos())?;
-    let period = StatementPeriod::parse(
-        times,
-        args.time_zone.as_deref().or(mapping_zone),
-        TimestampNs(now_ns),
-    )
-    .map_err(|error| anyhow!("--{}: {}", error.parameter.replace('_', "-"), error.text))?;
+    let period = StatementPeriod::parse(times, zone.as_deref(), TimestampNs(now_ns))
+        .map_err(|error| anyhow!("--{}: {}", error.parameter.replace('_', "-"), error.text))?;
     if period.has_mixed_offsets {
         eprintln!(
             "--from and --to have different offsets; using that of --from. Set --time-zone to use the bank's"
@@ -93,7 +98,7 @@ pub fn run(args: &StatementArgs) -> Result<()> {
         eprintln!("--to is in the future, so the statement ends now");
     }
 
-    let mut remote = GrpcClient::connect_with(&args.address, args.tls.tls()?)?;
+    let mut remote = connection?;
     let account = account_lookup::find(
         &mut remote,
         &args.account,

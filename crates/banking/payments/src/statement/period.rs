@@ -6,6 +6,9 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use ledger::TimestampNs;
 
+/// A smaller number is a year, a date or a time in a coarser unit. As nanoseconds, it would be in early 1970.
+const PLAUSIBLE_NS_MIN: u64 = 10_000_000_000_000_000;
+
 /// The period that a statement covers.
 #[derive(Clone, Debug)]
 pub struct StatementPeriod {
@@ -101,6 +104,12 @@ fn parse_bound(text: &str, zone: &TimeZone, bound: DayBound) -> Result<u64, Stri
             "{text} is neither a date nor a timestamp; write a date as {year}-{month}-{day}"
         ));
     }
+    let is_beginning = matches!((bound, text), (DayBound::First, "0" | "1"));
+    if !is_beginning && text.parse::<u64>().is_ok_and(|number| number < PLAUSIBLE_NS_MIN) {
+        return Err(format!(
+            "{text} is too small for nanoseconds since 1970; write a date as 2026-12-01"
+        ));
+    }
     let instant = match is_number {
         true => text.parse().ok(),
         false => parse_instant(text, zone, bound).ok(),
@@ -163,7 +172,11 @@ mod tests {
             [parse_ns("2026-03-29T10:00:00Z"), now]
         );
         assert_eq!(bounds([None, None]), [1, now]);
-        assert_eq!(bounds([Some("77"), Some("2027-01-01")]), [77, now]);
+        assert_eq!(bounds([Some("0"), Some("2027-01-01")]), [1, now]);
+        assert_eq!(
+            bounds([Some("1769860800000000000"), None]),
+            [1_769_860_800_000_000_000, now]
+        );
     }
 
     #[test]
@@ -187,6 +200,8 @@ mod tests {
     fn an_invalid_value_is_rejected_with_its_parameter() {
         for (times, zone, parameter, hint) in [
             ([None, Some("20260301")], None, "to", "2026-03-01"),
+            ([Some("2026"); 2], None, "from", "nanoseconds"),
+            ([None, Some("1769860800000")], None, "to", "nanoseconds"),
             ([None, Some("yesterday")], None, "to", "2026-12-01"),
             ([None, Some("2026-02-30")], None, "to", "2026-12-01"),
             ([Some("2026-03-02"), Some("2026-03-01")], None, "from", "is after"),

@@ -381,7 +381,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn limits(&self, out: &mut Outcome) {
-        let states @ [_, earlier, later] = self.controls().map(Controls::compliance);
+        let states @ [restored, earlier, later] = self.controls().map(Controls::compliance);
+        let lost_calendar = later.calendar().filter(|_| restored.calendar().is_none());
         let [earlier, later]: [BTreeSet<_>; 2] = [earlier, later].map(|it| it.limits().collect());
         let changed: BTreeSet<_> = earlier
             .symmetric_difference(&later)
@@ -397,6 +398,7 @@ impl<'a> Comparison<'a> {
                 hourly_amount: stricter(current.hourly_amount, before.hourly_amount, after.hourly_amount),
                 daily_count: stricter(current.daily_count, before.daily_count, after.daily_count),
                 daily_amount: stricter(current.daily_amount, before.daily_amount, after.daily_amount),
+                has_local_days: current.has_local_days || after.has_local_days,
             };
             out.undo_if(
                 caps != after,
@@ -414,6 +416,7 @@ impl<'a> Comparison<'a> {
                     ledger,
                     subject,
                     caps: Some(caps),
+                    calendar: lost_calendar.filter(|_| caps.has_local_days).cloned(),
                 };
                 self.carry_setting(out, format!("limit:{ledger}:{name}"), Setting::Compliance(limit));
             }

@@ -1,6 +1,6 @@
 //! The compliance commands. The journal stores them as JSON, so field names and order are part of the disk format.
 
-use super::{Caps, CaseStep, Finding, LimitSubject, ListSummary, ScreeningSettings};
+use super::{Calendar, Caps, CaseStep, Finding, LimitSubject, ListSummary, ScreeningSettings};
 use serde::{Deserialize, Serialize};
 
 /// A step that needs no second person.
@@ -53,6 +53,8 @@ pub enum ComplianceAction {
         /// The number of records on which this one builds.
         sequence: u64,
     },
+    /// Tells all shards the zone of the payment mapping. It moves no limit's day.
+    MappingTimeZone(Option<String>),
 }
 
 /// A change that needs a second person while approval is on.
@@ -71,6 +73,9 @@ pub enum ComplianceSetting {
         subject: LimitSubject,
         /// `None` removes the limit.
         caps: Option<Caps>,
+        /// The calendar of all limits with local days, unless the time zone is set.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        calendar: Option<Calendar>,
     },
     /// Ends the freeze of an account.
     Unfreeze {
@@ -90,6 +95,19 @@ pub enum ComplianceSetting {
     },
     /// Discards the statements, matches and breaks of the clearing account with this id. They remain in the journal.
     ResetReconciliation(u128),
+    /// Sets the bank's time zone.
+    TimeZone(Calendar),
+}
+
+impl ComplianceSetting {
+    pub(crate) fn uses_time_zone(&self) -> bool {
+        match self {
+            Self::Limit { caps, calendar, .. } => {
+                calendar.is_some() || caps.is_some_and(|it| it.has_local_days)
+            }
+            other => matches!(other, Self::TimeZone(_)),
+        }
+    }
 }
 
 impl ComplianceAction {

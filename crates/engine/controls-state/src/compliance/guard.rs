@@ -4,7 +4,7 @@
 //! moves or reserves money. Posting a hold counts nothing more, and voiding it gives nothing back.
 
 use super::limits::Owner;
-use super::{Caps, Compliance, Counter, Counters, Finding, LimitSubject, Target};
+use super::{Caps, Compliance, Counter, Counters, Day, Finding, LimitSubject, Target};
 use ledger::{AccountId, AccountNumber, ActorId, Candidate, Control, Guard, Stage, TimestampNs, Transfer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +60,7 @@ struct CommandGuard<'a> {
     actor: u64,
     /// The sender's limit in the ledger of the previous transfer.
     user_caps: Option<(u32, Option<&'a Caps>)>,
+    local_day: Day,
 }
 
 impl From<Counters> for Usage {
@@ -140,10 +141,18 @@ impl Usage {
     }
 
     /// Gives back what a transfer counted against its debit account at `admitted_at`.
-    pub fn release(&mut self, transfer: &Transfer, debit: AccountNumber, admitted_at: TimestampNs) {
+    pub fn release(
+        &mut self,
+        compliance: &Compliance,
+        transfer: &Transfer,
+        debit: AccountNumber,
+        admitted_at: TimestampNs,
+    ) {
         if self.counters.account(debit).daily_count > 0 {
             let counter = self.counters.get_mut(Owner::Account(debit));
-            *counter = counter.minus(admitted_at, transfer.amount.0);
+            let subject = LimitSubject::Account(transfer.debit_account_id.0);
+            let day = compliance.limit_day(transfer.ledger.0, subject, admitted_at);
+            *counter = counter.minus(admitted_at, day, transfer.amount.0);
         }
     }
 
@@ -174,6 +183,7 @@ impl Usage {
             usage: self,
             actor: u64::try_from(actor.0).unwrap_or(u64::MAX),
             user_caps: None,
+            local_day: Day::default(),
         })
     }
 }
@@ -239,8 +249,13 @@ impl<'a> CommandGuard<'a> {
             .into_iter()
             .chain(counts_for_account.then_some(Owner::Account(candidate.debit)))
         {
+            let subject = match owner {
+                Owner::Account(_) => LimitSubject::Account(transfer.debit_account_id.0),
+                Owner::User { actor, .. } => LimitSubject::User(actor),
+            };
+            let day = self.compliance.limit_day(ledger, subject, candidate.now);
             let counter = self.usage.counters.get_mut(owner);
-            let next = counter.plus_earlier(candidate.now, booked_at, transfer.amount.0);
+            let next = counter.plus_earlier(candidate.now, day, booked_at, transfer.amount.0);
             self.usage
                 .undo_log
                 .push((owner, std::mem::replace(counter, next)));
@@ -313,7 +328,8 @@ impl Guard for CommandGuard<'_> {
             && let Some(caps) = self.user_caps(ledger)
         {
             let counter = self.usage.counters.user(ledger, self.actor);
-            user_counter = Some(counter.plus(now, amount, caps).ok_or(Control::Limit)?);
+            let day = self.compliance.day_of(caps, now, &mut self.local_day);
+            user_counter = Some(counter.plus(now, day, amount, caps).ok_or(Control::Limit)?);
         }
         let Usage {
             counters,
@@ -324,9 +340,9 @@ impl Guard for CommandGuard<'_> {
         if let (Some(index), Stage::Immediate | Stage::Due) = (account_caps, stage) {
             let owner = Owner::Account(candidate.debit);
             let counter = counters.get_mut(owner);
-            let next = counter
-                .plus(now, amount, &cache.caps[index as usize])
-                .ok_or(Control::Limit)?;
+            let caps = &cache.caps[index as usize];
+            let day = self.compliance.day_of(caps, now, &mut self.local_day);
+            let next = counter.plus(now, day, amount, caps).ok_or(Control::Limit)?;
             undo_log.push((owner, std::mem::replace(counter, next)));
         }
         if let Some(next) = user_counter {

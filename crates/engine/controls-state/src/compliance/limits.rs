@@ -1,6 +1,6 @@
-//! Limits on the count and the sum of transfers per UTC hour and day, and their counters.
+//! Limits on the count and the sum of transfers per UTC hour and per day, and their counters.
 
-use super::Compliance;
+use super::{Compliance, Day};
 use crate::{RestoreError, SECOND_NS};
 use ledger::{AccountNumber, TimestampNs};
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,9 @@ pub struct Caps {
     pub hourly_amount: Option<u128>,
     pub daily_count: Option<u32>,
     pub daily_amount: Option<u128>,
+    /// Whether the days are those of [`Compliance::calendar`] instead of UTC.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_local_days: bool,
 }
 
 /// What a subject has done in one hour, and in that hour's day.
@@ -45,6 +48,8 @@ pub struct Caps {
 pub struct Counter {
     /// In hours since the epoch.
     pub hour: u32,
+    /// The end of the last day in which the daily figures were counted, in minutes since the epoch.
+    pub day_end: u32,
     pub hourly_count: u32,
     pub hourly_amount: u128,
     pub daily_count: u32,
@@ -66,40 +71,47 @@ pub(super) enum Owner {
     User { ledger: u32, actor: u64 },
 }
 
+fn utc_day_end(hour: u32) -> u32 {
+    Day::utc(TimestampNs(u64::from(hour).saturating_mul(HOUR_NS))).end
+}
+
 impl Counter {
-    /// The counter as of a later time, without the windows that have ended.
-    #[must_use]
-    #[inline]
-    pub fn at(self, now: TimestampNs) -> Self {
-        let hour = (now.0 / HOUR_NS) as u32;
-        match (hour == self.hour, hour / 24 == self.hour / 24) {
-            (true, _) => self,
-            (false, true) => Self {
-                hour,
-                hourly_count: 0,
-                hourly_amount: 0,
-                ..self
-            },
-            (false, false) => Self {
-                hour,
-                ..Self::default()
-            },
-        }
+    fn is_empty(&self) -> bool {
+        self.daily_count == 0 && self.hourly_count == 0
     }
 
-    /// The counter without a transfer that was counted at `counted_at`, in the windows that have not ended since.
-    pub(super) fn minus(mut self, counted_at: TimestampNs, amount: u128) -> Self {
+    /// The counter as of a later time in `day`, without the windows that have ended.
+    ///
+    /// The daily figures last while `day` overlaps a day in which they were counted. A change of zone therefore
+    /// lengthens one window, and never adds one.
+    #[must_use]
+    #[inline]
+    pub fn at(mut self, now: TimestampNs, day: Day) -> Self {
+        let hour = (now.0 / HOUR_NS) as u32;
+        if hour != self.hour {
+            (self.hour, self.hourly_count, self.hourly_amount) = (hour, 0, 0);
+        }
+        if day.start >= self.day_end {
+            (self.daily_count, self.daily_amount) = (0, 0);
+        }
+        self.day_end = self.day_end.max(day.end);
+        self
+    }
+
+    /// The counter without a transfer that was counted at `counted_at` in `day`, in the windows that have not ended since.
+    pub(super) fn minus(mut self, counted_at: TimestampNs, day: Day, amount: u128) -> Self {
         let hour = (counted_at.0 / HOUR_NS) as u32;
         if hour == self.hour {
             self.hourly_count = self.hourly_count.saturating_sub(1);
             self.hourly_amount = self.hourly_amount.saturating_sub(amount);
         }
-        if hour / 24 == self.hour / 24 {
+        if day.end == self.day_end {
             self.daily_count = self.daily_count.saturating_sub(1);
             self.daily_amount = self.daily_amount.saturating_sub(amount);
         }
-        // A snapshot omits a counter without transfers, so it must hold nothing else.
-        if self.daily_count == 0 {
+        // A snapshot omits a counter without transfers, so it must hold nothing else. Only an hour that spans
+        // midnight can have transfers while its day has none.
+        if self.is_empty() || (self.daily_count == 0 && day.start.is_multiple_of(60)) {
             Self::default()
         } else {
             self
@@ -107,32 +119,40 @@ impl Counter {
     }
 
     /// The counter with a transfer that was first booked at `booked_at`, in the windows that have not ended since.
-    pub(super) fn plus_earlier(self, now: TimestampNs, booked_at: TimestampNs, amount: u128) -> Self {
-        let hour = (booked_at.0 / HOUR_NS) as u32;
-        let before = self.at(now);
-        match self.plus(now, amount, &Caps::default()) {
-            Some(after) if hour == after.hour => after,
-            Some(after) if hour / 24 == after.hour / 24 => Self {
-                daily_count: after.daily_count,
-                daily_amount: after.daily_amount,
-                ..before
-            },
-            _ => self,
+    pub(super) fn plus_earlier(
+        self,
+        now: TimestampNs,
+        day: Day,
+        booked_at: TimestampNs,
+        amount: u128,
+    ) -> Self {
+        let mut next = self.at(now, day);
+        let is_this_hour = (booked_at.0 / HOUR_NS) as u32 == next.hour;
+        let is_today = day.contains(booked_at);
+        if is_this_hour {
+            next.hourly_count = next.hourly_count.saturating_add(1);
+            next.hourly_amount = next.hourly_amount.saturating_add(amount);
         }
+        if is_today {
+            next.daily_count = next.daily_count.saturating_add(1);
+            next.daily_amount = next.daily_amount.saturating_add(amount);
+        }
+        if is_this_hour || is_today { next } else { self }
     }
 
     /// The counter after one more transfer, or `None` if that would exceed a cap.
     #[inline]
-    pub(super) fn plus(self, now: TimestampNs, amount: u128, caps: &Caps) -> Option<Self> {
+    pub(super) fn plus(self, now: TimestampNs, day: Day, amount: u128, caps: &Caps) -> Option<Self> {
         fn add<T: Copy + Ord>(sum: Option<T>, cap: Option<T>, max: T) -> Option<T> {
             match cap {
                 Some(cap) => sum.filter(|sum| *sum <= cap),
                 None => Some(sum.unwrap_or(max)),
             }
         }
-        let current = self.at(now);
+        let current = self.at(now, day);
         Some(Self {
             hour: current.hour,
+            day_end: current.day_end,
             hourly_count: add(current.hourly_count.checked_add(1), caps.hourly_count, u32::MAX)?,
             hourly_amount: add(
                 current.hourly_amount.checked_add(amount),
@@ -197,7 +217,8 @@ impl Counters {
     }
 
     /// Serializes the counters that are not zero. A record is little-endian: the ledger and the actor number, or 0 and
-    /// the account number; then the hour, the two counts and the two amounts.
+    /// the account number; then the hour, the two counts and the two amounts. If the day does not end with the hour's
+    /// UTC day, a second record follows, with that end in place of the hour and with zero counts.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let chunks = self.accounts.iter().enumerate();
@@ -207,7 +228,7 @@ impl Counters {
             chunks.flat_map(|(first, chunk)| (first..).zip(chunk).map(|(number, it)| ((0, number), it)));
         let all = accounts.chain(self.users.iter().map(|(owner, it)| (*owner, it)));
         let mut out = Vec::new();
-        for ((ledger, number), counter) in all.filter(|(_, it)| it.daily_count > 0) {
+        let mut write = |(ledger, number): (u32, u64), counter: &Counter| {
             out.extend(ledger.to_le_bytes());
             out.extend(number.to_le_bytes());
             for value in [counter.hour, counter.hourly_count, counter.daily_count] {
@@ -215,6 +236,16 @@ impl Counters {
             }
             out.extend(counter.hourly_amount.to_le_bytes());
             out.extend(counter.daily_amount.to_le_bytes());
+        };
+        for (owner, counter) in all.filter(|(_, it)| !it.is_empty()) {
+            write(owner, counter);
+            if counter.day_end != utc_day_end(counter.hour) {
+                let extension = Counter {
+                    hour: counter.day_end,
+                    ..Counter::default()
+                };
+                write(owner, &extension);
+            }
         }
         out
     }
@@ -240,13 +271,19 @@ impl Counters {
                 (0, _) => return Err(RestoreError),
                 (ledger, actor) => Owner::User { ledger, actor },
             };
-            *counters.get_mut(owner) = Counter {
-                hour: u32::from_le_bytes(field(record, 12)),
+            let hour = u32::from_le_bytes(field(record, 12));
+            let counter = Counter {
+                hour,
+                day_end: utc_day_end(hour),
                 hourly_count: u32::from_le_bytes(field(record, 16)),
                 daily_count: u32::from_le_bytes(field(record, 20)),
                 hourly_amount: u128::from_le_bytes(field(record, 24)),
                 daily_amount: u128::from_le_bytes(field(record, 40)),
             };
+            match counter.is_empty() {
+                true => counters.get_mut(owner).day_end = hour,
+                false => *counters.get_mut(owner) = counter,
+            }
         }
         Ok(counters)
     }
@@ -277,6 +314,7 @@ impl fmt::Display for Caps {
             .collect();
         match texts.is_empty() {
             true => formatter.write_str("unlimited"),
+            false if self.has_local_days => write!(formatter, "{} (local days)", texts.join(", ")),
             false => formatter.write_str(&texts.join(", ")),
         }
     }

@@ -5,6 +5,7 @@
 //! the same block, so a better matcher never changes a replay. Names appear here only as ciphertext and salted hashes.
 //! [`Usage`] enforces this state on each transfer.
 
+mod calendar;
 mod cases;
 mod command;
 mod guard;
@@ -12,6 +13,7 @@ mod limits;
 mod refusal;
 mod settings;
 
+pub use calendar::{Calendar, Day};
 pub use cases::{CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
 pub use command::{ComplianceAction, ComplianceSetting};
 pub use guard::{Sides, Usage};
@@ -50,6 +52,8 @@ pub struct Compliance {
     /// The journal time of each reconciliation record, by clearing account and sequence number.
     #[serde(with = "pairs")]
     reconciliations: Map<(u128, u64), u64>,
+    #[serde(default, skip_serializing_if = "calendar::ZoneState::is_unused")]
+    zone: calendar::ZoneState,
 }
 
 /// The sanctions lists and how names are compared with them. Screening is on while there is a list.
@@ -234,6 +238,7 @@ impl Compliance {
             ComplianceAction::FinishRescreen { revision } => {
                 self.screening.rescreened = self.screening.rescreened.max(*revision);
             }
+            ComplianceAction::MappingTimeZone(name) => self.zone.mapping_zone.clone_from(name),
             ComplianceAction::Record(findings) => self.record(now, last_case_id, findings),
             ComplianceAction::UpdateCase { case, step, note } => {
                 let (step, note) = (*step, note.clone());

@@ -67,7 +67,9 @@ impl Compliance {
                 *sequence == self.next_reconciliation_sequence(*account),
                 Refusal::Outdated,
             ),
-            ComplianceAction::FinishRescreen { .. } | ComplianceAction::Freeze { .. } => Ok(()),
+            ComplianceAction::FinishRescreen { .. }
+            | ComplianceAction::Freeze { .. }
+            | ComplianceAction::MappingTimeZone(_) => Ok(()),
         }
     }
 
@@ -106,6 +108,7 @@ impl Compliance {
                 ledger,
                 subject,
                 caps: None,
+                ..
             } => require(
                 self.limits.contains_key(&(*ledger, *subject)),
                 Refusal::NoSuchLimit,
@@ -122,6 +125,7 @@ impl Compliance {
             ComplianceSetting::Screening(_)
             | ComplianceSetting::Limit { .. }
             | ComplianceSetting::Monitoring(_)
+            | ComplianceSetting::TimeZone(_)
             | ComplianceSetting::ResetReconciliation(_) => Ok(()),
         }
     }

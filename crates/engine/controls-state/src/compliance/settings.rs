@@ -16,6 +16,7 @@ impl ComplianceSetting {
             Self::RemoveList(source) => format!("sanctions list {source}"),
             Self::Limit { ledger, subject, .. } => format!("limit of {subject} in ledger {ledger}"),
             Self::Unfreeze { account, .. } => freeze_item(*account),
+            Self::TimeZone(_) => "time zone".to_owned(),
             Self::Monitoring(_) => "monitoring rules".to_owned(),
             Self::ClosePeriod { .. } => "closed periods".to_owned(),
             Self::ResetReconciliation(account) => format!("reconciliation of account {account}"),
@@ -42,7 +43,11 @@ impl Compliance {
                 ledger,
                 subject,
                 caps,
+                calendar,
             } => {
+                if calendar.is_some() && !self.zone.is_set {
+                    self.zone.calendar.clone_from(calendar);
+                }
                 match caps {
                     Some(caps) => self.limits.insert_mut((*ledger, *subject), *caps),
                     None => drop(self.limits.remove_mut(&(*ledger, *subject))),
@@ -51,6 +56,10 @@ impl Compliance {
             }
             ComplianceSetting::Unfreeze { account, .. } => {
                 self.edit_freeze(now, *account, |freeze| *freeze = Freeze::default());
+            }
+            ComplianceSetting::TimeZone(calendar) => {
+                self.zone.calendar = Some(calendar.clone());
+                self.zone.is_set = true;
             }
             ComplianceSetting::Monitoring(rules) => self.monitoring.clone_from(rules),
             ComplianceSetting::ClosePeriod { cutoff, name } => {
@@ -81,6 +90,7 @@ impl Compliance {
                 ledger,
                 subject,
                 caps,
+                calendar,
             } => {
                 let user = match subject {
                     LimitSubject::User(number) => access.actor(ActorId((*number).into())),
@@ -88,11 +98,19 @@ impl Compliance {
                 };
                 let prefix = user.map(|user| format!("{}: ", user.name)).unwrap_or_default();
                 let text = |caps: Option<&_>| caps.map(|caps| format!("{prefix}{caps}")).unwrap_or_default();
-                (text(self.limits.get(&(*ledger, *subject))), text(caps.as_ref()))
+                let zone = calendar
+                    .as_ref()
+                    .map(|it| format!("\nlocal days are those of {}", it.name()));
+                let after = format!("{}{}", text(caps.as_ref()), zone.unwrap_or_default());
+                (text(self.limits.get(&(*ledger, *subject))), after)
             }
             ComplianceSetting::Unfreeze { reason, .. } => {
                 ("frozen".to_owned(), format!("not frozen: {reason}"))
             }
+            ComplianceSetting::TimeZone(calendar) => (
+                self.time_zone().unwrap_or("default").to_owned(),
+                calendar.name().to_owned(),
+            ),
             ComplianceSetting::Monitoring(rules) => (or_off(self.monitoring()), or_off(rules.as_deref())),
             ComplianceSetting::ClosePeriod { cutoff, name } => {
                 let text = |cutoff: u64| format!("closed before {}", format_time(cutoff));

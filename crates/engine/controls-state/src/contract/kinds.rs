@@ -44,6 +44,7 @@ impl Action {
                 ComplianceAction::Freeze { .. } => Kind::Freeze,
                 ComplianceAction::RecordTrialBalance { .. } => Kind::TrialBalance,
                 ComplianceAction::Reconcile { .. } => Kind::Reconcile,
+                ComplianceAction::MappingTimeZone(_) => Kind::MappingTimeZone,
             },
             Self::Privacy(action) => match action {
                 PrivacyAction::PlaceHold { .. } => Kind::PlaceLegalHold,
@@ -80,6 +81,7 @@ impl Setting {
                 ComplianceSetting::Monitoring(_) => Kind::MonitoringRules,
                 ComplianceSetting::ClosePeriod { .. } => Kind::ClosePeriod,
                 ComplianceSetting::ResetReconciliation(_) => Kind::ResetReconciliation,
+                ComplianceSetting::TimeZone(_) => Kind::TimeZone,
             },
             Self::Privacy(setting) => match setting {
                 PrivacySetting::Enable { .. }

@@ -43,7 +43,10 @@ impl Node {
             };
             subjects
                 .into_iter()
-                .map(|subject| Some(counter(subject)?.at(now)))
+                .map(|(ledger, subject)| {
+                    let day = state.controls().compliance().limit_day(ledger, subject, now);
+                    Some(counter((ledger, subject))?.at(now, day))
+                })
                 .collect()
         })
         .await

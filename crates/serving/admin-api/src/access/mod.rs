@@ -428,6 +428,9 @@ pub(crate) struct Me<'a> {
     operations: Vec<&'a str>,
     /// Whether authentication is enabled.
     closed: bool,
+    /// The bank's time zone. Absent if it has none, so that UTC applies, and before a required login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bank: Option<api_types::time_zone::BankTimeZone>,
 }
 
 async fn me(state: ApiState, call: Call, input: Input) -> RestResult<Me<'static>> {
@@ -436,6 +439,9 @@ async fn me(state: ApiState, call: Call, input: Input) -> RestResult<Me<'static>
     let actor = call.caller.actor();
     let actions = state.operations.iter().map(|operation| &operation.action);
     let allowed = actions.filter(|action| state.gateway.admit(&call.caller, action).is_ok());
+    // Logging in must not depend on the zone.
+    let zone = state.gateway.time_zone().ok().filter(|it| it.name.is_some());
+    let zone = zone.filter(|_| actor.is_some() || !access.requires_authentication());
     json_response(&Me {
         name: actor.map(|actor| actor.name.as_str()),
         roles: actor
@@ -444,5 +450,6 @@ async fn me(state: ApiState, call: Call, input: Input) -> RestResult<Me<'static>
             .collect(),
         operations: allowed.map(|action| action.name).collect(),
         closed: access.requires_authentication(),
+        bank: zone.map(crate::compliance::time_zone::view),
     })
 }

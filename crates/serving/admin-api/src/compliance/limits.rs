@@ -13,7 +13,7 @@ use api::service::state::ApiState;
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
 use api_types::values::{Decimal, Id, ShortText};
 use auth::Permission;
-use controls::compliance::{Caps, ComplianceSetting, LimitSubject};
+use controls::compliance::{Caps, LimitSubject};
 use ledger::AccountId;
 
 #[rustfmt::skip]
@@ -94,6 +94,8 @@ async fn respond(
         state.gateway.limit_usage(call.auth_request(), subjects).await?,
         state.gateway.access(),
     );
+    let controls = state.gateway.controls(call.auth_request())?;
+    let calendar = controls.compliance().calendar();
     let limits = rows
         .into_iter()
         .zip(usage)
@@ -118,6 +120,9 @@ async fn respond(
                 daily_count: caps.daily_count,
                 daily_amount: caps.daily_amount.map(Decimal),
             },
+            time_zone: calendar
+                .filter(|_| caps.has_local_days)
+                .map(|it| it.name().to_owned()),
             used: used.map(|used| LimitFigures {
                 hourly_count: Some(used.hourly_count),
                 hourly_amount: Some(Decimal(used.hourly_amount)),
@@ -188,6 +193,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetLimit>) -> RestRes
         hourly_amount: limit.hourly_amount.map(|it| it.0),
         daily_count: limit.daily_count,
         daily_amount: limit.daily_amount.map(|it| it.0),
+        ..Caps::default()
     };
     change(
         &state,
@@ -215,11 +221,9 @@ async fn change(
     (ledger, subject): (u32, LimitSubject),
     caps: Option<Caps>,
 ) -> RestResult<LimitList> {
-    let setting = ComplianceSetting::Limit {
-        ledger,
-        subject,
-        caps,
-    };
-    state.gateway.set_compliance(call.auth_request(), setting).await?;
+    state
+        .gateway
+        .set_limit(call.auth_request(), ledger, subject, caps)
+        .await?;
     respond_with_applicable(state, call, vec![(ledger, subject)]).await
 }

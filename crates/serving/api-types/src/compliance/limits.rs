@@ -35,10 +35,10 @@ pub struct SetLimit {
     /// The largest sum in one UTC hour, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hourly_amount: Option<MinorUnits>,
-    /// The most transfers in one UTC day.
+    /// The most transfers in one day of the bank's time zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub daily_count: Option<u32>,
-    /// The largest sum in one UTC day, in minor units.
+    /// The largest sum in one such day, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub daily_amount: Option<MinorUnits>,
 }
@@ -69,12 +69,15 @@ pub struct LimitInForce {
     pub every: Option<String>,
     /// The caps. An absent one is unlimited.
     pub caps: LimitFigures,
+    /// The zone whose days the limit counts. Absent for a limit that was set without one, which counts UTC days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
     /// What the account or the user has used in the current hour and day.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<LimitFigures>,
 }
 
-/// Counts and sums per UTC hour and day.
+/// Counts and sums per UTC hour and per day.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LimitFigures {
     /// Transfers in an hour.

@@ -74,7 +74,7 @@ pub struct PeriodSums {
 pub struct ClosePeriod {
     /// The period's last month (`2026-11`), day (`2026-11-30`) or time (RFC 3339), or `now`.
     pub through: String,
-    /// The zone of a month or a day, such as `Asia/Almaty`. Default: that of the payment mapping, or UTC.
+    /// The zone of a month or a day, such as `Asia/Almaty`. Default: the bank's time zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// A name for people. Default: the text of `through`.

@@ -153,7 +153,7 @@ fn limits_table(v: &Visitor, limits: &[LimitInForce], directory: &Directory) -> 
                         (None, user) => bdi { (user) },
                         (Some(account), _) => (directory.link(v, account)),
                     }
-                    div.muted { bdi { (directory.currency(v, limit.ledger)) } }
+                    div.muted { bdi { (directory.currency(v, limit.ledger)) } " · " (limit.time_zone.as_deref().unwrap_or("UTC")) }
                 }
                 @for (cap, used) in cells(limit.ledger, &limit.caps).into_iter().zip(used) {
                     td.number {

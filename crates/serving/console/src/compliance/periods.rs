@@ -1,4 +1,4 @@
-//! Closed periods, and the form that closes the next one.
+//! Closed periods, the form that closes the next one, and the bank's time zone.
 
 use super::{complaint, finish};
 use crate::json::parse_outcome;
@@ -14,12 +14,14 @@ use api_types::compliance::periods::{
     ClosePeriod, ClosedPeriod, PeriodLedger, PeriodList, PeriodSummary, PeriodSums,
 };
 use api_types::ledgers::TrialBalanceLine;
+use api_types::time_zone::SetTimeZone;
 use api_types::values::Decimal;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
 pub(super) const PATH: &str = "/console/periods";
+pub(super) const TIME_ZONE_PATH: &str = "/console/periods/time-zone";
 const API: &str = "/v1/periods";
 
 fn name(v: &Visitor, period: &PeriodSummary) -> String {
@@ -47,6 +49,23 @@ pub(super) async fn close(v: Visitor, form: Params) -> PageResult {
     };
     let location = closed.map(|period| format!("{PATH}/{}", period.summary.cutoff));
     finish(&v, location, async |notice| overview(&v, &form, notice).await).await
+}
+
+pub(super) async fn set_time_zone(v: Visitor, form: Params) -> PageResult {
+    let body = SetTimeZone {
+        time_zone: form.get("zone").to_owned(),
+    };
+    let location = v.put("/v1/time-zone", &body).await.map(|_| PATH.to_owned());
+    finish(&v, location, async |notice| overview(&v, &form, notice).await).await
+}
+
+fn time_zone_card(v: &Visitor, form: &Params) -> Markup {
+    let zone = form.given("zone").unwrap_or(v.zone_name());
+    let fields = html! {
+        (Field::new("zone", t!(v, "time-zone-name"), zone).hint(t!(v, "time-zone-hint")).required())
+        p.actions { button { (t!(v, "compliance-save")) } }
+    };
+    ui::card(&t!(v, "time-zone"), ui::form(v, TIME_ZONE_PATH, fields))
 }
 
 async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
@@ -79,6 +98,7 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
             @else { (ui::table(&t!(v, "periods"), head, rows)) }
         }
         @if v.can("closePeriod") { (ui::card(&t!(v, "period-close"), ui::form(v, PATH, fields))) }
+        @if v.can("setTimeZone") { (time_zone_card(v, form)) }
     };
     Ok(v.page(&t!(v, "periods"), content))
 }

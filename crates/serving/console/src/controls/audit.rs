@@ -30,10 +30,11 @@ const FILTERS: [&str; 10] = [
     "trace_id",
 ];
 
-/// Converts the value of a `datetime-local` input, in UTC, to RFC 3339. The API reports any other text as invalid.
-fn rfc_3339(text: &str) -> String {
-    match jiff::civil::DateTime::strptime("%Y-%m-%dT%H:%M", text) {
-        Ok(time) => format!("{time}Z"),
+/// Converts the value of a `datetime-local` input, in the bank's zone, to RFC 3339. The API reports any other text as invalid.
+fn rfc_3339(v: &Visitor, text: &str) -> String {
+    let local = jiff::civil::DateTime::strptime("%Y-%m-%dT%H:%M", text);
+    match local.and_then(|time| v.zone.to_timestamp(time)) {
+        Ok(time) => time.to_string(),
         Err(_) => text.to_owned(),
     }
 }
@@ -41,7 +42,7 @@ fn rfc_3339(text: &str) -> String {
 pub(super) async fn search(v: Visitor, query: Params) -> PageResult {
     v.require("searchAudit")?;
     let filters = FILTERS.map(|name| (name, query.get(name)));
-    let [from, to] = ["from", "to"].map(|name| rfc_3339(query.get(name)));
+    let [from, to] = ["from", "to"].map(|name| rfc_3339(&v, query.get(name)));
     let position = [("from", from.as_str()), ("to", &to), ("page", query.get("page"))];
     let request = url("/v1/audit/records", &[&position, &filters[2..]].concat());
     let (found, status) = tokio::join!(v.get(&request), v.get(STATUS));

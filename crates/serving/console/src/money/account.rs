@@ -4,7 +4,6 @@ use super::accounts::{PAGE_SIZE, page_links};
 use super::directory::{Directory, account_name, metadata_text};
 use super::transfers::{self, Effect, description, metadata_details};
 use super::{done_notice, parse_id};
-use crate::dates::timestamp;
 use crate::layout::PageResult;
 use crate::params::{Params, url};
 use crate::problem::Problem;
@@ -164,7 +163,7 @@ impl AccountView<'_> {
         let values: Vec<f64> = balances.iter().map(|balance| *balance as f64).collect();
         let times = [0, points.len() - 1].map(|index| points[index].at.0);
         let dates = times.map(|time| self.v.date(time));
-        let clock_times = times.map(|time| timestamp(time).strftime("%H:%M").to_string());
+        let clock_times = times.map(|time| self.v.local_time(time).strftime("%H:%M").to_string());
         let chart = Chart {
             label: &t!(
                 self.v,
@@ -287,7 +286,7 @@ impl AccountView<'_> {
     }
 
     fn statement_form(&self) -> Markup {
-        let (v, now) = (self.v, Timestamp::now());
+        let (v, now) = (self.v, Timestamp::now().to_zoned(self.v.zone.clone()));
         let (first_day, today) = (
             now.strftime("%Y-%m-01").to_string(),
             now.strftime("%F").to_string(),

@@ -61,7 +61,7 @@ fn chart(v: &Visitor, volume: &Value, field: &str, title: &str) -> Markup {
     };
     let lines: Vec<Line> = sums.into_iter().enumerate().map(line).collect();
     let clock = |offset_s: f64| {
-        let time = crate::dates::timestamp(volume.number("since") + (offset_s * 1e9) as u128);
+        let time = v.local_time(volume.number("since") + (offset_s * 1e9) as u128);
         time.strftime("%H:%M").to_string()
     };
     let body = html! {

@@ -152,6 +152,13 @@ impl Gateway {
         }))
     }
 
+    pub(crate) fn mapping_changed_at(&self) -> Option<TimestampNs> {
+        let records = self.node.records();
+        records
+            .document(Collection::PaymentMapping, MAPPING_KEY)
+            .map(|it| it.timestamp)
+    }
+
     /// The mapping, for a caller who may read every account.
     ///
     /// # Errors
@@ -176,7 +183,8 @@ impl Gateway {
         }
         self.check_for_card_number("the mapping", text)?;
         let document = self.document(Collection::PaymentMapping, MAPPING_KEY, text.as_bytes());
-        self.put_documents(request, vec![document]).await
+        self.put_documents(request, vec![document]).await?;
+        self.replicate_mapping_zone(request).await
     }
 
     /// Rejects transfers that the request's operation may not book. An upload books through other operations,

@@ -92,14 +92,14 @@ impl Codec for Query {
     }
 }
 
-/// What an account has used of its limit.
+/// What an account has used of its limit. It is only displayed, so the end of the day is not sent.
 pub(super) struct Usage(pub Counter);
 
 codec_via! {
     Usage, (u32, ((u32, u128), (u32, u128))),
     |it| (it.0.hour, ((it.0.hourly_count, it.0.hourly_amount), (it.0.daily_count, it.0.daily_amount))),
     |(hour, ((hourly_count, hourly_amount), (daily_count, daily_amount)))| {
-        Some(Self(Counter { hour, hourly_count, hourly_amount, daily_count, daily_amount }))
+        Some(Self(Counter { hour, day_end: 0, hourly_count, hourly_amount, daily_count, daily_amount }))
     }
 }
 

@@ -9,7 +9,6 @@ use api_types::transfers::NewTransfer;
 use api_types::values::{Decimal, Id, MinorUnits};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use maud::{Markup, html};
 
 const DAY_S: u32 = 86_400;
@@ -96,7 +95,7 @@ fn due_time(draft: &mut Draft) -> Option<u128> {
     let text = Some(draft.get("due")).filter(|text| !text.is_empty())?;
     let time = text
         .parse::<DateTime>()
-        .and_then(|time| Offset::UTC.to_timestamp(time))
+        .and_then(|time| draft.v.zone.to_timestamp(time))
         .ok();
     // A confirmation may be a repeat that arrives after the due time.
     let time = time.filter(|time| draft.is_confirmed() || *time > Timestamp::now());
@@ -118,7 +117,7 @@ impl MoneyForm for Transfer {
         html! {
             (common_fields(draft))
             div.field-row {
-                (draft.field("due", t!(v, "schedule-due-field")).kind("datetime-local").hint(t!(v, "schedule-due-hint")))
+                (draft.field("due", t!(v, "schedule-due-field", zone = v.zone_name())).kind("datetime-local").hint(t!(v, "schedule-due-hint")))
                 (draft.code_field())
             }
         }
@@ -131,7 +130,12 @@ impl MoneyForm for Transfer {
             transfer.flags = vec!["scheduled".to_owned()];
             transfer.not_before = Some(Decimal(due));
         }
-        let due_row = due.map(|due| (t!(draft.v, "schedule-due"), html! { (draft.v.time(due)) " UTC" }));
+        let due_row = due.map(|due| {
+            (
+                t!(draft.v, "schedule-due"),
+                html! { (draft.v.time(due)) " " (draft.v.zone_name()) },
+            )
+        });
         let summary = summary(draft, &payment, due_row);
         Some(put_transfer(
             draft,

@@ -1,0 +1,70 @@
+//! `shanraq time-zone`: shows and sets the bank's time zone, and finds it for other commands.
+
+use crate::output::print_line;
+use anyhow::Result;
+use api_types::time_zone::{BankTimeZone, SetTimeZone};
+use clap::{Args, Subcommand};
+use payments::Mapping;
+use remote::admin_client::AdminClient;
+use remote::grpc::RemoteArgs;
+
+const PATH: &str = "/v1/time-zone";
+
+/// Show or set the time zone that defines the bank's day.
+#[derive(Debug, Args)]
+pub struct TimeZoneArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show the time zone.
+    Show,
+    /// Set the zone of pages, statements, due dates, period closes and new daily limits.
+    Set {
+        /// UTC, or a name such as Asia/Almaty.
+        zone: String,
+    },
+}
+
+/// Runs the command.
+pub fn run(args: &TimeZoneArgs) -> Result<()> {
+    let client = AdminClient::new(&args.remote)?;
+    let bank = match &args.action {
+        Action::Show => client.get_as::<BankTimeZone>(PATH)?,
+        Action::Set { zone } => client.put_as(
+            PATH,
+            &SetTimeZone {
+                time_zone: zone.clone(),
+            },
+        )?,
+    };
+    match (args.remote.json, bank.is_set) {
+        (true, _) => println!("{:#}", bank.json),
+        (false, true) => print_line(&bank.time_zone),
+        (false, false) => print_line(&format!("{} (default)", bank.time_zone)),
+    }
+    Ok(())
+}
+
+fn fetch(remote: &RemoteArgs) -> Result<Option<BankTimeZone>> {
+    let me = AdminClient::new(remote)?.get("/v1/access/me")?;
+    Ok(serde_json::from_value(me["bank"].clone())?)
+}
+
+/// The zone of a command: the setting, or else that of its own mapping file, or else that of the stored mapping.
+pub fn resolve(remote: &RemoteArgs, mapping: Option<&Mapping>) -> Option<String> {
+    let own = mapping.and_then(Mapping::time_zone_name);
+    match fetch(remote) {
+        Ok(Some(bank)) if bank.is_set || own.is_none() => return Some(bank.time_zone),
+        Ok(_) => {}
+        // An older node lacks the route.
+        Err(error) if AdminClient::problem(&error).is_some_and(|it| it["status"] == 404) => {}
+        // The command must still work through a proxy that passes only gRPC.
+        Err(error) => eprintln!("the bank's time zone cannot be read, and is ignored: {error:#}"),
+    }
+    own.map(str::to_owned)
+}

@@ -10,7 +10,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Events", &["webhook"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),
     ("Audit and controls", &["audit", "approval", "case"]),
-    ("Compliance", &["screening", "limit", "aml", "reconcile", "period", "compliance"]),
+    ("Compliance", &["screening", "limit", "aml", "reconcile", "period", "time-zone", "compliance"]),
     ("Data protection", &["privacy", "person", "cards"]),
     ("Backup and recovery", &["backup", "restore", "drill", "verify", "inspect", "migrate"]),
     ("Cluster", &["cluster", "shard", "region", "pki", "journal", "projection", "fence", "rewind"]),

@@ -90,6 +90,7 @@ enum Command {
     Aml(commands::aml::AmlArgs),
     Reconcile(commands::reconcile::ReconcileArgs),
     Period(commands::period::PeriodArgs),
+    TimeZone(commands::time_zone::TimeZoneArgs),
     Privacy(commands::privacy::PrivacyArgs),
     Person(commands::person::PersonArgs),
     #[command(subcommand)]
@@ -192,6 +193,7 @@ fn main() -> ExitCode {
         Command::Aml(args) => commands::aml::run(&args).map(|()| true),
         Command::Reconcile(args) => commands::reconcile::run(&args),
         Command::Period(args) => commands::period::run(&args),
+        Command::TimeZone(args) => commands::time_zone::run(&args).map(|()| true),
         Command::Privacy(args) => commands::privacy::run(&args),
         Command::Person(args) => commands::person::run(&args),
         Command::Cards(command) => card_vault::run(command).map(|()| true),

@@ -45,6 +45,7 @@ const AREAS: &[fn() -> Vec<Endpoint>] = &[
     compliance::report::endpoints,
     compliance::reconciliation::endpoints,
     compliance::periods::endpoints,
+    compliance::time_zone::endpoints,
     recovery::endpoints,
     privacy::endpoints,
     privacy::persons::endpoints,

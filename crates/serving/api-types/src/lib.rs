@@ -46,6 +46,7 @@ pub mod recovery;
 pub mod scaling;
 pub mod schedule;
 pub mod statements;
+pub mod time_zone;
 pub mod transactions;
 pub mod transfers;
 pub mod values;

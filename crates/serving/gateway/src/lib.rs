@@ -28,6 +28,7 @@ mod probed;
 mod replay;
 mod revocations;
 mod sharding;
+mod time_zone;
 mod users;
 mod webhooks;
 
@@ -45,5 +46,6 @@ pub use gateway::{Gateway, Observer};
 pub use probed::{PROBE_LEDGER, probe_accounts, probe_transfer_id};
 pub use revocations::{RevocationOptions, Revocations, revocations};
 pub use sharding::ShardPort;
+pub use time_zone::BankZone;
 pub use users::*;
 pub use webhooks::{Webhook, WebhookProgress};

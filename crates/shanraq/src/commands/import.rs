@@ -107,8 +107,11 @@ impl ImportArgs {
 
 /// Runs the command. Returns false if anything was refused or the import stopped at suspected duplicates.
 pub fn run(args: &ImportArgs) -> Result<bool> {
-    let mapping = Mapping::read(&args.mapping)?;
+    let mut mapping = Mapping::read(&args.mapping)?;
     let mut ledger = GrpcPort::new(args.remote.connect()?);
+    if let Some(zone) = super::time_zone::resolve(&args.remote, Some(&mapping)) {
+        mapping.set_time_zone(&zone)?;
+    }
     let is_interactive = std::io::stdout().is_terminal() && !args.dry_run;
     let importer = Importer {
         args,

@@ -77,6 +77,7 @@ pub mod session;
 pub mod shard;
 pub mod slo;
 pub mod statement;
+pub mod time_zone;
 pub mod transfer;
 pub mod transfer_replay;
 pub mod trial_balance;

@@ -182,7 +182,7 @@ pub struct Break {
     /// The day of the entry or the statement.
     #[schemars(with = "String")]
     pub date: Date,
-    /// The days from `date` to today in UTC.
+    /// The days from `date` to today.
     pub age_days: u32,
     /// The entry's first reference.
     #[serde(skip_serializing_if = "Option::is_none")]

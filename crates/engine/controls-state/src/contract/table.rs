@@ -126,6 +126,10 @@ contracts! {
         Carried(Limits), Replicated, Always, None, Ledger;
     MonitoringRules "Set the monitoring rules":
         Carried(Monitoring), Replicated, Always, None, None;
+    TimeZone "Set the time zone":
+        Undone, Replicated, Always, None, None;
+    MappingTimeZone "Tell all shards the mapping's time zone":
+        Internal, Replicated, Never(RECORDS), None, None;
     ClosePeriod "Close a period":
         Undone, Replicated, Always, StaffText, None;
     TrialBalance "Store a period's trial balance":

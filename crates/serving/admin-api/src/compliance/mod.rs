@@ -9,3 +9,4 @@ pub(crate) mod periods;
 pub(crate) mod reconciliation;
 pub(crate) mod report;
 pub(crate) mod screening;
+pub(crate) mod time_zone;

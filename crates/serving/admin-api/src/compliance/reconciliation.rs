@@ -68,10 +68,17 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Reconcili
         let book = within(&call, service.book(AccountId(account))).await?;
         reconciliations.push(ClearingAccount {
             account_id: Decimal(account),
-            summary: book.summary(SystemClock::wall_clock_now().0),
+            summary: book.summary(local_clock_ns(&state)?),
         });
     }
     json_response(&ReconciliationList { reconciliations })
+}
+
+/// What the bank's clocks show, so that a break ages at the bank's midnight.
+fn local_clock_ns(state: &ApiState) -> Result<u64, ApiError> {
+    let offset = state.gateway.time_zone()?.zone.to_offset(jiff::Timestamp::now());
+    let offset_ns = i64::from(offset.seconds()) * 1_000_000_000;
+    Ok(SystemClock::wall_clock_now().0.saturating_add_signed(offset_ns))
 }
 
 async fn respond(
@@ -88,7 +95,7 @@ async fn respond(
             .book(account),
     )
     .await?;
-    let now = SystemClock::wall_clock_now().0;
+    let now = local_clock_ns(state)?;
     let (mut breaks, next_offset) = page(book.breaks(now).into_iter(), offset)?;
     let service = state.gateway.compliance_service(call.auth_request())?;
     within(call, service.withhold_erased_references(&mut breaks)).await?;

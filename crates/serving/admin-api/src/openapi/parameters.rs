@@ -87,7 +87,7 @@ fn file_parameters() -> Value {
         "StatementTo": query("to", timestamp("The end of the period, inclusive. Default and maximum: now. A date means the end of that day.")),
         "StatementFormat": query("format", string_enum(&statements::FORMATS.map(|(name, _)| name), "The file format. Default: `camt053`.")),
         "StatementTimeZone": query("time_zone",
-            fields::text("The time zone of dates, such as Asia/Almaty or +05:00. Default: the stored mapping's, then the offset in `from` or `to`, then UTC.")),
+            fields::text("The time zone of dates, such as Asia/Almaty or +05:00. Default: the bank's, then the offset in `from` or `to`, then UTC.")),
         "StatementPending": flag("pending", "Whether to list the period's open holds too. camt.053 cannot hold them, so it becomes camt.052."),
         "Later": query("later", string_enum(&payment_files::FUTURE_PAYMENTS.map(|(name, _)| name), "How to handle payments that are not due yet. Default: `refuse`.")),
         "Confirm": query("confirm", fields::text("The suspected duplicates to pay: `3,5-9@CODE` or `all@CODE`, with the numbers and the `confirmation_code` of the plan.")),

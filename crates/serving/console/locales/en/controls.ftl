@@ -99,8 +99,8 @@ case-kind-new_network = a privileged user on a new network
 ## The audit trail
 
 audit = Audit trail
-audit-filter-from = From (UTC)
-audit-filter-to = To (UTC)
+audit-filter-from = From
+audit-filter-to = To
 audit-filter-user = User
 audit-filter-operation = Operation
 audit-filter-refused = Outcome

@@ -99,8 +99,8 @@ case-kind-new_network = артықшылықты пайдаланушы жаңа
 ## The audit trail
 
 audit = Аудит журналы
-audit-filter-from = Басы (UTC)
-audit-filter-to = Соңы (UTC)
+audit-filter-from = Басы
+audit-filter-to = Соңы
 audit-filter-user = Пайдаланушы
 audit-filter-operation = Операция
 audit-filter-refused = Нәтиже

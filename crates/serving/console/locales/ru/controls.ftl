@@ -99,8 +99,8 @@ case-kind-new_network = привилегированный пользовате�
 ## The audit trail
 
 audit = Журнал аудита
-audit-filter-from = С (UTC)
-audit-filter-to = По (UTC)
+audit-filter-from = С
+audit-filter-to = По
 audit-filter-user = Пользователь
 audit-filter-operation = Операция
 audit-filter-refused = Результат

@@ -81,6 +81,7 @@ pub(crate) fn routes() -> Router {
             get(reconciliation::show).post(reconciliation::resolve),
         )
         .route(periods::PATH, get(periods::list).post(periods::close))
+        .route(periods::TIME_ZONE_PATH, post(periods::set_time_zone))
         .route("/console/periods/{cutoff}", get(periods::show))
         .route(erasures::PATH, get(erasures::list))
         .route(person::PATH, get(person::show))

@@ -13,3 +13,4 @@ mod fuzz;
 mod payment_files;
 mod privacy;
 mod support;
+mod time_zone;

@@ -52,7 +52,13 @@ export function difference(item: Item, stored: Account | Transfer, records: Reco
     if (BigInt(requested[field] || inherited || 0) !== BigInt(actual[field] ?? 0)) return field;
   }
   if ("amount" in stored && !amountMatches(item as NewTransfer, stored, hold)) return "amount";
-  const metadata = item.metadata && parse(stringify(item.metadata));
-  if (stored.metadata_withheld === undefined && !isDeepStrictEqual(metadata, stored.metadata)) return "metadata";
+  const metadata = item.metadata && parse(withoutLoneSurrogates(stringify(item.metadata)));
+  const storedMetadata = stored.metadata && parse(withoutLoneSurrogates(stringify(stored.metadata)));
+  if (stored.metadata_withheld === undefined && !isDeepStrictEqual(metadata, storedMetadata)) return "metadata";
   return undefined;
+}
+
+/** A node returns U+FFFD for a stored unpaired surrogate. `JSON.stringify` escapes only the unpaired ones. */
+function withoutLoneSurrogates(json: string): string {
+  return json.replace(/\\(?:ud[89a-f]..|.)/g, (sequence) => (sequence.length > 2 ? "\ufffd" : sequence));
 }

@@ -178,7 +178,7 @@ fn metadata_matches(metadata: &Metadata, index: usize, stored: Option<&str>) -> 
         .filter(|json| !json.is_empty());
     match (requested, stored) {
         (Some(requested), Some(stored)) => {
-            wire::metadata::compact(requested).is_ok_and(|requested| requested == stored)
+            wire::metadata::normalized(requested.as_bytes()) == wire::metadata::normalized(stored.as_bytes())
         }
         (requested, stored) => requested.is_none() && stored.is_none(),
     }

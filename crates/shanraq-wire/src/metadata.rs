@@ -1,8 +1,12 @@
 //! Validates client metadata and converts it to its stored form.
 //!
 //! Only whitespace between tokens is removed. Numbers, escapes and member order stay as the client wrote
-//! them, so nothing is lost. Retries are compared in the [`canonical`] form.
+//! them, so nothing is lost. Retries are compared in the [`normalized`] form, and stored idempotency markers
+//! depend on the [`canonical`] one.
 
+mod decoding;
+
+pub use decoding::{check_readable, normalized, repaired, try_repair};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 

@@ -113,6 +113,17 @@ pub fn targets() -> Vec<Target> {
             parse: read_rest_body,
         },
         Target {
+            name: "metadata",
+            seeds: || {
+                vec![
+                    br#"{"a":["\ud83c\udf81\n",-1.50e308],"b":{"$serde_json::private::RawValue":"1"}}"#
+                        .to_vec(),
+                ]
+            },
+            dictionary: JSON_TOKENS,
+            parse: read_metadata,
+        },
+        Target {
             name: "evidence",
             seeds: seeds::evidence_files,
             dictionary: &[],
@@ -213,6 +224,16 @@ fn read_block(bytes: &[u8]) {
 fn read_snapshot(bytes: &[u8]) {
     // An error is an acceptable result.
     let _ = Ledger::restore(bytes);
+}
+
+/// Repaired text must be readable, and equal to the original in a retry.
+fn read_metadata(bytes: &[u8]) {
+    use wire::metadata::{check_readable, normalized, repaired};
+    let text = repaired(bytes.to_vec());
+    assert!(bytes.is_empty() || serde_json::from_slice::<serde_json::Value>(&text).is_ok());
+    assert_eq!(check_readable(&text), Ok(()));
+    assert_eq!(check_readable(bytes).is_ok(), text == bytes);
+    assert_eq!(normalized(bytes), normalized(&text));
 }
 
 /// Accepted policies must also load and evaluate.

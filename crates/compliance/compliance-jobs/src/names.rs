@@ -3,7 +3,10 @@
 //! Keys are compared without case, `_`, `-`, spaces and a number at their end. The text is read as a stream, so a repeated key cannot hide an
 //! earlier value.
 
+mod siblings;
+
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use siblings::Meaning;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -46,7 +49,7 @@ const NAME_PARTS: [&str; 7] = [
 const WORDS_IN_LIST_MAX: usize = 6;
 
 /// A name, and the dotted path of its field.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub field: String,
     pub text: String,
@@ -54,29 +57,45 @@ pub(crate) struct Name {
 
 /// The form in which keys and configured paths are compared.
 pub(crate) fn fold(key: &str) -> String {
-    key.to_lowercase().replace(['_', '-', ' '], "")
+    key.to_lowercase()
+        .replace(['_', '-', ' ', char::REPLACEMENT_CHARACTER], "")
 }
 
 /// All names in the JSON text. `extra_fields` are folded keys or dotted paths, under which all text is screened.
-pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Vec<Name> {
-    let mut names = Vec::new();
+///
+/// Returns `None` if the text cannot be read even after a repair.
+pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<Vec<Name>> {
+    // Erased text is empty.
+    if json.is_empty() {
+        return Some(Vec::new());
+    }
+    let json = wire::metadata::try_repair(json)?;
+    let (mut names, mut joined) = (Vec::<Name>::new(), Vec::<Name>::new());
     let walker = Walker {
         extra_fields,
         names: &mut names,
+        joined: &mut joined,
         path: "",
         role: Role::Other,
     };
-    if walker
-        .deserialize(&mut serde_json::Deserializer::from_slice(json))
-        .is_err()
+    walker
+        .deserialize(&mut serde_json::Deserializer::from_slice(&json))
+        .ok()?;
+    joined.retain(|name| names.iter().all(|known| known.text != name.text));
+    names.extend(joined);
+    // The matcher reads U+FFFD as an unknown letter, but a cut emoji may also stand inside a word or between two.
+    let mut readings = Vec::new();
+    for name in names
+        .iter()
+        .filter(|name| name.text.contains(char::REPLACEMENT_CHARACTER))
     {
-        // Metadata that is too deeply nested must not escape screening.
-        names.push(Name {
-            field: String::new(),
-            text: String::from_utf8_lossy(json).into_owned(),
-        });
+        readings.extend(["", " "].map(|gap| Name {
+            field: name.field.clone(),
+            text: name.text.replace(char::REPLACEMENT_CHARACTER, gap),
+        }));
     }
-    names
+    names.extend(readings);
+    Some(names)
 }
 
 /// The hash of a payment's whole text, if an import had to leave out a part of it that is screened.
@@ -100,12 +119,16 @@ enum Role {
     Name,
     /// All text here and below is screened.
     Configured,
+    /// Text here is a name or a part of one, under a key that only [`siblings`] knows.
+    Related,
     Other,
 }
 
 struct Walker<'a> {
     extra_fields: &'a BTreeSet<String>,
     names: &'a mut Vec<Name>,
+    /// Kept apart from `names`, so that no joined name is joined again.
+    joined: &'a mut Vec<Name>,
     path: &'a str,
     role: Role,
 }
@@ -115,6 +138,7 @@ impl Walker<'_> {
         Walker {
             extra_fields: self.extra_fields,
             names: self.names,
+            joined: self.joined,
             path,
             role,
         }
@@ -139,7 +163,8 @@ impl Walker<'_> {
 /// For a key that holds part of a name: whose name it is, and the part's position. `payeefirstname` gives `payee`.
 fn name_part(parent: Role, key: &str) -> Option<(&str, usize)> {
     NAME_PARTS.iter().enumerate().find_map(|(position, part)| {
-        let is_short_form = parent != Role::Other && part.strip_suffix("name") == Some(key);
+        let is_short_form =
+            matches!(parent, Role::Name | Role::Configured) && part.strip_suffix("name") == Some(key);
         let owner = key.strip_suffix(part).or(is_short_form.then_some(""))?;
         Some((owner, position))
     })
@@ -174,8 +199,11 @@ impl<'de> Visitor<'de> for Walker<'_> {
         let (path, role, first_new) = (self.path, self.role, self.names.len());
         while items.next_element_seed(self.child(path, role))?.is_some() {}
         // A short list of single words may be the parts of one name.
-        let found = &self.names[first_new..];
-        let is_word = |name: &Name| name.field == path && !name.text.trim().contains(' ');
+        let found: Vec<&Name> = self.names[first_new..]
+            .iter()
+            .filter(|name| name.field == path)
+            .collect();
+        let is_word = |name: &&Name| !name.text.trim().contains(' ');
         if (2..=WORDS_IN_LIST_MAX).contains(&found.len()) && found.iter().all(is_word) {
             let words: Vec<&str> = found.iter().map(|name| name.text.as_str()).collect();
             let (field, text) = (path.to_owned(), words.join(" "));
@@ -186,14 +214,29 @@ impl<'de> Visitor<'de> for Walker<'_> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<(), A::Error> {
         let mut parts: Vec<(String, usize, Name)> = Vec::new();
+        let mut fields = Vec::new();
         while let Some(key) = entries.next_key::<String>()? {
             let path = match self.path {
                 "" => key.clone(),
                 parent => format!("{parent}.{key}"),
             };
             let (key, first_new) = (fold(&key), self.names.len());
-            let role = self.role_of(&key, &path);
+            let meaning = Meaning::of(&key, self.role != Role::Other);
+            let role = match self.role_of(&key, &path) {
+                Role::Other if meaning.is_some() || self.role == Role::Related && key == "full" => {
+                    Role::Related
+                }
+                role => role,
+            };
             entries.next_value_seed(self.child(&path, role))?;
+            if let Some(meaning) = meaning {
+                let found = &self.names[first_new..];
+                fields.extend(found.iter().map(|name| meaning.sibling(&path, name)));
+                // A given name alone would match too many listed names.
+                if role == Role::Related && meaning.is_part() && found.iter().all(|name| name.field == path) {
+                    self.names.truncate(first_new);
+                }
+            }
             if let Some((owner, position)) = name_part(self.role, &key) {
                 parts.extend(
                     self.names
@@ -202,6 +245,7 @@ impl<'de> Visitor<'de> for Walker<'_> {
                 );
             }
         }
+        self.joined.extend(siblings::join(fields));
         parts.sort_by(|a, b| (&a.0, a.1).cmp(&(&b.0, b.1)));
         for person in parts.chunk_by(|a, b| a.0 == b.0) {
             let texts: Vec<&str> = person.iter().map(|(.., part)| part.text.as_str()).collect();
@@ -242,6 +286,7 @@ mod tests {
     fn texts(json: &str, extra_fields: &[&str]) -> Vec<String> {
         let extra_fields = extra_fields.iter().map(|field| fold(field)).collect();
         find(json.as_bytes(), &extra_fields)
+            .unwrap()
             .into_iter()
             .map(|name| name.text)
             .collect()
@@ -292,8 +337,53 @@ mod tests {
     }
 
     #[test]
-    fn metadata_that_cannot_be_parsed_is_screened_whole() {
+    fn sibling_fields_are_joined_and_variants_of_keys_are_read() {
+        for (json, expected) in [
+            (r#"{"surname":"B","name":"A"}"#, &["A", "B", "A B"][..]),
+            (r#"{"name":"A B","surname":"B"}"#, &["A B", "B"]),
+            (
+                r#"{"given_names":["A","B"],"surname":"C"}"#,
+                &["A", "B", "A B", "C", "A B C"],
+            ),
+            (
+                r#"{"first_name":"A","patronymic":"B","last_name":"C"}"#,
+                &["A C", "A B C"],
+            ),
+            (r#"{"customer_name":"A","surname":"B"}"#, &["A", "B", "A B"]),
+            (r#"{"payer_name":"A","payee_surname":"B"}"#, &["A", "B"]),
+            (
+                r#"{"first_name_en":"A","surname_en":"B","name_de":"C D"}"#,
+                &["C D", "A B"],
+            ),
+            (r#"{"holders":[{"first":"A","last":"B"},"C D"]}"#, &["C D", "A B"]),
+            (
+                r#"{"beneficiaries":["A B"],"beneficiary_bank":"C"}"#,
+                &["A B", "C"],
+            ),
+            (
+                r#"{"name_id":"A","namespace":"B","bank_code":"C","file_name_en":"D"}"#,
+                &[],
+            ),
+        ] {
+            assert_eq!(texts(json, &[]), expected, "{json}");
+        }
+    }
+
+    #[test]
+    fn a_cut_emoji_hides_no_name() {
+        for json in [
+            r#"{"note":"\ud83c","n":1e999,"first_name":"Ab","last_name":"Cd"}"#,
+            r#"{"name\ud83c":"A\ud83cb Cd\ud83c"}"#,
+            r#"{"name":"Ab\ud83cCd"}"#,
+        ] {
+            assert!(texts(json, &[]).iter().any(|text| text == "Ab Cd"), "{json}");
+        }
+    }
+
+    #[test]
+    fn metadata_that_cannot_be_parsed_is_told_from_metadata_without_names() {
         let json = format!(r#"{{"a":{}0{},"name":"A B"}}"#, "[".repeat(200), "]".repeat(200));
-        assert_eq!(texts(&json, &[]), [json]);
+        assert_eq!(find(json.as_bytes(), &BTreeSet::new()), None);
+        assert!(texts("", &[]).is_empty());
     }
 }

@@ -15,6 +15,7 @@ use std::time::Instant;
 /// The kind of the cases that screening opens.
 const SANCTIONS_HIT: &str = "sanctions_hit";
 const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
+const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
 
 /// The lists and settings of one revision, ready for searching.
 pub struct Screener {
@@ -243,7 +244,18 @@ impl Run<'_> {
     pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) {
         let (screener, compliance) = (self.screener, self.controls.compliance());
         let (mut suspects, mut keys) = (Vec::new(), BTreeSet::new());
-        for name in names::find(json, &screener.extra_fields) {
+        let found = names::find(json, &screener.extra_fields);
+        // Unreadable metadata may hold any name, so it counts as a hit until somebody has cleared it.
+        if found.is_none() {
+            let (field, text) = (String::new(), UNREADABLE_TEXT.to_owned());
+            let hash = storage::hex(digest(&SHA256, json).as_ref());
+            suspects.push((
+                names::Name { field, text },
+                Vec::new(),
+                vec![screener.hash([hash.as_str()])],
+            ));
+        }
+        for name in found.unwrap_or_default() {
             let hits = self.hits_by_name.entry(name.text.clone()).or_insert_with(|| {
                 let mut hits = screener.search(&name.text);
                 hits.retain(|(_, salted)| !compliance.is_cleared(salted));

@@ -43,7 +43,8 @@ def a_repeated_transfer_is_done_and_a_changed_one_is_refused(s: Scenario) -> Non
     payment = s.payment()
     for _ in range(2):
         expect(s.transfer(payment), "done", id=payment["id"])
-    expect(s.transfer(payment | {"amount": "11"}), "not_done", result="exists_with_different_amount")
+    changed = s.transfer(payment | {"amount": "11"})
+    expect(changed, "not_done", result="exists_with_different_amount", conflict=True, new_id_required=False)
 
 
 @case(PATIENT)

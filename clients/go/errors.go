@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // NotDoneError reports a call that had no effect. It wraps a [RefusedError], an [InvalidError], or the failure that
@@ -44,7 +45,18 @@ type RefusedError struct {
 	NewIDRequired bool
 }
 
-func (e *RefusedError) Error() string { return "the ledger refused the request: " + string(e.Reason) }
+func (e *RefusedError) Error() string {
+	message := "the ledger refused the request: " + string(e.Reason)
+	if e.IsConflict() {
+		message += "; something different is already booked under this id, so look it up"
+	}
+	return message
+}
+
+// IsConflict reports that something different is already booked under the id. Look it up before you pay again.
+func (e *RefusedError) IsConflict() bool { return e.Result.isConflict() }
+
+func (c ResultCode) isConflict() bool { return strings.HasPrefix(string(c), "exists_with_different_") }
 
 // InvalidError reports a request that a retry cannot fix: it is malformed, is not permitted, or names no record.
 // Status is 0 if the library rejected the request without sending it.

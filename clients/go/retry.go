@@ -198,7 +198,8 @@ func classify(response *http.Response, body []byte) *failure {
 	case failed.inDoubt || !failed.permanent:
 		failed.err = errors.New(problem.describe())
 	case result != "":
-		failed.err = &RefusedError{result, result, problem.RefusedBy, problem.NewIDRequired}
+		// Older nodes ask for a new id after a conflict, which would pay twice.
+		failed.err = &RefusedError{result, result, problem.RefusedBy, problem.NewIDRequired && !result.isConflict()}
 	default:
 		failed.err = &InvalidError{problem}
 	}

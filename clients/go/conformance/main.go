@@ -185,6 +185,8 @@ func outcome(err error, response object) object {
 	}
 	if refused, ok := errors.AsType[*shanraq.RefusedError](err); ok {
 		response["result"] = refused.Result
+		response["conflict"] = refused.IsConflict()
+		response["new_id_required"] = refused.NewIDRequired
 	}
 	if invalid, ok := errors.AsType[*shanraq.InvalidError](err); ok {
 		response["status"] = invalid.Status

@@ -177,6 +177,8 @@ public final class Driver {
       e.ids().stream().findFirst().ifPresent(id -> reply.put("id", id.toString()));
       if (e instanceof RefusedException refused) {
         reply.put("result", refused.result());
+        reply.put("conflict", refused.isConflict());
+        reply.put("new_id_required", refused.newIdRequired());
       } else if (e instanceof InvalidException invalid) {
         reply.put("status", invalid.problem().status());
       }

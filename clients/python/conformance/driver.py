@@ -30,6 +30,8 @@ def outcome(call: Callable[[Json], Json], request: Json) -> Json:
             response["id"] = str(error.ids[0])
         if isinstance(error, shanraq.Refused):
             response["result"] = error.result
+            response["conflict"] = error.is_conflict
+            response["new_id_required"] = error.new_id_required
         if isinstance(error, shanraq.Invalid):
             response["status"] = error.problem.status
         return response

@@ -53,6 +53,8 @@ async function outcome(call: Promise<object>): Promise<object> {
       outcome: error instanceof UnknownError ? "unknown" : "not_done",
       id: error.ids[0],
       result: error instanceof RefusedError ? error.result : undefined,
+      conflict: error instanceof RefusedError ? error.isConflict : undefined,
+      new_id_required: error instanceof RefusedError ? error.newIdRequired : undefined,
       status: error instanceof InvalidError ? error.problem?.status : undefined,
     };
   }

@@ -66,14 +66,20 @@ export class RefusedError extends NotDoneError {
   readonly refusedBy: string | undefined;
   /** Whether the refusal used up the id, so that another attempt needs a new one. */
   readonly newIdRequired: boolean;
+  /** Whether something different is already booked under the id. Look it up before you pay again. */
+  readonly isConflict: boolean;
 
   constructor(refusal: Refusal, details: Details) {
     const reason = refusal.reason ?? refusal.result;
-    super(`the ledger refused the request: ${reason}`, details);
+    const isConflict = refusal.result.startsWith("exists_with_different_");
+    const advice = isConflict ? "; something different is already booked under this id, so look it up" : "";
+    super(`the ledger refused the request: ${reason}${advice}`, details);
+    this.isConflict = isConflict;
     this.result = refusal.result;
     this.reason = reason;
     this.refusedBy = refusal.refused_by;
-    this.newIdRequired = refusal.new_id_required ?? ID_CONSUMED.has(refusal.result);
+    // Older nodes ask for a new id after a conflict, which would pay twice.
+    this.newIdRequired = !isConflict && (refusal.new_id_required ?? ID_CONSUMED.has(refusal.result));
   }
 }
 

@@ -188,7 +188,13 @@ async fn list(client: &Client, request: &Value) -> Result<Value, Error> {
 
 fn answered(refusal: Option<&str>) -> Value {
     match refusal {
-        Some(result) => json!({"outcome": "not_done", "result": result}),
+        Some(result) => {
+            let code = CreateTransferResult::from_name(result);
+            let is_conflict = code.is_some_and(CreateTransferResult::is_conflict);
+            let is_used_up =
+                code.is_some_and(|it| it.burns_id() || it == CreateTransferResult::IdAlreadyFailed);
+            json!({"outcome": "not_done", "result": result, "conflict": is_conflict, "new_id_required": is_used_up})
+        }
         None => json!({"outcome": "done"}),
     }
 }

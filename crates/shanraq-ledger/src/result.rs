@@ -195,7 +195,23 @@ codes! {
     }
 }
 
+impl CreateAccountResult {
+    /// Whether an account with different content already exists under the id. Look it up: repeating the request under
+    /// another id would create a second one.
+    #[must_use]
+    pub fn is_conflict(self) -> bool {
+        self.name().starts_with("exists_with_different_")
+    }
+}
+
 impl CreateTransferResult {
+    /// Whether a transfer with different content already exists under the id. Look it up: repeating the request under
+    /// another id would create a second one.
+    #[must_use]
+    pub fn is_conflict(self) -> bool {
+        self.name().starts_with("exists_with_different_")
+    }
+
     /// Whether this failure permanently consumes the transfer's id, which is the case for these
     /// state-dependent failures. A scheduled transfer that fails when it is due consumes its id for any
     /// reason.

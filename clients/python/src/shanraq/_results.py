@@ -20,10 +20,6 @@ _RESULTS_THAT_USE_UP_THE_ID = {
 }
 
 
-def _is_id_used_up(result: str) -> bool:
-    return result in _RESULTS_THAT_USE_UP_THE_ID or result.startswith("exists_with_different_")
-
-
 class AccountReceipt(AccountResult):
     """The result of creating one account."""
 
@@ -47,8 +43,13 @@ class TransferReceipt(TransferResult):
 
     @property
     def new_id_required(self) -> bool:
-        """Whether the transfer was refused, and a failure or a different transfer has used up its id."""
-        return _is_id_used_up(self.result)
+        """Whether the transfer was refused, and that failure has used up its id."""
+        return self.result in _RESULTS_THAT_USE_UP_THE_ID
+
+    @property
+    def is_conflict(self) -> bool:
+        """Whether a different transfer is already booked under the id. Look it up before you pay again."""
+        return self.result.startswith("exists_with_different_")
 
 
 Receipt = TypeVar("Receipt", AccountReceipt, TransferReceipt)
@@ -76,5 +77,5 @@ def refusal(id: int, result: str, transfer: TransferResult | None = None) -> Ref
         result,
         reason=transfer.reason if transfer else None,
         refused_by=transfer.refused_by if transfer else None,
-        new_id_required=_is_id_used_up(result),
+        new_id_required=result in _RESULTS_THAT_USE_UP_THE_ID,
     )

@@ -54,9 +54,14 @@ class Refused(NotDone):
         """The original failure behind `id_already_failed`, and otherwise the same as `result`."""
         self.refused_by = refused_by
         """`limit` or `compliance`, if such a control refused the transfer."""
-        self.new_id_required = new_id_required
+        self.is_conflict = result.startswith("exists_with_different_")
+        """Whether something different is already booked under the id. Look it up before you pay again."""
+        # Older nodes ask for a new id after a conflict, which would pay twice.
+        self.new_id_required = new_id_required and not self.is_conflict
         """Whether the id is used up, so that another attempt needs a new one."""
         advice = "; another attempt needs a new id" if new_id_required else ""
+        if self.is_conflict:
+            advice = "; something different is already booked under this id, so look it up"
         super().__init__(f"the ledger refused id {ids[0]}: {refused_by or self.reason}{advice}", ids, problem)
 
 

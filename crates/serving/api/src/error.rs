@@ -86,7 +86,10 @@ pub enum ApiError {
         new_id_required: bool,
     },
     /// The id belongs to a transfer with other content. `result` names the first difference.
-    #[error("this id already belongs to a different transfer ({result}); nothing was done")]
+    #[error(
+        "a transfer with different content is already booked under this id ({result}); this request changed \
+         nothing. Look up that transfer before you pay again"
+    )]
     TransferConflict { result: &'static str },
     /// An account that the body names does not exist.
     #[error("{pointer}: the account does not exist; nothing was done")]
@@ -129,8 +132,8 @@ pub enum ApiError {
     Internal,
     /// The idempotency key was already used for a different request.
     #[error(
-        "{}: this key was already used for another request; nothing was done. Retry that request \
-         unchanged, including its ids, or use a new key",
+        "{}: this key was already used for another request, and what that request booked stays booked; this \
+         one changed nothing. Repeat that request unchanged, including its ids, to get its results",
         IDEMPOTENCY_KEY_HEADER
     )]
     IdempotencyKeyReused,
@@ -560,7 +563,7 @@ impl ApiError {
                 (problem.result, problem.new_id_required) = (Some(*result), Some(*new_id_required));
             }
             Self::TransferConflict { result } => {
-                (problem.result, problem.new_id_required) = (Some(*result), Some(true));
+                (problem.result, problem.new_id_required) = (Some(*result), Some(false));
             }
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
             Self::ApprovalRequired { proposal, .. } => problem.proposal = proposal.map(|id| id.to_string()),

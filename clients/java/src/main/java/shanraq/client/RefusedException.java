@@ -31,11 +31,26 @@ public final class RefusedException extends NotDoneException {
 
   RefusedException(
       String result, String reason, String refusedBy, boolean newIdRequired, List<BigInteger> ids) {
-    super("the ledger refused the request: " + (reason == null ? result : reason), ids, null);
+    super(message(reason == null ? result : reason), ids, null);
     this.result = result;
     this.reason = reason == null ? result : reason;
     this.refusedBy = refusedBy;
-    this.newIdRequired = newIdRequired;
+    // Older nodes ask for a new id after a conflict, which would pay twice.
+    this.newIdRequired = newIdRequired && !isConflict();
+  }
+
+  private static String message(String reason) {
+    var advice = "; something different is already booked under this id, so look it up";
+    return "the ledger refused the request: " + (isConflict(reason) ? reason + advice : reason);
+  }
+
+  private static boolean isConflict(String result) {
+    return result.startsWith("exists_with_different_");
+  }
+
+  /** Returns whether something different is already booked under the id. If so, look it up. */
+  public boolean isConflict() {
+    return isConflict(result);
   }
 
   /** Returns the ledger's result code, which may be one that this library does not know. */

@@ -453,5 +453,6 @@ impl LedgerLine {
 }
 
 fn metadata_json(metadata: Option<&RawValue>) -> String {
-    metadata.map_or_else(String::new, |it| it.get().to_owned())
+    let json = wire::metadata::repaired(metadata.map_or("", RawValue::get).into());
+    String::from_utf8_lossy(&json).into_owned()
 }

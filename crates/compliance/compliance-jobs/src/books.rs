@@ -243,7 +243,9 @@ fn to_entries(
             },
             date: zone.to_datetime(time).date(),
             references: metadata
-                .flat_map(|json| reconciliation::references_from_metadata(json))
+                .flat_map(|json| {
+                    reconciliation::references_from_metadata(&wire::metadata::repaired(json.clone()))
+                })
                 .collect(),
         }
     };

@@ -234,7 +234,7 @@ impl GatewayPort {
 }
 
 fn metadata_text(json: Option<Vec<u8>>) -> Option<String> {
-    json.and_then(|json| String::from_utf8(json).ok())
+    json.and_then(|json| String::from_utf8(wire::metadata::repaired(json)).ok())
 }
 
 fn stored_transfer(visible: VisibleTransfer) -> StoredTransfer {

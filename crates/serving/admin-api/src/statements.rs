@@ -179,7 +179,11 @@ async fn statement_request(
     let currency = ledger.map(|it| it.currency.clone()).unwrap_or_default();
     Ok(StatementRequest {
         account: id,
-        identification: account_names::identification(id, &currency, &view.metadata.unwrap_or_default()),
+        identification: account_names::identification(
+            id,
+            &currency,
+            &wire::metadata::repaired(view.metadata.unwrap_or_default()),
+        ),
         currency,
         scale: ledger.map_or(0, |it| it.scale),
         owner: Some(label.name).filter(|name| !name.is_empty()),

@@ -124,7 +124,7 @@ pub(crate) struct TransactionResult {
 pub(crate) fn raw_metadata(json: Option<Vec<u8>>) -> Result<Option<Box<RawValue>>, ApiError> {
     let to_raw_json = |json| RawValue::from_string(String::from_utf8(json).ok()?).ok();
     json.map(|json| {
-        to_raw_json(json).ok_or_else(|| {
+        to_raw_json(wire::metadata::repaired(json)).ok_or_else(|| {
             tracing::error!("stored metadata is not JSON");
             ApiError::Internal
         })

@@ -22,6 +22,7 @@ mod retried_metadata;
 mod schedule;
 mod search;
 mod statements;
+mod unreadable_metadata;
 mod writes;
 
 pub(crate) use accounts::AccountCache;

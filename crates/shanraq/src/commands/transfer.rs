@@ -247,6 +247,9 @@ fn create_transfer(
         value["reason"] = json!(reason.name());
     }
     add_refusing_control(&mut value, result.refused_by);
+    if reply.result.is_conflict() {
+        value["detail"] = json!("a different transfer is already booked under this id; look it up");
+    }
     let is_booked = ["created", "exists"].contains(&name);
     // The result is printed even if these follow-up queries fail.
     if let Ok((amount, ledger)) = amount_and_ledger(remote, transfer, is_booked) {

@@ -127,6 +127,6 @@ fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>), is_refun
             .filter(|id| id.0 != 0)
             .map(|id| Decimal(id.0)),
         timestamp: Some(transfer.timestamp.0).filter(|time| *time != 0).map(Uint64),
-        metadata: metadata.map(|json| String::from_utf8_lossy(&json).into_owned()),
+        metadata: metadata.map(|json| String::from_utf8_lossy(&wire::metadata::repaired(json)).into_owned()),
     }
 }

@@ -35,9 +35,9 @@ async fn refunds_and_the_reversal_return_the_amount_once() {
         (0, Some(30), "400 /id"),
         (20, Some(30), "201 booked"),
         (20, Some(30), "200 booked"),
-        (20, Some(31), "409 exists_with_different_amount, new id"),
-        (20, None, "409 exists_with_different_amount, new id"),
-        (1, Some(1), "409 exists_with_different_debit_account_id, new id"),
+        (20, Some(31), "409 exists_with_different_amount"),
+        (20, None, "409 exists_with_different_amount"),
+        (1, Some(1), "409 exists_with_different_debit_account_id"),
         (21, Some(61), "422 exceeds_refundable_amount"),
         (22, None, "201 booked"),
         (22, None, "200 booked"),
@@ -104,7 +104,7 @@ async fn a_refund_that_fails_or_only_looks_like_one_does_not_count() {
     assert_eq!(put(&bank, lookalike).await, "201 booked");
     assert_eq!(
         refund(&bank, 1, 10, Some(60)).await,
-        "409 exists_with_different_flags, new id"
+        "409 exists_with_different_flags"
     );
     for _ in 0..2 {
         assert_eq!(refund(&bank, 1, 11, None).await, "422 exceeds_credits, new id");
@@ -173,10 +173,7 @@ async fn a_transaction_is_reversed_atomically_and_shares_the_cap_of_its_transfer
     }
     assert_eq!(balance(&bank, 3).await, "20");
     assert_eq!(refund(&bank, 10, 31, None).await, "201 booked");
-    assert_eq!(
-        reverse(7).await,
-        "409 exists_with_different_debit_account_id, new id"
-    );
+    assert_eq!(reverse(7).await, "409 exists_with_different_debit_account_id");
     assert_eq!(reverse(9).await, "201 booked");
     assert_eq!(reverse(9).await, "200 booked");
     assert_eq!(reverse(10).await, "422 nothing_to_refund");

@@ -93,7 +93,7 @@ async fn the_status_says_what_happened_to_a_transfer_and_to_its_repeat() {
     }
     assert_eq!(
         put(&bank, pay(10, 31, Value::Null)).await,
-        "409 exists_with_different_amount, new id"
+        "409 exists_with_different_amount"
     );
     let other_id = bank
         .put(&bank.root_key, "/v1/transfers/17", pay(18, 1, Value::Null))

@@ -210,7 +210,7 @@ fn filter_from_wire(query: &v1::QueryRequest, kind: PageKind) -> Result<Filter, 
 
 /// Stored metadata as a string, which is empty if there is no metadata.
 pub(super) fn metadata_string(json: Option<Vec<u8>>) -> Result<String, ApiError> {
-    String::from_utf8(json.unwrap_or_default()).map_err(|_| {
+    String::from_utf8(wire::metadata::repaired(json.unwrap_or_default())).map_err(|_| {
         tracing::error!("stored metadata is not UTF-8");
         ApiError::Internal
     })

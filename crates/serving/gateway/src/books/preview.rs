@@ -74,6 +74,8 @@ impl Gateway {
         {
             self.require_rules(SCHEDULED_SINCE)?;
         }
+        self.require_readable_transfers(deadline, booked_by, &chain)
+            .await?;
         let preview = self.node.preview(request.caller.actor_id(), chain);
         let (replies, refused_by) = self.await_read(deadline, preview).await?;
         let results = self.filter_transfer_results(deadline, &result_filter, transfers, replies);

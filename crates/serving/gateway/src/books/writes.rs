@@ -178,6 +178,9 @@ impl Gateway {
             if !is_allowed {
                 return Err(AuthError::NotAllowed(action.name));
             }
+            if write.has_metadata() {
+                Box::pin(self.require_readable_metadata(deadline, action, &write)).await?;
+            }
             if write
                 .transfers()
                 .iter()

@@ -132,6 +132,24 @@ async fn the_first_account_brings_its_ledger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_booked_form_with_other_values_keeps_its_id() {
+    let console = Console::with_bank().await;
+    let key = &console.root_key;
+    let fields = [("from", "aida"), ("to", "bolat"), ("amount", "1")];
+    let form = preview(&console, key, NEW_TRANSFER, &fields).await;
+    assert_eq!(
+        console.submit(key, NEW_TRANSFER, &form, &CONFIRM).await.status,
+        303
+    );
+    for step in ["preview", "confirm"] {
+        let conflict = console
+            .submit(key, NEW_TRANSFER, &form, &[("amount", "2"), ("step", step)])
+            .await;
+        assert_eq!(form_id(&conflict), form_id(&form), "{step}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_that_uses_up_the_id_gives_the_form_a_new_one() {
     let console = Console::with_bank().await;
     let key = &console.root_key;

@@ -74,7 +74,7 @@ impl Change {
         match result.as_deref() {
             Some("created" | "exists" | "committed" | "already_committed") => Ok(()),
             Some("described" | "unchanged" | "cancelled" | "already_cancelled") => Ok(()),
-            Some(result) => Err(refused(result, true)),
+            Some(result) => Err(refused(result, !result.starts_with("exists_with_different"))),
             None => Err(Problem::unreadable_outcome()),
         }
     }

@@ -171,7 +171,7 @@ async fn preview<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, plan: &P
         Ok(preview) if preview.accepted => balances_after(draft, &preview.accounts),
         Ok(preview) => {
             let result = preview.refused_by.as_deref().unwrap_or(&preview.result);
-            let is_used = result == "id_already_failed" || result.starts_with("exists_with_different");
+            let is_used = result == "id_already_failed";
             return refusal_page::<F>(draft, subject, &refused(result, is_used));
         }
         // Posting does not need the right to read, so only the ledger's answer to the booking is final.

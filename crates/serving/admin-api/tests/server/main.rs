@@ -32,3 +32,4 @@ mod sign_on;
 mod single_transfers;
 mod support;
 mod traces;
+mod unreadable_metadata;

@@ -126,6 +126,88 @@ pub fn split(
     Ok(transfers)
 }
 
+/// Like [`split`], but where an account is on both sides of a ledger, that ledger's transfers do not depend on the
+/// order of its postings. Other ledgers are split as by [`split`].
+///
+/// Accounts are credited before they are debited, as far as the amounts allow. Balances play no part. An account is
+/// paired with itself, which the ledger refuses, only if its debits exceed the credits of all other accounts.
+///
+/// # Errors
+/// As [`split`].
+pub fn split_in_funding_order(
+    head: &TransactionHead,
+    postings: &[Posting],
+    derive_id: impl Fn(u128, u32) -> u128,
+) -> Result<Vec<Transfer>, TransactionError> {
+    // This validates the postings at their original positions.
+    let in_request_order = split(head, postings, &derive_id)?;
+    let mut ledgers = group_by_ledger(postings);
+    let mut is_rearranged = false;
+    for ledger in &mut ledgers {
+        is_rearranged |= arrange_for_funding(ledger);
+    }
+    if !is_rearranged {
+        return Ok(in_request_order);
+    }
+    let sides = ledgers.into_iter().flat_map(|it| [it.debits, it.credits]);
+    split(head, &sides.flatten().collect::<Vec<_>>(), derive_id)
+}
+
+/// The sums of one account's postings.
+#[derive(Clone, Copy, Default)]
+struct Turnover {
+    debits: u128,
+    credits: u128,
+}
+
+/// Rearranges balanced postings if an account is on both sides, and returns whether it did.
+///
+/// Both sides list the accounts in the same order, and each account should be paid by those before it. Johnson's rule
+/// for two-stage scheduling gives the order with the smallest shortfall. That much of the first credits is paid last.
+fn arrange_for_funding(postings: &mut LedgerPostings) -> bool {
+    let mut turnovers = BTreeMap::<AccountId, Turnover>::new();
+    for debit in &postings.debits {
+        turnovers.entry(debit.account).or_default().debits += debit.amount.0;
+    }
+    for credit in &postings.credits {
+        turnovers.entry(credit.account).or_default().credits += credit.amount.0;
+    }
+    if turnovers.values().all(|it| it.debits == 0 || it.credits == 0) {
+        return false;
+    }
+    // Net payers come first, then accounts that only pass money on, then net payees.
+    let rank = |account: AccountId| {
+        let Turnover { debits, credits } = turnovers[&account];
+        let within_group = if debits >= credits {
+            credits
+        } else {
+            u128::MAX - debits
+        };
+        (credits.cmp(&debits), within_group, account)
+    };
+    for side in [&mut postings.debits, &mut postings.credits] {
+        side.sort_by_cached_key(|posting| (rank(posting.account), posting.amount));
+    }
+    let mut accounts: Vec<AccountId> = turnovers.keys().copied().collect();
+    accounts.sort_by_cached_key(|account| rank(*account));
+    let (mut so_far, mut shortfall) = (Turnover::default(), 0u128);
+    for account in accounts {
+        so_far.credits += turnovers[&account].credits;
+        shortfall = shortfall.max(so_far.credits.saturating_sub(so_far.debits));
+        so_far.debits += turnovers[&account].debits;
+    }
+    let mut deferred = Vec::new();
+    for credit in &mut postings.credits {
+        let amount = Amount(credit.amount.0.min(shortfall));
+        deferred.push(Posting { amount, ..*credit });
+        credit.amount.0 -= amount.0;
+        shortfall -= amount.0;
+    }
+    postings.credits.append(&mut deferred);
+    postings.credits.retain(|credit| credit.amount.0 > 0);
+    true
+}
+
 /// The postings of one ledger, with each side in request order.
 struct LedgerPostings {
     ledger: LedgerId,

@@ -4,6 +4,7 @@ use shanraq_ledger::{
     Account, AccountId, ActorId, Amount, Code, Command, CommandBody, CreateTransferResult as R, Events,
     Ledger, LedgerId, NoArchive, Outcome, Posting, Side, TimestampNs, TransactionError, TransactionHead,
     TransactionOutcome, Transfer, TransferFlags, committed, first_unlike_stored, is_open, split,
+    split_in_funding_order,
 };
 
 const HEAD: TransactionHead = TransactionHead {
@@ -241,4 +242,86 @@ fn a_rejected_transaction_identifies_the_failed_transfer() {
         result: R::ExceedsCredits,
     };
     assert_eq!(committed(&results), refused);
+}
+
+fn all_orders(postings: &[Posting]) -> Vec<Vec<Posting>> {
+    let Some((first, others)) = postings.split_first() else {
+        return vec![Vec::new()];
+    };
+    let mut orders = Vec::new();
+    for order in all_orders(others) {
+        for position in 0..=order.len() {
+            orders.push([&order[..position], &[*first][..], &order[position..]].concat());
+        }
+    }
+    orders
+}
+
+#[test]
+fn the_funding_order_credits_an_account_before_debiting_it() {
+    for (postings, expected) in [
+        (
+            vec![debit(3, 100), credit(2, 100), debit(2, 10), credit(1, 10)],
+            vec![(3, 2, 100), (2, 1, 10)],
+        ),
+        (
+            vec![
+                debit(3, 100),
+                credit(2, 100),
+                debit(2, 100),
+                credit(1, 100),
+                debit(1, 5),
+                credit(3, 5),
+            ],
+            vec![(3, 2, 100), (2, 1, 100), (1, 3, 5)],
+        ),
+    ] {
+        for order in all_orders(&postings) {
+            let transfers = split_in_funding_order(&HEAD, &order, derive_id).unwrap();
+            assert_eq!(legs(&transfers), expected, "{order:?}");
+        }
+    }
+}
+
+/// Covers every balanced transaction in which three accounts are each debited and credited 0 to 3.
+#[test]
+fn every_order_of_postings_gets_the_same_split_without_avoidable_self_payments() {
+    for case in 1..1u128 << 12 {
+        let debits = |account: u128| (case >> (4 * account)) & 3;
+        let credits = |account: u128| (case >> (4 * account + 2)) & 3;
+        let total: u128 = (0..3).map(debits).sum();
+        if total != (0..3).map(credits).sum::<u128>() {
+            continue;
+        }
+        let postings: Vec<Posting> = (0..3)
+            .flat_map(|account| [debit(account, debits(account)), credit(account, credits(account))])
+            .filter(|posting| posting.amount.0 > 0)
+            .collect();
+        let transfers = split_in_funding_order(&HEAD, &postings, derive_id).unwrap();
+        let pairs = legs(&transfers);
+        assert!(pairs.len() <= postings.len(), "{postings:?}");
+        for account in 0..3 {
+            let paid: u128 = pairs.iter().filter(|it| it.0 == account).map(|it| it.2).sum();
+            let received: u128 = pairs.iter().filter(|it| it.1 == account).map(|it| it.2).sum();
+            assert_eq!(
+                (paid, received),
+                (debits(account), credits(account)),
+                "{postings:?}"
+            );
+            let pays_itself = pairs.iter().any(|it| it.0 == account && it.1 == account);
+            assert_eq!(pays_itself, paid + received > total, "{postings:?}");
+        }
+        let is_on_both_sides = (0..3).any(|account| debits(account) > 0 && credits(account) > 0);
+        for order in all_orders(&postings) {
+            let expected = match is_on_both_sides {
+                true => Ok(transfers.clone()),
+                false => split(&HEAD, &order, derive_id),
+            };
+            assert_eq!(
+                split_in_funding_order(&HEAD, &order, derive_id),
+                expected,
+                "{order:?}"
+            );
+        }
+    }
 }

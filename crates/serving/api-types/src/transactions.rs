@@ -2,7 +2,7 @@
 
 use crate::accounts::Side;
 use crate::transfers::{StoredTransfer, TransferResult};
-use crate::values::{Decimal, Id, Uint64};
+use crate::values::{Decimal, Id, Metadata, MinorUnits, Uint64};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -32,6 +32,63 @@ pub struct CreateTransaction {
     pub user_data_32: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// Whether to hold the amounts instead of posting them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pending: Option<bool>,
+    /// In seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<u32>,
+}
+
+/// How much of one transfer of a transaction to capture or refund.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TransferAmount {
+    /// The id of one of the transaction's transfers.
+    pub transfer_id: Id,
+    /// In minor units.
+    pub amount: MinorUnits,
+}
+
+/// The capture of a held transaction. What is not captured is released.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CaptureTransaction {
+    /// The id of the capture, which is a transaction of its own. A retry with the same id books nothing more.
+    pub id: Id,
+    /// Omit it to capture everything. Otherwise it must list every transfer, and at least one amount must be above 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transfers: Option<Vec<TransferAmount>>,
+    /// Any JSON object of at most 4096 bytes. Stored encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Metadata>,
+}
+
+/// The release of a held transaction.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct VoidTransaction {
+    /// The id of the void, which is a transaction of its own. A retry with the same id books nothing more.
+    pub id: Id,
+    /// Any JSON object of at most 4096 bytes. Stored encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Metadata>,
+}
+
+/// A partial or full refund of a transaction.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RefundTransaction {
+    /// The id of the refund, which is a transaction of its own. A retry with the same id books nothing more.
+    pub id: Id,
+    /// Omit it to refund all that remains. Otherwise only the listed transfers are refunded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transfers: Option<Vec<TransferAmount>>,
+    /// Any JSON object of at most 4096 bytes. Stored encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Metadata>,
 }
 
 /// The result of a new transaction.
@@ -44,6 +101,9 @@ pub struct TransactionResult {
     /// The position of the transfer that failed, from 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_transfer: Option<u32>,
+    /// For a repeat of a held transaction: its current state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold_state: Option<String>,
     pub transfers: Vec<TransferResult>,
 }
 

@@ -9,6 +9,8 @@ use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::{RestResult, json_response, rendered_response};
 use crate::rest::requests::{self, Batch};
+use crate::rest::transactions::legs_and_text;
+use crate::rest::transfers::repeated_hold_state;
 use crate::service::call::Call;
 use crate::service::page::Kind;
 use crate::service::state::ApiState;
@@ -198,27 +200,30 @@ async fn create_transaction(
     if let (false, Some(key)) = (parsed.has_id, &key) {
         parsed.head.id = key.derived_id(0);
     }
-    let (ids, reply) = state
-        .create_transaction(
-            &call,
-            &parsed.head,
-            &parsed.postings,
-            parsed.metadata,
-            key.as_ref(),
-        )
+    let (legs, text) = legs_and_text(&state, &parsed)?;
+    let reply = state
+        .gateway
+        .create_transaction(call.auth_request(), parsed.head.id, &legs, &text, key.as_ref())
         .await?;
+    let hold_state = match reply.outcome {
+        TransactionOutcome::AlreadyCommitted if parsed.hold_timeout.is_some() => {
+            Some(repeated_hold_state(&state, &call, &reply.transfers).await?)
+        }
+        _ => None,
+    };
     let (result, failed_transfer) = match reply.outcome {
         TransactionOutcome::Committed => ("committed", None),
         TransactionOutcome::AlreadyCommitted => ("already_committed", None),
         TransactionOutcome::Refused { index, result } => (result.name(), Some(index)),
     };
-    let legs = reply.results.iter().zip(ids);
+    let legs = reply.results.iter().zip(&reply.transfers);
     rendered_response(&views::TransactionResult {
         result,
         id: Decimal(parsed.head.id),
         failed_transfer,
+        hold_state,
         transfers: legs
-            .map(|(reply, id)| views::transfer_result(reply, Some(id.0)))
+            .map(|(reply, leg)| views::transfer_result(reply, Some(leg.id.0)))
             .collect(),
     })
 }

@@ -8,27 +8,31 @@ use crate::rest::body::{Path as BodyPath, without_nulls};
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::reply::{RestResult, json_response, rendered_response};
+use crate::rest::transactions::legs_and_text;
 use crate::rest::{params, requests};
 use crate::service::call::Call;
-use crate::service::state::{ApiState, split_transaction};
+use crate::service::idempotency::idempotency_key;
+use crate::service::state::ApiState;
 use crate::views::{self, decimal64, net_balance};
 use api_types::transactions::CreateTransaction;
 use api_types::transfers::{
     Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, RefundStatus,
     StoredTransfer,
 };
-use api_types::values::{Decimal, Id};
-use auth::action::{self, CREATE_TRANSACTION, PUT_TRANSFER};
-use auth::{Action, HoldState, Permission, Reversal, TransferDetails};
-use axum::http::StatusCode;
+use api_types::values::{Decimal, Id, Metadata};
+use auth::action::{self, PUT_TRANSFER};
+use auth::{FollowUp, HoldState, PaymentText, Permission, RequestKey, TransactionResult, TransferDetails};
+use axum::http::{HeaderMap, StatusCode};
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
 use serde::Serialize;
+use std::collections::BTreeSet;
+use wire::keys::RequestKind;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-const BOOKED: (u16, &str) = (201, "This request booked or held the money.");
+pub(super) const BOOKED: (u16, &str) = (201, "This request booked or held the money.");
 
 const SCHEDULED: (u16, &str) = (202, "This request scheduled the transfer.");
 
@@ -38,23 +42,18 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::from_action(Writer, action::PUT_TRANSFER, "Book, hold or schedule one transfer. The status says whether it was accepted.")
             .on_shard(RequiredShard::Any).changes_state()
             .rest(RestBinding::new("PUT", "/v1/transfers/{id}")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId"]).books(&[BOOKED, SCHEDULED]))
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["NewTransferId", "IdempotencyKey"]).books(&[BOOKED, SCHEDULED]))
             .handler(put_transfer),
         Operation::new(Writer, Permission::Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED]))
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdempotencyKey"]).books(&[BOOKED]))
             .handler(refund_transfer),
         Operation::new(Writer, Permission::Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId"]).books(&[BOOKED]))
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdempotencyKey"]).books(&[BOOKED]))
             .handler(reverse_transfer),
-        Operation::new(Writer, Permission::Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
-            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
-            .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId"]).books(&[BOOKED]))
-            .handler(reverse_transaction),
         Operation::new(Reader, Permission::ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
             .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS)
             .rest(RestBinding::new("POST", "/v1/transfers/preview").max_body_bytes(SMALL_BODY_BYTES_MAX))
@@ -104,19 +103,20 @@ fn is_accepted(reply: &TransferReply) -> bool {
 async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Booking> {
     let id = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?;
-    let (transfer, metadata) = requests::parse_transfer(&body.bytes)?;
+    let (transfer, text) = requests::parse_transfer(&body.bytes)?;
     if ![TransferId(0), id].contains(&transfer.id) {
         return Err(
             BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
         );
     }
     let (gateway, transfer) = (&state.gateway, Transfer { id, ..transfer });
-    let events = gateway.build_events(
-        vec![transfer],
-        metadata.into_iter().map(|json| (0, json)).collect(),
-    )?;
+    let events = gateway.build_transaction(None, vec![transfer], &text)?;
+    let key = state
+        .request_key(&call, &input.headers, (RequestKind::Transfers, 1))
+        .await?;
+    let key = key.map(RequestKey::on_any_shard);
     let results = gateway
-        .create_transfers(call.auth_request(), events, None, None)
+        .create_transfers(call.auth_request(), events, key.as_ref(), None)
         .await?;
     let (reply, notes) = results.iter().next().ok_or(ApiError::Internal)?;
     if !is_accepted(reply) {
@@ -131,35 +131,82 @@ async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>
         flags if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) => "released",
         _ => "booked",
     };
+    let hold_state = match repeated && status == "held" {
+        true => Some(repeated_hold_state(&state, &call, &[transfer]).await?),
+        false => None,
+    };
     booking_response(&Booking {
         id: Decimal(id.0),
         status: status.to_owned(),
         timestamp: decimal64(reply.timestamp.0),
         repeated,
         amount: None,
+        hold_state,
     })
 }
 
-fn refund_id(Id(id): Id) -> Result<u128, ApiError> {
-    match id {
-        0 | u128::MAX => Err(BodyPath::Key(&BodyPath::Root, "id").invalid("must not be 0 or 2^128 - 1")),
-        id => Ok(id),
+/// The current state of the holds that a request has repeated, taken together.
+pub(super) async fn repeated_hold_state(
+    state: &ApiState,
+    call: &Call,
+    holds: &[Transfer],
+) -> Result<String, ApiError> {
+    let mut names = BTreeSet::<String>::new();
+    for hold in holds {
+        let found = state
+            .gateway
+            .repeated_hold_state(call.auth_request(), hold.id)
+            .await?;
+        names.insert(match found {
+            Some(found) => hold_status(hold, &found).state,
+            None => "resolved".to_owned(),
+        });
     }
+    if names.len() > 1 && names.contains("open") {
+        return Ok("partly_open".to_owned());
+    }
+    let by_precedence = ["posted", "resolved", "voided", "expired"];
+    let name = by_precedence.into_iter().find(|name| names.contains(*name));
+    Ok(name.unwrap_or("open").to_owned())
 }
 
-/// `id` is that of the refund, or of the transaction that the refunds form.
-fn refund_response(id: u128, reversal: &Reversal) -> RestResult<Booking> {
-    let reply_at = |index| reversal.results.iter().nth(index).ok_or(ApiError::Internal);
-    if let TransactionOutcome::Refused { index, result } = reversal.outcome {
+pub(super) fn follow_up(
+    headers: &HeaderMap,
+    Id(id): Id,
+    metadata: Option<Metadata>,
+) -> Result<FollowUp, ApiError> {
+    if matches!(id, 0 | u128::MAX) {
+        return Err(BodyPath::Key(&BodyPath::Root, "id").invalid("must not be 0 or 2^128 - 1"));
+    }
+    Ok(FollowUp {
+        id,
+        text: PaymentText {
+            metadata: metadata.map(|json| json.0),
+            reference: None,
+        },
+        idempotency_key: idempotency_key(headers)?.map(<[u8]>::to_vec),
+    })
+}
+
+/// `id` is that of the one new transfer, or of the transaction that the new transfers form.
+pub(super) fn follow_up_response(id: u128, chain: &TransactionResult) -> RestResult<Booking> {
+    let reply_at = |index| chain.results.iter().nth(index).ok_or(ApiError::Internal);
+    if let TransactionOutcome::Refused { index, result } = chain.outcome {
         return Err(rejection(result, reply_at(index)?));
     }
-    let own_transfer = reversal.transfers.iter().find(|transfer| transfer.id.0 == id);
+    let own_transfer = chain.transfers.iter().find(|transfer| transfer.id.0 == id);
+    let is_void = |leg: &Transfer| leg.flags.contains(TransferFlags::VOID_PENDING_TRANSFER);
+    let status = match chain.transfers.iter().all(is_void) {
+        true => "released",
+        false => "booked",
+    };
     booking_response(&Booking {
         id: Decimal(id),
-        status: "booked".to_owned(),
+        status: status.to_owned(),
         timestamp: decimal64(reply_at(0)?.0.timestamp.0),
-        repeated: reversal.outcome == TransactionOutcome::AlreadyCommitted,
+        repeated: chain.outcome == TransactionOutcome::AlreadyCommitted,
         amount: own_transfer.map(|transfer| Decimal(transfer.amount.0)),
+        hold_state: None,
     })
 }
 
@@ -169,16 +216,12 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
     if amount.0 == 0 {
         return Err(BodyPath::Key(&BodyPath::Root, "amount").invalid("must be above 0"));
     }
-    let (id, amount, metadata) = (
-        refund_id(id)?,
-        Some(Amount(amount.0)),
-        metadata.map(|json| json.0),
-    );
-    let refund =
-        state
-            .gateway
-            .refund_transfer(call.auth_request(), original, TransferId(id), amount, metadata);
-    refund_response(id, &refund.await?)
+    let refund = follow_up(&input.headers, id, metadata)?;
+    let result = state
+        .gateway
+        .refund_transfer(call.auth_request(), original, Some(Amount(amount.0)), &refund)
+        .await?;
+    follow_up_response(refund.id, &result)
 }
 
 async fn reverse_transfer(
@@ -187,27 +230,18 @@ async fn reverse_transfer(
     mut input: Input<CreateReversal>,
 ) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
-    let CreateReversal { id, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
-    let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
-    let reversal =
-        state
-            .gateway
-            .refund_transfer(call.auth_request(), original, TransferId(id), None, metadata);
-    refund_response(id, &reversal.await?)
-}
-
-async fn reverse_transaction(
-    state: ApiState,
-    call: Call,
-    mut input: Input<CreateReversal>,
-) -> RestResult<Booking> {
-    let original = params::path_id(&input.path_value)?;
-    let CreateReversal { id, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
-    let (id, metadata) = (refund_id(id)?, metadata.map(|json| json.0));
-    let reversal = state
-        .gateway
-        .reverse_transaction(call.auth_request(), original, id, metadata);
-    refund_response(id, &reversal.await?)
+    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let reversal = follow_up(&input.headers, body.id, body.metadata)?;
+    let (gateway, request) = (&state.gateway, call.auth_request());
+    let result = match body.whole_transaction {
+        Some(true) => gateway.reverse_chain(request, original, &reversal).await?,
+        _ => {
+            gateway
+                .refund_transfer(request, original, None, &reversal)
+                .await?
+        }
+    };
+    follow_up_response(reversal.id, &result)
 }
 
 /// An id that no transfer has, for a preview that names none.
@@ -217,14 +251,18 @@ fn unused_id() -> u128 {
 
 async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Preview> {
     let body = input.read(&state, &call).await?;
-    let (mut transfer, metadata) = requests::parse_transfer(&body.bytes)?;
+    let (mut transfer, text) = requests::parse_transfer(&body.bytes)?;
     if transfer.id.0 == 0 {
         transfer.id.0 = unused_id();
     }
-    let preview = preview(&state, &call, &PUT_TRANSFER, vec![transfer], metadata).await?;
+    let chain = state.gateway.build_transaction(None, vec![transfer], &text)?;
+    let preview = state
+        .gateway
+        .preview(call.auth_request(), &PUT_TRANSFER, chain)
+        .await?;
     json_response(&Preview {
         failed_transfer: None,
-        ..preview
+        ..preview_view(&preview)
     })
 }
 
@@ -238,35 +276,27 @@ async fn preview_transaction(
     if !parsed.has_id {
         parsed.head.id = unused_id();
     }
-    let transfers = split_transaction(&state.gateway, &parsed.head, &parsed.postings)?;
-    json_response(&preview(&state, &call, &CREATE_TRANSACTION, transfers, parsed.metadata).await?)
-}
-
-async fn preview(
-    state: &ApiState,
-    call: &Call,
-    booked_by: &Action,
-    transfers: Vec<Transfer>,
-    metadata: Option<String>,
-) -> Result<Preview, ApiError> {
-    let metadata = metadata.into_iter().map(|json| (0, json)).collect();
-    let chain = state.gateway.build_events(transfers, metadata)?;
+    let (legs, text) = legs_and_text(&state, &parsed)?;
     let preview = state
         .gateway
-        .preview(call.auth_request(), booked_by, chain)
+        .preview_transaction(call.auth_request(), parsed.head.id, legs, &text)
         .await?;
+    json_response(&preview_view(&preview))
+}
+
+fn preview_view(preview: &auth::Preview) -> Preview {
     let (index, reply) = preview.deciding_reply;
     let accounts = preview.accounts.iter().map(|account| PreviewedAccount {
         account_id: Decimal(account.id.0),
         net: net_balance(&account.balances, account.flags),
     });
-    Ok(Preview {
+    Preview {
         accepted: is_accepted(&reply),
         result: reply.result.name().to_owned(),
         refused_by: preview.refused_by.map(|control| control.name().to_owned()),
         failed_transfer: (!is_accepted(&reply)).then_some(index as u32),
         accounts: accounts.collect(),
-    })
+    }
 }
 
 fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {

@@ -10,8 +10,8 @@
 //! the ids of the first attempt.
 
 use crate::{AuthError, Gateway, Request, Write};
-use ledger::{AccountId, ActorId, RowNumber, TimestampNs, Transfer, TransferId};
-use node::{IdempotencyMarkers, TransferRecord};
+use ledger::{AccountId, ActorId, CommandBody, RowNumber, TimestampNs, Transfer, TransferId};
+use node::{IdempotencyMarkers, Preconditions, RequestBody, SubmitError, TransferRecord};
 use std::time::Instant;
 use wire::keys::{self, Marks, RequestKind};
 use wire::{KEY_BYTES_MAX, derive_id, derive_leg_id};
@@ -23,9 +23,44 @@ const ANONYMOUS: ActorId = ActorId(0);
 pub struct RequestKey {
     client: ActorId,
     key_bytes: Vec<u8>,
+    pub(super) allows_any_shard: bool,
+    /// For a reversal, whose amounts depend on other refunds and not on the request.
+    pub(super) ignores_amounts: bool,
+}
+
+/// The kinds of request that derive no ids from their key. As with [`RequestKind`], each has its own keys.
+#[derive(Clone, Copy)]
+pub(super) enum KeyScope {
+    Refund,
+    CaptureOrVoid,
+    PaymentFile,
 }
 
 impl RequestKey {
+    pub(super) fn scoped(request: Request<'_>, scope: KeyScope, header_value: &[u8]) -> Self {
+        // No client's key contains a NUL. These bytes are hashed into markers, so they must never change.
+        let suffix = match scope {
+            KeyScope::Refund => "\0refund",
+            KeyScope::CaptureOrVoid => "\0capture",
+            KeyScope::PaymentFile => "\0file",
+        };
+        Self {
+            client: request.caller.actor_id(),
+            key_bytes: [&*keys::unquoted(header_value), suffix.as_bytes()].concat(),
+            allows_any_shard: true,
+            ignores_amounts: false,
+        }
+    }
+
+    /// Lets the request use ids of an added shard. Shard 0 then records the key first, in a step of its own.
+    #[must_use]
+    pub fn on_any_shard(self) -> Self {
+        Self {
+            allows_any_shard: true,
+            ..self
+        }
+    }
+
     /// The derived id for the event at `index`, used if the event has none.
     #[must_use]
     pub fn derived_id(&self, index: u32) -> u128 {
@@ -36,6 +71,13 @@ impl RequestKey {
         let (client, key) = (self.client, self.key_bytes.as_slice());
         to_node_markers(match request {
             Write::Accounts(events) => keys::marks_of_accounts(client, key, events),
+            Write::Transfers(events) if self.ignores_amounts => {
+                let mut events = events.clone();
+                for transfer in &mut events.events {
+                    transfer.amount.0 = 0;
+                }
+                keys::marks_of_transfers(client, key, kind, &events)
+            }
             Write::Transfers(events) => keys::marks_of_transfers(client, key, kind, events),
             Write::Ledger(_) => unreachable!("describing a ledger takes no idempotency key"),
         })
@@ -94,6 +136,8 @@ impl Gateway {
         let new_key = |client, key_bytes: &[u8]| RequestKey {
             client,
             key_bytes: key_bytes.to_vec(),
+            allows_any_shard: false,
+            ignores_amounts: false,
         };
         let unquoted = keys::unquoted(header_value);
         let (own_key, anonymous_key, quoted_key) = (
@@ -147,6 +191,55 @@ impl Gateway {
             (_, true) => anonymous_key,
             _ => own_key,
         })
+    }
+
+    /// Binds a key to the content of a payment file. Fails if the caller has used it for another file.
+    pub async fn claim_key_for_file(
+        &self,
+        request: Request<'_>,
+        header_value: &[u8],
+        file: &[u8],
+    ) -> Result<(), AuthError> {
+        let key = RequestKey::scoped(request, KeyScope::PaymentFile, header_value);
+        let digest = derive_id(key.client, file, 0).to_be_bytes();
+        let key_and_digest = [key.key_bytes.as_slice(), digest.as_slice()].concat();
+        let markers = IdempotencyMarkers {
+            key: key.key_marker(RequestKind::Transfers),
+            request: TransferId(derive_id(key.client, &key_and_digest, 0)),
+        };
+        self.claim_key(request, markers).await
+    }
+
+    /// Records markers ahead of a request that shard 0 cannot apply in one step with them. Fails if the key belongs to
+    /// another request.
+    pub(super) async fn claim_key(
+        &self,
+        request: Request<'_>,
+        markers: IdempotencyMarkers,
+    ) -> Result<(), AuthError> {
+        let actor = request.caller.actor_id();
+        let CommandBody::CreateTransfers(events) = node::marker_command(actor, &markers).body else {
+            return Err(AuthError::Internal);
+        };
+        let preconditions = Preconditions {
+            unused_transfers: vec![markers.key],
+            ..Preconditions::default()
+        };
+        let queued = self.enqueue(
+            request,
+            actor,
+            RequestBody::CreateTransfers(events),
+            preconditions,
+        )?;
+        match self.await_reply(queued, request.deadline).await {
+            Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
+            result => return result.map(drop),
+        }
+        let is_retry = self.node.any_transfer_used(vec![markers.request]);
+        match self.await_read(request.deadline, is_retry).await? {
+            true => Ok(()),
+            false => Err(SubmitError::IdempotencyKeyConflict.into()),
+        }
     }
 
     /// Whether the key was ever used. This is faster than finding out when.

@@ -2,22 +2,16 @@
 //!
 //! The caller must be able to read the refunded transfer, and to book the opposite transfer.
 
-use super::{Filtered, HoldState, TransferResults};
-use crate::action::LOOKUP_TRANSFERS;
+use super::follow_up::{amounts_by_leg, as_lookup};
+use super::idempotency::KeyScope;
+use super::{FollowUp, HoldState, LegAmount, TransactionResult, TransferResults};
 use crate::{AuthError, Gateway, Request};
 use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
 use node::SubmitError;
 use records::{Records, RefundRefusal, refund_of};
-
-/// The transfers that were submitted as refunds, and their results.
-#[derive(Debug)]
-pub struct Reversal {
-    pub transfers: Vec<Transfer>,
-    pub results: Filtered<TransferResults>,
-    pub outcome: TransactionOutcome,
-}
+use std::collections::HashSet;
 
 /// A refund whose amount may still depend on earlier refunds.
 #[derive(Clone, Copy)]
@@ -28,12 +22,8 @@ struct PlannedRefund {
     amount: Option<Amount>,
 }
 
-/// The same caller's request to look up transfers.
-fn as_lookup(request: Request<'_>) -> Request<'_> {
-    Request {
-        action: &LOOKUP_TRANSFERS,
-        ..request
-    }
+fn not_refundable() -> AuthError {
+    SubmitError::RefundRefused(RefundRefusal::NotRefundable).into()
 }
 
 impl Gateway {
@@ -43,81 +33,142 @@ impl Gateway {
         &self,
         request: Request<'_>,
         original: TransferId,
-        id: TransferId,
         amount: Option<Amount>,
-        metadata: Option<String>,
-    ) -> Result<Reversal, AuthError> {
+        refund: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
         let lookup = as_lookup(request);
         let found = self.lookup_transfers(lookup, vec![original]).await?;
-        let mut original = match found.items.first() {
+        let original = match found.items.first() {
             Some(visible) => visible.transfer,
             None if self.due_times(lookup, &[original]).await?.is_empty() => {
                 return Err(AuthError::NotFound("transfer"));
             }
-            None => return Err(SubmitError::RefundRefused(RefundRefusal::NotRefundable).into()),
+            None => return Err(not_refundable()),
         };
-        if original.flags.contains(TransferFlags::PENDING)
-            && let Some(HoldState::Resolved(resolution)) = self
-                .hold_state(lookup, &self.read_filter(lookup, None)?, original.id)
-                .await?
-            && !resolution.is_expiry
-        {
-            original = resolution.transfer;
-        }
-        let refund = PlannedRefund { id, original, amount };
-        self.book_refunds(request, &[refund], metadata).await
+        let planned = PlannedRefund {
+            id: TransferId(refund.id),
+            original: self.settled_transfer(lookup, original).await?.unwrap_or(original),
+            amount,
+        };
+        self.book_refunds(request, None, &[planned], refund).await
     }
 
-    /// Refunds what remains of every transfer of a transaction, atomically. The refunds form a transaction
-    /// with the id `id`.
-    pub async fn reverse_transaction(
+    /// Atomically refunds the listed amounts of a transaction, or without a list all that remains of it. The refunds
+    /// form a transaction. For a held transaction, it refunds what was captured.
+    pub async fn refund_transaction(
         &self,
         request: Request<'_>,
         original: u128,
-        id: u128,
-        metadata: Option<String>,
-    ) -> Result<Reversal, AuthError> {
-        let legs = self.transaction(as_lookup(request), original).await?;
+        listed: Option<&[LegAmount]>,
+        refund: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let legs = self.legs_to_follow_up(request, original).await?;
+        self.refund_legs(request, legs, listed, refund).await
+    }
+
+    /// Reverses the whole linked chain of a transfer, as a transaction. A lone transfer is reversed by a transfer.
+    pub async fn reverse_chain(
+        &self,
+        request: Request<'_>,
+        member: TransferId,
+        reversal: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let legs = self.whole_chain(as_lookup(request), member).await?;
+        match legs.len() {
+            1 => Box::pin(self.refund_transfer(request, member, None, reversal)).await,
+            _ => Box::pin(self.refund_legs(request, legs, None, reversal)).await,
+        }
+    }
+
+    /// The post or void of a hold, or else the transfer itself. `None` for a hold that is open, or whose outcome the
+    /// caller may not read.
+    async fn settled_transfer(
+        &self,
+        lookup: Request<'_>,
+        transfer: Transfer,
+    ) -> Result<Option<Transfer>, AuthError> {
+        if !transfer.flags.contains(TransferFlags::PENDING) {
+            return Ok(Some(transfer));
+        }
+        let filter = self.read_filter(lookup, None)?;
+        Ok(match self.hold_state(lookup, &filter, transfer.id).await? {
+            Some(HoldState::Resolved(resolution)) if resolution.is_expiry => Some(transfer),
+            Some(HoldState::Resolved(resolution)) => Some(resolution.transfer),
+            Some(HoldState::Open) | None => None,
+        })
+    }
+
+    async fn refund_legs(
+        &self,
+        request: Request<'_>,
+        legs: Vec<Transfer>,
+        listed: Option<&[LegAmount]>,
+        refund: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let (mut originals, mut seen) = (Vec::new(), HashSet::new());
+        for leg in legs {
+            // An open hold could be posted later, and a retry would then build another chain.
+            let settled = self.settled_transfer(as_lookup(request), leg).await?;
+            let settled = settled.ok_or_else(not_refundable)?;
+            // A chain can contain both a hold and its post.
+            if seen.insert(settled.id) {
+                originals.push(settled);
+            }
+        }
+        let amounts = match listed {
+            Some(listed) => amounts_by_leg(&originals, listed)?,
+            None => vec![None; originals.len()],
+        };
+        let mut planned: Vec<PlannedRefund> = Vec::new();
         // Undo the last transfer first, because it may have spent what an earlier one brought in.
-        let refunds = (0..).zip(legs.iter().rev()).map(|(index, leg)| PlannedRefund {
-            id: TransferId(self.leg_id(id, index)),
-            original: leg.transfer,
-            amount: None,
-        });
-        self.book_refunds(request, &refunds.collect::<Vec<_>>(), metadata)
+        for (original, amount) in originals.into_iter().zip(amounts).rev() {
+            let is_included = match amount {
+                Some(amount) => amount.0 > 0,
+                None => listed.is_none() && records::is_refundable(&original),
+            };
+            if is_included {
+                let id = TransferId(self.leg_id(refund.id, planned.len() as u32));
+                planned.push(PlannedRefund { id, original, amount });
+            }
+        }
+        if planned.is_empty() {
+            return Err(not_refundable());
+        }
+        self.book_refunds(request, Some(refund.id), &planned, refund)
             .await
     }
 
     async fn book_refunds(
         &self,
         request: Request<'_>,
+        transaction: Option<u128>,
         refunds: &[PlannedRefund],
-        metadata: Option<String>,
-    ) -> Result<Reversal, AuthError> {
+        follow_up: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
         self.require_rules(RECORDS_SINCE)?;
+        let mut key = follow_up.key(request, KeyScope::Refund);
         let is_reversal = refunds.iter().all(|refund| refund.amount.is_none());
+        if let Some(key) = &mut key {
+            key.ignores_amounts = is_reversal;
+        }
         let originals: Vec<_> = refunds.iter().map(|refund| refund.original.id).collect();
         let read_records = || self.await_read(request.deadline, self.node.refund_records(originals.clone()));
         loop {
             let transfers = refund_transfers(&*read_records().await?, refunds);
-            let events = self.build_transaction(transfers.clone(), metadata.as_deref())?;
-            let result = self.create_refunds(request, events).await;
+            let events = self.build_transaction(transaction, transfers.clone(), &follow_up.text)?;
+            let result = Box::pin(self.create_chain(request, events, key.as_ref(), true)).await;
             let records = read_records().await.map_err(|_| AuthError::ResponseLost)?;
             // Another refund, or another attempt at this one, was booked after the remainder was read.
             let is_outdated = is_reversal && refund_transfers(&records, refunds) != transfers;
-            let results = match result {
+            let result = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
                 result => result?,
             };
-            let outcome = refund_outcome(&records, &transfers, &results);
+            let outcome = refund_outcome(&records, &transfers, &result.results);
             if is_outdated && matches!(outcome, TransactionOutcome::Refused { .. }) {
                 continue;
             }
-            return Ok(Reversal {
-                transfers,
-                results,
-                outcome,
-            });
+            return Ok(TransactionResult { outcome, ..result });
         }
     }
 }
@@ -137,8 +188,7 @@ fn refund_transfers(records: &Records, refunds: &[PlannedRefund]) -> Vec<Transfe
     transfers.collect()
 }
 
-/// The ledger stops a chain at its first `exists`, and does not know which transfers are refunds. A repeat
-/// is therefore recognized by the records.
+/// The ledger does not know which transfers are refunds, so a repeat must also be in the records.
 fn refund_outcome(
     records: &Records,
     transfers: &[Transfer],
@@ -162,7 +212,8 @@ fn refund_outcome(
     let is_recorded = |refund: &Transfer| {
         records.refund_amount(TransferId(refund.user_data_128), refund.id) == Some(refund.amount)
     };
-    match transfers.iter().position(|refund| !is_recorded(refund)) {
+    let mut replies = transfers.iter().zip(codes);
+    match replies.position(|(refund, code)| code != CreateTransferResult::Exists || !is_recorded(refund)) {
         Some(index) => different_transfer(index),
         None => TransactionOutcome::AlreadyCommitted,
     }

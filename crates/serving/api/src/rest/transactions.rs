@@ -1,0 +1,140 @@
+//! Handlers that capture, void, refund or reverse a whole transaction. Each books a transaction of its own, and the
+//! HTTP status says whether it did.
+
+use crate::error::ApiError;
+use crate::operations::RequiredNode::Writer;
+use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::body::Path as BodyPath;
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::params;
+use crate::rest::reply::RestResult;
+use crate::rest::requests::ParsedTransaction;
+use crate::rest::transfers::{BOOKED, follow_up, follow_up_response};
+use crate::service::call::Call;
+use crate::service::state::{ApiState, split_transaction};
+use api_types::transactions::{CaptureTransaction, RefundTransaction, TransferAmount, VoidTransaction};
+use api_types::transfers::{Booking, CreateReversal};
+use auth::{LegAmount, PaymentText, Permission, action};
+use ledger::{Amount, Transfer, TransferFlags, TransferId};
+
+const RELEASED: (u16, &str) = (201, "This request released the money.");
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::Post, "reverseTransaction", "Atomically refund all of a transaction that has not been refunded yet.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
+            .handler(reverse_transaction),
+        Operation::new(Writer, Permission::Post, "captureTransaction", "Atomically post all or part of a held transaction, and release the rest.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transactions/{id}/capture")
+                .parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
+            .handler(capture_transaction),
+        Operation::new(Writer, Permission::Post, "voidTransaction", "Atomically release a held transaction.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transactions/{id}/void")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId", "IdempotencyKey"]).books(&[RELEASED]))
+            .handler(void_transaction),
+        Operation::new(Writer, Permission::Post, "refundTransaction", "Atomically refund part of a transaction, with an amount per transfer.")
+            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
+            .rest(RestBinding::new("POST", "/v1/transactions/{id}/refunds")
+                .parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
+            .handler(refund_transaction),
+    ]
+}
+
+/// The linked transfers or holds of a new transaction, and its text.
+pub(super) fn legs_and_text(
+    state: &ApiState,
+    parsed: &ParsedTransaction,
+) -> Result<(Vec<Transfer>, PaymentText), ApiError> {
+    let mut legs = split_transaction(&state.gateway, &parsed.head, &parsed.postings)?;
+    if let Some(timeout) = parsed.hold_timeout {
+        for leg in &mut legs {
+            leg.flags |= TransferFlags::PENDING;
+            leg.timeout = timeout;
+        }
+    }
+    let text = PaymentText {
+        metadata: parsed.metadata.clone(),
+        reference: parsed.reference.clone(),
+    };
+    Ok((legs, text))
+}
+
+fn leg_amounts(listed: Vec<TransferAmount>) -> Vec<LegAmount> {
+    let amounts = listed.into_iter().map(|entry| LegAmount {
+        transfer_id: TransferId(entry.transfer_id.0),
+        amount: Amount(entry.amount.0),
+    });
+    amounts.collect()
+}
+
+async fn capture_transaction(
+    state: ApiState,
+    call: Call,
+    mut input: Input<CaptureTransaction>,
+) -> RestResult<Booking> {
+    let original = params::path_id(&input.path_value)?;
+    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let listed = body.transfers.map(leg_amounts);
+    let capture = follow_up(&input.headers, body.id, body.metadata)?;
+    let result = state
+        .gateway
+        .capture_transaction(call.auth_request(), original, listed.as_deref(), &capture)
+        .await?;
+    follow_up_response(capture.id, &result)
+}
+
+async fn void_transaction(
+    state: ApiState,
+    call: Call,
+    mut input: Input<VoidTransaction>,
+) -> RestResult<Booking> {
+    let original = params::path_id(&input.path_value)?;
+    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let void = follow_up(&input.headers, body.id, body.metadata)?;
+    let result = state
+        .gateway
+        .void_transaction(call.auth_request(), original, &void)
+        .await?;
+    follow_up_response(void.id, &result)
+}
+
+async fn refund_transaction(
+    state: ApiState,
+    call: Call,
+    mut input: Input<RefundTransaction>,
+) -> RestResult<Booking> {
+    let original = params::path_id(&input.path_value)?;
+    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let listed = body.transfers.map(leg_amounts);
+    let refund = follow_up(&input.headers, body.id, body.metadata)?;
+    let result = state
+        .gateway
+        .refund_transaction(call.auth_request(), original, listed.as_deref(), &refund)
+        .await?;
+    follow_up_response(refund.id, &result)
+}
+
+async fn reverse_transaction(
+    state: ApiState,
+    call: Call,
+    mut input: Input<CreateReversal>,
+) -> RestResult<Booking> {
+    let original = params::path_id(&input.path_value)?;
+    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    if body.whole_transaction == Some(false) {
+        let detail = "must not be false here; use /v1/transactions/{id}/refunds to refund a part";
+        return Err(BodyPath::Key(&BodyPath::Root, "whole_transaction").invalid(detail));
+    }
+    let reversal = follow_up(&input.headers, body.id, body.metadata)?;
+    let result = state
+        .gateway
+        .refund_transaction(call.auth_request(), original, None, &reversal)
+        .await?;
+    follow_up_response(reversal.id, &result)
+}

@@ -9,9 +9,11 @@ import schemathesis
 
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
+REQUESTS += ["CaptureTransaction", "RefundTransaction", "TransferAmount", "VoidTransaction"]
 # In these, a field that is null counts as absent, even if it is unknown.
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
 NULLABLE += ["DescribeAccounts", "ExplainPolicy", "SetPaymentMapping"]
+NULLABLE += ["CaptureTransaction", "RefundTransaction", "VoidTransaction"]
 # In these, an empty query parameter counts as absent, as a form sends it.
 FORM_PATHS = ("/v1/events", "/v1/accounts/{id}/statement", "/v1/payment-files")
 DIGITS = "[0-9]"

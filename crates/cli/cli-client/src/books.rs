@@ -259,11 +259,19 @@ impl BooksClient {
             }
             Refund::Transfer(original) => self.client.post_as(
                 &format!("/v1/transfers/{original}/reversal"),
-                &CreateReversal { id, metadata },
+                &CreateReversal {
+                    id,
+                    whole_transaction: None,
+                    metadata,
+                },
             ),
             Refund::Transaction(original) => self.client.post_as(
                 &format!("/v1/transactions/{original}/reversal"),
-                &CreateReversal { id, metadata },
+                &CreateReversal {
+                    id,
+                    whole_transaction: None,
+                    metadata,
+                },
             ),
         };
         match booking {

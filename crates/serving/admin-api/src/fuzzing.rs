@@ -35,5 +35,5 @@ pub fn fuzz_rest_body(kind: u8, bytes: &[u8]) {
 }
 
 fn split_transaction(parsed: &requests::ParsedTransaction) {
-    let _ = ledger::split(&parsed.head, &parsed.postings, wire::derive_leg_id);
+    let _ = ledger::split_in_funding_order(&parsed.head, &parsed.postings, wire::derive_leg_id);
 }

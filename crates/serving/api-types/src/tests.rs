@@ -108,7 +108,14 @@ fn a_missing_or_malformed_amount_is_an_error() {
 
 #[test]
 fn a_request_omits_absent_fields_and_embeds_its_metadata() {
-    let text = |metadata| serde_json::to_string(&transfers::CreateReversal { id: Id(7), metadata }).unwrap();
+    let text = |metadata| {
+        serde_json::to_string(&transfers::CreateReversal {
+            id: Id(7),
+            whole_transaction: None,
+            metadata,
+        })
+        .unwrap()
+    };
     assert_eq!(text(None), r#"{"id":"7"}"#);
     assert_eq!(
         text(Some(Metadata(r#"{"rate":1.50}"#.into()))),

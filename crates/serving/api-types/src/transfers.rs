@@ -9,7 +9,7 @@ use serde_json::Value;
 /// A transfer that the ledger has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Booking {
-    /// The id of the transfer, or of the transaction that reverses another.
+    /// The id of the transfer, or of the transaction that captures, voids or refunds another.
     pub id: Decimal,
     /// What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided
     /// hold.
@@ -22,6 +22,10 @@ pub struct Booking {
     /// For a refund or the reversal of a transfer: the amount refunded, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amount: Option<Decimal>,
+    /// For a repeat of a hold: `open` if the money is still held. Otherwise `posted`, `voided`, `expired`, or `resolved` if
+    /// you may not read which.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold_state: Option<String>,
 }
 
 /// A partial or full refund.
@@ -43,6 +47,9 @@ pub struct CreateRefund {
 pub struct CreateReversal {
     /// The id of the reversal, chosen by the client. A retry with the same id books nothing more.
     pub id: Id,
+    /// For a transfer: whether to also reverse all transfers that are linked with it. Default: false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub whole_transaction: Option<bool>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,

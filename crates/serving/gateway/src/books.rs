@@ -8,6 +8,8 @@ mod effects;
 mod event_cursor;
 mod events;
 mod feed;
+mod follow_up;
+mod held_transactions;
 mod idempotency;
 mod imports;
 mod labels;
@@ -22,6 +24,7 @@ mod retried_metadata;
 mod schedule;
 mod search;
 mod statements;
+mod transactions;
 mod writes;
 
 pub(crate) use accounts::AccountCache;
@@ -31,6 +34,7 @@ pub(crate) use documents::decrypt;
 pub use event_cursor::EventCursor;
 pub use events::{EVENT_TYPES, Event, EventPage, EventQuery, EventSubject};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
+pub use follow_up::{FollowUp, LegAmount};
 pub use idempotency::RequestKey;
 pub use labels::{AccountLabel, LabeledAccount};
 pub use payment_files::{
@@ -40,7 +44,6 @@ pub use payment_files::{
 pub use preview::Preview;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};
-pub use refunds::Reversal;
 pub use results::{ResultNotes, TransferResults};
 pub use schedule::{SchedulePage, VisibleScheduledTransfer};
 pub(crate) use search::SearchIndex;

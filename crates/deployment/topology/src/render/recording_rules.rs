@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 19] = [
+pub const WRITE_OPERATIONS: [&str; 22] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -69,6 +69,9 @@ pub const WRITE_OPERATIONS: [&str; 19] = [
     "POST /v1/transfers/{id}/refunds",
     "POST /v1/transfers/{id}/reversal",
     "POST /v1/transactions/{id}/reversal",
+    "POST /v1/transactions/{id}/capture",
+    "POST /v1/transactions/{id}/void",
+    "POST /v1/transactions/{id}/refunds",
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",
     "CreateAccounts",

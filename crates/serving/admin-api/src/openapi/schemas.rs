@@ -497,7 +497,16 @@ fn transaction_schemas() -> Vec<Field> {
             response_schema(
                 "The result of creating a transaction.",
                 result_fields,
-                vec![("failed_transfer", failed_transfer)],
+                vec![
+                    ("failed_transfer", failed_transfer),
+                    (
+                        "hold_state",
+                        text(
+                            "For a repeat of a held transaction: `open` if all of it is still held. Otherwise \
+                             `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which.",
+                        ),
+                    ),
+                ],
             ),
         ),
         (

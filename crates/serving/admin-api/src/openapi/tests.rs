@@ -161,6 +161,7 @@ const OPERATION_IDS: &[&str] = &[
     "beginSignOn",
     "cancelErasure",
     "cancelTransfers",
+    "captureTransaction",
     "changeActor",
     "closeCase",
     "closePeriod",
@@ -281,6 +282,7 @@ const OPERATION_IDS: &[&str] = &[
     "reconcileStatements",
     "recoverAccess",
     "redeemTicket",
+    "refundTransaction",
     "refundTransfer",
     "rejectProposal",
     "releaseLegalHold",
@@ -323,6 +325,7 @@ const OPERATION_IDS: &[&str] = &[
     "unfreezeAccount",
     "updateComplianceCase",
     "uploadPaymentFile",
+    "voidTransaction",
     "waiveReplay",
 ];
 

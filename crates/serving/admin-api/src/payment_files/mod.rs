@@ -12,6 +12,7 @@ use api::rest::input::{FileBody, Input};
 use api::rest::params::{self, choice, count_parameter, flag, present};
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
+use api::service::idempotency::idempotency_key;
 use api::service::page::{INVALID_PAGE_TOKEN, LIMIT_DEFAULT};
 use api::service::state::ApiState;
 use api::views::decimal64;
@@ -59,7 +60,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Writer, Permission::Post, "uploadPaymentFile", "Pay a pain.001 or CSV file, and store a receipt. Uploading it again pays nothing twice.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().long_running()
             .rest(RestBinding::new("POST", "/v1/payment-files")
-                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm", "WithStatusReport"]).error_statuses(&[422]))
+                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm", "WithStatusReport", "IdempotencyKey"]).error_statuses(&[422]))
             .handler(upload),
         Operation::new(Reader, Permission::ReadBooks, "listPaymentFiles", "List the receipts of uploaded payment files, newest first.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
@@ -162,7 +163,14 @@ async fn upload(state: ApiState, call: Call, input: Input<FileBody>) -> RestResu
     let values = params::parse_query(query.as_deref(), &["later", "confirm", "status_report"])?;
     let [later, confirm, status_report] = present(&values);
     let with_status_report = flag("status_report", status_report)?;
+    let key = idempotency_key(&input.headers)?.map(<[u8]>::to_vec);
     let upload = read_upload(&state, &call, [later, confirm], input).await?;
+    if let Some(key) = key {
+        state
+            .gateway
+            .claim_key_for_file(call.auth_request(), &key, &upload.file)
+            .await?;
+    }
     state
         .import_workers
         .run(call.deadline, move || {

@@ -30,3 +30,4 @@ mod sign_on;
 mod single_transfers;
 mod support;
 mod traces;
+mod transactions;

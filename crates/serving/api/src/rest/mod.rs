@@ -13,6 +13,7 @@ pub mod params;
 pub mod reply;
 pub mod requests;
 mod schedule;
+mod transactions;
 mod transfers;
 
 use crate::error::{ApiError, is_grpc};
@@ -28,6 +29,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     [
         batches::endpoints(),
         transfers::endpoints(),
+        transactions::endpoints(),
         accounts::endpoints(),
         schedule::endpoints(),
         events::endpoints(),

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// The idempotency key: 1 to 255 visible ASCII characters or spaces.
-pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {
     let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else {
         return Ok(None);

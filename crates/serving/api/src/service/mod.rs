@@ -9,7 +9,7 @@ pub mod cluster;
 pub mod completion;
 pub(crate) mod config;
 pub mod control_checks;
-pub(crate) mod idempotency;
+pub mod idempotency;
 pub mod metrics;
 pub mod monitoring;
 pub(crate) mod number;

@@ -14,7 +14,7 @@ use crate::service::metrics::Metrics;
 use crate::service::shard_network::ShardNetwork;
 use crate::service::webhooks::Deliveries;
 use crate::service::workers::Workers;
-use auth::{Gateway, RequestKey, TransactionResult};
+use auth::{Gateway, PaymentText, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
 use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
 use node::NodeStatus;
@@ -107,8 +107,7 @@ impl ApiState {
         }
     }
 
-    /// Splits postings into linked transfers, books them, and returns their ids with the result. The metadata
-    /// is attached to the first transfer.
+    /// Splits postings into linked transfers, books them, and returns their ids with the result.
     pub(crate) async fn create_transaction(
         &self,
         call: &Call,
@@ -117,15 +116,16 @@ impl ApiState {
         metadata: Option<String>,
         key: Option<&RequestKey>,
     ) -> Result<(Vec<TransferId>, TransactionResult), ApiError> {
-        let transfers = split_transaction(&self.gateway, head, postings)?;
-        let ids = transfers.iter().map(|transfer| transfer.id).collect();
-        let legs = self.gateway.build_transaction(transfers, metadata.as_deref())?;
-        Ok((
-            ids,
-            self.gateway
-                .create_transaction(call.auth_request(), legs, key)
-                .await?,
-        ))
+        let legs = split_transaction(&self.gateway, head, postings)?;
+        let text = PaymentText {
+            metadata,
+            reference: None,
+        };
+        let result = self
+            .gateway
+            .create_transaction(call.auth_request(), head.id, &legs, &text, key)
+            .await?;
+        Ok((result.transfers.iter().map(|leg| leg.id).collect(), result))
     }
 }
 
@@ -135,7 +135,7 @@ pub fn split_transaction(
     head: &TransactionHead,
     postings: &[Posting],
 ) -> Result<Vec<Transfer>, ApiError> {
-    ledger::split(head, postings, |id, index| gateway.leg_id(id, index)).map_err(|error| {
+    ledger::split_in_funding_order(head, postings, |id, index| gateway.leg_id(id, index)).map_err(|error| {
         ApiError::InvalidTransaction(match error {
             // A missing id has been replaced by 0 at this point.
             TransactionError::NoId => {

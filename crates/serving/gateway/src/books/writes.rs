@@ -15,7 +15,7 @@ use ledger::{
     Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer, TransferFlags,
     TransferId, TransferReply,
 };
-use node::{Preconditions, Reply, RequestBody, SubmitError};
+use node::{NotAcrossShards, Preconditions, Reply, RequestBody, SubmitError};
 use std::collections::HashMap;
 use std::time::Instant;
 use wire::keys::RequestKind;
@@ -36,15 +36,6 @@ struct WriteOptions {
     is_refund: bool,
 }
 
-impl From<Preconditions> for WriteOptions {
-    fn from(preconditions: Preconditions) -> Self {
-        Self {
-            preconditions,
-            is_refund: false,
-        }
-    }
-}
-
 /// The result of a [`Write`] of the same kind.
 #[derive(Debug)]
 pub enum WriteResult {
@@ -56,6 +47,8 @@ pub enum WriteResult {
 /// The result of a transaction.
 #[derive(Debug)]
 pub struct TransactionResult {
+    /// The transfers that were submitted.
+    pub transfers: Vec<Transfer>,
     pub outcome: TransactionOutcome,
     pub results: Filtered<TransferResults>,
 }
@@ -375,13 +368,15 @@ impl Gateway {
         write: Write,
         key: Option<(&RequestKey, RequestKind)>,
         import_lock: Option<u128>,
+        is_refund: bool,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
-        let preconditions_with = |markers| {
-            WriteOptions::from(Preconditions {
+        let preconditions_with = |markers| WriteOptions {
+            preconditions: Preconditions {
                 markers,
                 import_lock_holder: import_lock,
                 ..Preconditions::default()
-            })
+            },
+            is_refund,
         };
         let Some((key, kind)) = key else {
             return self.execute_write(request, write, preconditions_with(None)).await;
@@ -392,10 +387,23 @@ impl Gateway {
         };
         let is_retry =
             || self.has_markers_in_another_form(request.deadline, &write, |write| key.markers(kind, write));
-        let (mut reply, restriction) = match self
+        let result = match self
             .execute_write(request, write.clone(), preconditions_with(Some(markers)))
             .await
         {
+            Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly)))
+                if key.allows_any_shard =>
+            {
+                match Box::pin(self.claim_key(request, markers)).await {
+                    Ok(()) => {
+                        Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await
+                    }
+                    Err(error) => Err(error),
+                }
+            }
+            result => result,
+        };
+        let (mut reply, restriction) = match result {
             Err(AuthError::Submit(SubmitError::IdempotencyKeyConflict)) if Box::pin(is_retry()).await? => {
                 Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await?
             }
@@ -424,7 +432,7 @@ impl Gateway {
     ) -> Result<Filtered<Vec<AccountReply>>, AuthError> {
         let key = key.map(|key| (key, RequestKind::Accounts));
         let (reply, restriction) = self
-            .execute_write_with_key(request, Write::Accounts(events), key, None)
+            .execute_write_with_key(request, Write::Accounts(events), key, None, false)
             .await?;
         match self.filter_result(request.deadline, reply, restriction).await? {
             WriteResult::Accounts(replies) => Ok(replies),
@@ -442,7 +450,7 @@ impl Gateway {
     ) -> Result<Filtered<TransferResults>, AuthError> {
         let key = key.map(|key| (key, RequestKind::Transfers));
         match self
-            .execute_write_with_key(request, Write::Transfers(events), key, import_lock)
+            .execute_write_with_key(request, Write::Transfers(events), key, import_lock, false)
             .await?
         {
             (Reply::Transfers(replies), restriction) => Ok(self
@@ -452,40 +460,20 @@ impl Gateway {
         }
     }
 
-    /// Books transfers that count against the refund cap of their originals.
-    pub(super) async fn create_refunds(
-        &self,
-        request: Request<'_>,
-        refunds: Events<Transfer>,
-    ) -> Result<Filtered<TransferResults>, AuthError> {
-        let options = WriteOptions {
-            is_refund: true,
-            ..WriteOptions::default()
-        };
-        match self
-            .execute_write(request, Write::Transfers(refunds), options)
-            .await?
-        {
-            (Reply::Transfers(replies), restriction) => Ok(self
-                .filter_transfer_replies(request.deadline, restriction, replies)
-                .await),
-            (other, _) => Err(unexpected_reply(&other)),
-        }
-    }
-
-    /// Books the linked transfers of a transaction.
-    pub async fn create_transaction(
+    /// Books one linked chain. Refunds count against the refund cap of their originals.
+    pub(super) async fn create_chain(
         &self,
         request: Request<'_>,
         legs: Events<Transfer>,
         key: Option<&RequestKey>,
+        is_refund: bool,
     ) -> Result<TransactionResult, AuthError> {
         let (transfers, key) = (
             legs.events.clone(),
             key.map(|key| (key, RequestKind::Transaction)),
         );
         let (mut replies, restriction) = match self
-            .execute_write_with_key(request, Write::Transfers(legs), key, None)
+            .execute_write_with_key(request, Write::Transfers(legs), key, None, is_refund)
             .await?
         {
             (Reply::Transfers(replies), restriction) if replies.len() == transfers.len() => {
@@ -510,7 +498,11 @@ impl Gateway {
         if let TransactionOutcome::Refused { index, result } = &mut outcome {
             *result = results.replies[*index].result;
         }
-        Ok(TransactionResult { outcome, results })
+        Ok(TransactionResult {
+            transfers,
+            outcome,
+            results,
+        })
     }
 
     /// For a transaction whose first transfer exists, checks whether all its transfers exist as requested. If

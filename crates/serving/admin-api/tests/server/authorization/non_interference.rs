@@ -654,6 +654,21 @@ impl Transcript<'_> {
                     format!("transactions/{id}/reversal"),
                     json!({ "id": 30_000 + id }),
                 ),
+                (
+                    "captureTransaction",
+                    format!("transactions/{id}/capture"),
+                    json!({ "id": 40_000 + id }),
+                ),
+                (
+                    "voidTransaction",
+                    format!("transactions/{id}/void"),
+                    json!({ "id": 50_000 + id }),
+                ),
+                (
+                    "refundTransaction",
+                    format!("transactions/{id}/refunds"),
+                    json!({ "id": 60_000 + id }),
+                ),
             ] {
                 self.record_rest(operation, "POST", &format!("/v1/{path}"), body)
                     .await;

@@ -175,7 +175,14 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     let metadata = opposite.metadata.map(|json| Metadata(json.to_string()));
     let request = match amount.map(MinorUnits) {
         Some(amount) => Change::Refund(original.id.0, CreateRefund { id, amount, metadata }),
-        None => Change::ReverseTransfer(original.id.0, CreateReversal { id, metadata }),
+        None => Change::ReverseTransfer(
+            original.id.0,
+            CreateReversal {
+                id,
+                whole_transaction: None,
+                metadata,
+            },
+        ),
     };
     Plan {
         summary,

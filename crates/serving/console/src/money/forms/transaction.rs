@@ -203,6 +203,7 @@ impl MoneyForm for Reversal {
         }
         let reversal = CreateReversal {
             id: Id(draft.id()),
+            whole_transaction: None,
             metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
         };
         Some(Plan {

@@ -161,6 +161,7 @@ const OPERATION_IDS: &[&str] = &[
     "beginSignOn",
     "cancelErasure",
     "cancelTransfers",
+    "captureTransaction",
     "changeActor",
     "closeCase",
     "closePeriod",
@@ -284,6 +285,7 @@ const OPERATION_IDS: &[&str] = &[
     "reconcileStatements",
     "recoverAccess",
     "redeemTicket",
+    "refundTransaction",
     "refundTransfer",
     "rejectProposal",
     "releaseLegalHold",
@@ -327,6 +329,7 @@ const OPERATION_IDS: &[&str] = &[
     "unfreezeAccount",
     "updateComplianceCase",
     "uploadPaymentFile",
+    "voidTransaction",
     "waiveReplay",
 ];
 

@@ -32,4 +32,5 @@ mod sign_on;
 mod single_transfers;
 mod support;
 mod traces;
+mod transactions;
 mod unreadable_metadata;

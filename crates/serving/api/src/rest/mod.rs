@@ -14,6 +14,7 @@ mod payments;
 pub mod reply;
 pub mod requests;
 mod schedule;
+mod transactions;
 mod transfers;
 
 use crate::error::{ApiError, is_grpc};
@@ -29,6 +30,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     [
         batches::endpoints(),
         transfers::endpoints(),
+        transactions::endpoints(),
         accounts::endpoints(),
         payments::endpoints(),
         schedule::endpoints(),

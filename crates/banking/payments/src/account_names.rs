@@ -22,6 +22,21 @@ pub fn identification(id: AccountId, currency: &str, metadata: &[u8]) -> Option<
     (account_id(AccountKind::Own, &account, currency) == id).then_some(account)
 }
 
+/// Whether an import opened the account, under a number or as one of the bank's internal accounts.
+#[must_use]
+pub fn is_derived(id: AccountId, currency: &str, metadata: &[u8]) -> bool {
+    let fields: serde_json::Value = serde_json::from_slice(metadata).unwrap_or_default();
+    let is_of_kind = |kind: AccountKind| {
+        let name = fields[kind.metadata_key()].as_str().unwrap_or_default();
+        interpretations(name, None)
+            .iter()
+            .any(|it| account_id(kind, &it.account, currency) == id)
+    };
+    [AccountKind::Own, AccountKind::Clearing, AccountKind::Opening]
+        .into_iter()
+        .any(is_of_kind)
+}
+
 /// Explains why no account has this name in any of these currencies.
 #[must_use]
 pub fn not_found_message(name: &str, currencies: &BTreeSet<&str>) -> String {

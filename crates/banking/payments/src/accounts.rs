@@ -9,6 +9,7 @@
 //! account is an error. Otherwise payments open accounts on first use.
 
 use crate::PaymentsError;
+use crate::directory::{AccountNumber, DirectoryReader, NumberState};
 use crate::ids::{self, AccountKind};
 use crate::import::{check_result_count, split_requests};
 use crate::mapping::MappedAccount;
@@ -21,6 +22,9 @@ use std::collections::{HashMap, HashSet};
 
 /// How many of the oldest accounts with a code are sampled to infer how the bank opens them.
 const ACCOUNT_SAMPLE_SIZE: usize = 500;
+
+const RESERVED: &str = "its number is only an alias of an account, or that account is hidden from you; give the \
+                        account its number with `shanraq account set-number`, or remove the alias";
 
 /// The kind of import that needs a missing account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,10 +61,15 @@ impl AccountCache {
         used_accounts: impl Iterator<Item = &'a MappedAccount>,
         opener: AccountOpener,
     ) -> Result<(), PaymentsError> {
-        let mut seen = HashSet::new();
-        let used_accounts: Vec<&MappedAccount> = used_accounts
-            .filter(|account| seen.insert(account.id()))
+        let mut used_accounts: Vec<&MappedAccount> = used_accounts.collect();
+        let holder_names: HashMap<AccountId, &str> = used_accounts
+            .iter()
+            .copied()
+            .rev()
+            .filter_map(|it| Some((it.id(), it.holder_name.as_deref()?)))
             .collect();
+        let mut seen = HashSet::new();
+        used_accounts.retain(|account| seen.insert(account.id()));
         self.accounts.clear();
         for request in used_accounts.chunks(EVENTS_PER_REQUEST_MAX) {
             let ids: Vec<AccountId> = request.iter().map(|account| account.id()).collect();
@@ -71,6 +80,18 @@ impl AccountCache {
         let mut missing = Vec::new();
         for account in used_accounts {
             match self.accounts.get(&account.id()).copied() {
+                _ if account.number_state == NumberState::Reserved => {
+                    self.refuse(&account.definition, RESERVED)
+                }
+                // The mapping does not describe an account that was opened in another way.
+                existing if account.number_state != NumberState::Derived => {
+                    if existing.is_none_or(|it| it.ledger != account.definition.account.ledger) {
+                        self.refuse(
+                            &account.definition,
+                            "it is not in the mapping's ledger for this currency",
+                        );
+                    }
+                }
                 Some(existing) => {
                     if let Some(result) = difference(&existing, &account.definition.account)
                         && self.noted_ids.insert(existing.id)
@@ -82,12 +103,43 @@ impl AccountCache {
                     }
                 }
                 None if opener == AccountOpener::Bank || self.is_opened_by_payments(ledger, account)? => {
-                    missing.push(account.definition.clone());
+                    missing.push(with_name(
+                        &account.definition,
+                        holder_names.get(&account.id()).copied(),
+                    ));
                 }
                 None => {}
             }
         }
+        self.refuse_claimed(ledger, &mut missing)?;
         self.create_accounts(ledger, &missing)
+    }
+
+    fn refuse(&mut self, account: &NewAccount, reason: &str) {
+        let text = format!("account {} cannot be used: {reason}", display_name(account));
+        self.unusable.insert(account.account.id, text);
+    }
+
+    /// Removes the accounts whose numbers went to other accounts since the import began.
+    fn refuse_claimed(
+        &mut self,
+        ledger: &mut dyn LedgerPort,
+        missing: &mut Vec<NewAccount>,
+    ) -> Result<(), PaymentsError> {
+        let mut reader = DirectoryReader::new(ledger);
+        missing
+            .iter()
+            .filter_map(number_of)
+            .try_for_each(|number| reader.add(number))?;
+        let claimed = reader.finish()?;
+        for account in missing.iter().filter(|it| claimed.contains_key(&it.account.id)) {
+            self.refuse(
+                account,
+                "another account has just been given its number; import the file again",
+            );
+        }
+        missing.retain(|it| !claimed.contains_key(&it.account.id));
+        Ok(())
     }
 
     fn is_opened_by_payments(
@@ -262,12 +314,35 @@ fn difference(existing: &Account, mapped: &Account) -> Option<CreateAccountResul
     }
 }
 
-fn display_name(new_account: &NewAccount) -> String {
-    let metadata: serde_json::Value = new_account
-        .metadata
-        .as_deref()
-        .and_then(|text| serde_json::from_str(text).ok())
-        .unwrap_or_default();
+fn metadata_of(new_account: &NewAccount) -> serde_json::Value {
+    let text = new_account.metadata.as_deref();
+    text.and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default()
+}
+
+fn number_of(new_account: &NewAccount) -> Option<AccountNumber> {
+    let metadata = metadata_of(new_account);
+    let account = crate::AccountRef::parse(metadata["account"].as_str()?).ok()?;
+    Some(AccountNumber::new(&account, metadata["currency"].as_str()?))
+}
+
+/// Adds the holder's name to the metadata, where screening finds it.
+fn with_name(definition: &NewAccount, name: Option<&str>) -> NewAccount {
+    let mut named = definition.clone();
+    if let Some(name) = name {
+        let mut metadata = metadata_of(definition);
+        metadata["name"] = name
+            .chars()
+            .take(crate::opening::NAME_CHARS_MAX)
+            .collect::<String>()
+            .into();
+        named.metadata = Some(metadata.to_string());
+    }
+    named
+}
+
+pub(crate) fn display_name(new_account: &NewAccount) -> String {
+    let metadata = metadata_of(new_account);
     let kinds = [AccountKind::Own, AccountKind::Clearing, AccountKind::Opening];
     let field_text = |name: &str| metadata[name].as_str();
     let account = kinds.iter().find_map(|kind| field_text(kind.metadata_key()));

@@ -4,7 +4,6 @@
 //! or credit. If there is no such history and the file uses the number with several branches, all of those
 //! rows are rejected.
 
-use crate::ids::AccountKind;
 use crate::mapping::{BankMatch, Currency, Mapping};
 use crate::model::{Agent, Batch, Payment, Reason, StatedAccount};
 use crate::plan::PlannedTransfer;
@@ -109,7 +108,7 @@ impl BranchOwners {
                 continue;
             }
             for (kind, branch) in branch_ids(agent) {
-                let id = crate::account_id(AccountKind::Own, account, &currency.code);
+                let id = mapping.own_account_id(account, &currency.code);
                 let owner = self
                     .0
                     .entry((id, kind))

@@ -4,8 +4,9 @@
 //! before it sends anything, so every simulated write succeeds, unless
 //! [`LedgerPort::authorize_transfers`] predicts a denial.
 
-use crate::PortError;
+use crate::accounts::display_name;
 use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use crate::{AccountNumber, NumberState, PortError};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Balances, Code, CreateAccountResult,
     CreateTransferResult, DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags,
@@ -20,6 +21,7 @@ pub struct DryRun<'p> {
     accounts: HashMap<AccountId, Account>,
     /// The accounts that were opened, by code.
     opened_by_code: HashMap<Code, Vec<AccountId>>,
+    announcements: Vec<String>,
     /// Whether simulated transfers are recorded. Only subsequent files need them.
     records_transfers: bool,
     transfers: HashMap<TransferId, StoredTransfer>,
@@ -38,10 +40,16 @@ impl<'p> DryRun<'p> {
             now: crate::calendar::to_ledger_time(now),
             accounts: HashMap::new(),
             opened_by_code: HashMap::new(),
+            announcements: Vec::new(),
             records_transfers: true,
             transfers: HashMap::new(),
             transfers_by_account: BTreeMap::new(),
         }
+    }
+
+    /// Returns one note for each account that would have been opened since the last call.
+    pub fn take_announcements(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.announcements)
     }
 
     /// Marks the next file as the last one, so that its transfers are not kept in memory.
@@ -105,6 +113,11 @@ impl<'p> DryRun<'p> {
 
 impl LedgerPort for DryRun<'_> {
     fn create_accounts(&mut self, accounts: &[NewAccount]) -> Result<Vec<AccountReply>, PortError> {
+        self.announcements.extend(
+            accounts
+                .iter()
+                .map(|it| format!("would open the new account {}", display_name(it))),
+        );
         for NewAccount { account, .. } in accounts {
             self.accounts.insert(account.id, *account);
             self.opened_by_code
@@ -160,6 +173,10 @@ impl LedgerPort for DryRun<'_> {
             .extend(limited_accounts.map(|account| (account.id, *account)));
         found.extend(cached_ids.iter().map(|id| self.accounts[id]));
         Ok(found)
+    }
+
+    fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
+        self.ledger.number_states(numbers)
     }
 
     fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {

@@ -5,6 +5,7 @@
 
 use crate::accounts::{AccountCache, AccountOpener};
 use crate::csv_reader::{self, SkippedRows, Table, parse_signed_amount};
+use crate::directory::{AccountNumber, Directory, DirectoryReader};
 use crate::import::{check_result_count, describe_ledger, split_requests};
 use crate::mapping::{Currency, MappedAccount, Mapping, UnmappedReason};
 use crate::model::Reason;
@@ -20,7 +21,7 @@ use std::collections::{BTreeSet, HashMap};
 const COLUMNS: &[&str] = &["account", "currency", "amount", "name"];
 const REQUIRED_COLUMN_COUNT: usize = 3;
 /// The ledger's limits for an account's name and for one of its aliases.
-const NAME_CHARS_MAX: usize = 140;
+pub(crate) const NAME_CHARS_MAX: usize = 140;
 const ALIAS_CHARS_MAX: usize = 70;
 
 /// The first name of an account. It must not replace a label that the account already has.
@@ -83,6 +84,7 @@ pub fn import_opening_balances(
     progress: &mut dyn FnMut(Progress),
     notes: &mut Vec<String>,
 ) -> Result<Vec<OpeningReport>, PaymentsError> {
+    let mapping = &mapping.with_directory(read_directory(bytes, mapping, port)?);
     let mut table = open_table(bytes, mapping)?;
     let mut reports = Vec::new();
     let mut planned = Vec::new();
@@ -144,6 +146,25 @@ pub fn import_opening_balances(
         .or_else(|error| if error.is_denied { Ok(()) } else { Err(error) })?;
     book_openings(mapping, planned, &mut reports, port, progress)?;
     Ok(reports)
+}
+
+fn read_directory(
+    bytes: &[u8],
+    mapping: &Mapping,
+    port: &mut dyn LedgerPort,
+) -> Result<Directory, PaymentsError> {
+    let mut table = open_table(bytes, mapping)?;
+    let mut reader = DirectoryReader::new(port);
+    while let Some(row) = table.next()? {
+        if let Ok(account) = AccountRef::parse(row.get("account").unwrap_or(""))
+            && let Some(currency) =
+                csv_reader::row_currency(&row, mapping).and_then(|it| mapping.currency(&it))
+            && mapping.is_own(&account)
+        {
+            reader.add(AccountNumber::new(&account, &currency.code))?;
+        }
+    }
+    reader.finish()
 }
 
 type RowError = (Reason, &'static str, String);

@@ -215,7 +215,10 @@ fn map_debtor_account(
         _ => mapping.own_account(account, stated.currency.as_deref(), currency),
     };
     match own_account {
-        Ok(mapped) => Some(mapped),
+        Ok(mapped) => Some(MappedAccount {
+            holder_name: batch.debtor.name.clone(),
+            ..mapped
+        }),
         Err(UnmappedReason::NoRule) if mapping.accepts_foreign_debtors() => {
             let clearing_account = mapping
                 .clearing_account(&batch.debtor_agent, stated.account.as_ref(), currency)

@@ -1,11 +1,14 @@
 //! Finds an account by a name as used in imports. A currency is required only if several accounts match.
 
-use crate::grpc::GrpcClient;
+use crate::grpc::{GrpcClient, PermissionDenied, RemoteArgs};
 use anyhow::{Context, Result, bail};
+use api_types::accounts::StoredAccount;
 use ledger::AccountId;
-use payments::account_names::{identification, interpretations, not_found_message, parse_account_id};
-use payments::{AccountRef, Mapping, account_id};
-use std::collections::BTreeSet;
+use payments::account_names::{
+    Interpretation, identification, interpretations, not_found_message, parse_account_id,
+};
+use payments::{AccountKind, AccountNumber, AccountRef, Mapping, NumberState, account_id};
+use std::collections::{BTreeMap, BTreeSet};
 use wire::convert;
 use wire::v1 as proto;
 
@@ -17,6 +20,53 @@ pub struct ResolvedAccount {
     pub identification: Option<AccountRef>,
     /// Empty if the ledger has not been described.
     pub ledger: proto::LedgerDescription,
+}
+
+/// An account on the command line. Digits alone are always an id.
+#[derive(Clone, Debug)]
+pub enum AccountArg {
+    Id(u128),
+    /// A valid IBAN, `SCHEME:ID`, or `:ID` for a number without a scheme.
+    Number(String),
+}
+
+impl std::str::FromStr for AccountArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        crate::id::parse(text)
+            .map(Self::Id)
+            .or_else(|not_an_id| match AccountRef::parse(text) {
+                Ok(AccountRef::Other { .. }) if !text.contains(':') => {
+                    Err(format!("{not_an_id}; or give an IBAN, SCHEME:NUMBER or :NUMBER"))
+                }
+                Ok(_) => Ok(Self::Number(text.to_owned())),
+                Err(error) => Err(format!("{not_an_id}; as an account number, it {error}")),
+            })
+    }
+}
+
+impl AccountArg {
+    /// The account's id. Only a number needs a request.
+    pub fn id(&self, remote: &RemoteArgs, currency: Option<&str>) -> Result<u128> {
+        match self {
+            Self::Id(id) => Ok(*id),
+            Self::Number(number) => Ok(find(&mut remote.connect()?, number, currency, None)?.id.0),
+        }
+    }
+
+    /// Like [`Self::id`], in the currency of a ledger.
+    pub fn id_in_ledger(&self, remote: &mut GrpcClient, ledger: u32) -> Result<AccountId> {
+        match self {
+            Self::Id(id) => Ok(AccountId(*id)),
+            Self::Number(number) => {
+                let description = remote.ledger_descriptions()?.remove(&ledger);
+                let description =
+                    description.context("--ledger: an account number needs a ledger with a currency")?;
+                Ok(find(remote, number, Some(&description.currency), None)?.id)
+            }
+        }
+    }
 }
 
 /// Looks up an account. A number is tried as a ledger id first.
@@ -53,12 +103,12 @@ pub fn find(
     let known_currencies = ledgers.iter().map(|ledger| ledger.currency.as_str());
     let currencies: BTreeSet<&str> = known_currencies.chain(currency).collect();
     for candidate in interpretations(name, mapping) {
-        let id_in = |currency: &str| account_id(candidate.kind, &candidate.account, currency);
-        let ids: Vec<AccountId> = currencies.iter().map(|currency| id_in(currency)).collect();
+        let id_by_currency = ids_of(remote, &candidate, &currencies)?;
+        let ids: Vec<AccountId> = id_by_currency.values().copied().collect();
         let mut found = lookup(remote, &ids)?;
         account_currencies.extend(found.iter().map(|(_, ledger)| ledger_of(*ledger).currency));
         if let Some(currency) = currency {
-            found.retain(|(id, _)| *id == id_in(currency));
+            found.retain(|(id, _)| *id == id_by_currency[currency]);
         }
         if let [(id, ledger)] = found[..] {
             return Ok(ResolvedAccount {
@@ -81,6 +131,36 @@ pub fn find(
     )
 }
 
+/// The id that a name has in each currency.
+fn ids_of(
+    remote: &GrpcClient,
+    name: &Interpretation,
+    currencies: &BTreeSet<&str>,
+) -> Result<BTreeMap<String, AccountId>> {
+    let derived = currencies
+        .iter()
+        .map(|it| ((*it).to_owned(), account_id(name.kind, &name.account, it)));
+    let mut ids: BTreeMap<_, _> = derived.collect();
+    let mut numbers: Vec<_> = currencies
+        .iter()
+        .map(|it| AccountNumber::new(&name.account, it))
+        .collect();
+    numbers.retain(|it| name.kind == AccountKind::Own && !it.currency.is_empty() && it.can_be_listed());
+    if numbers.is_empty() {
+        return Ok(ids);
+    }
+    let states = match remote.number_states(&numbers) {
+        Err(error) if error.is::<PermissionDenied>() => Vec::new(),
+        states => states?,
+    };
+    for (number, state) in numbers.into_iter().zip(states) {
+        if let NumberState::Assigned(id) = state {
+            ids.insert(number.currency, id);
+        }
+    }
+    Ok(ids)
+}
+
 fn identification_of(remote: &mut GrpcClient, id: AccountId, currency: &str) -> Result<Option<AccountRef>> {
     let request = proto::LookupRequest {
         ids: vec![id.0.into()],
@@ -89,7 +169,14 @@ fn identification_of(remote: &mut GrpcClient, id: AccountId, currency: &str) -> 
         client.lookup_accounts(request).await
     })?;
     let account = page.accounts.first();
-    Ok(account.and_then(|account| identification(id, currency, account.metadata_json.as_bytes())))
+    let derived = account.and_then(|account| identification(id, currency, account.metadata_json.as_bytes()));
+    Ok(derived.or_else(|| {
+        let stored = remote
+            .rest
+            .get_as::<StoredAccount>(&format!("/v1/accounts/{id}"))
+            .ok()?;
+        AccountRef::parse(&stored.body.account_number?).ok()
+    }))
 }
 
 /// Returns the accounts that exist, with their ledgers.

@@ -169,6 +169,7 @@ impl BooksClient {
             query: query.into(),
             ledger,
             limit: Some(limit),
+            exact: None,
         };
         self.client.query_as("/v1/accounts/search", &body)
     }

@@ -1,5 +1,6 @@
 //! The CLI's gRPC client for a running node: connection setup, retries and shared queries.
 
+use crate::admin_client::AdminClient;
 use crate::key_file;
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
@@ -16,7 +17,7 @@ use wire::v1 as proto;
 use wire::{OUTCOME, RESPONSE_BYTES_MAX};
 
 /// How long a request without a result is retried before the command gives up.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The keep-alive interval. A node that vanishes does not close its connections.
@@ -54,6 +55,8 @@ impl RemoteArgs {
 pub struct GrpcClient {
     runtime: Runtime,
     client: LedgerClient<Channel>,
+    /// For the same node's operations that only REST has.
+    pub(crate) rest: AdminClient,
 }
 
 impl GrpcClient {
@@ -90,7 +93,13 @@ impl GrpcClient {
             }
         })?;
         let client = LedgerClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        Ok(Self { runtime, client })
+        let tls = options.tls.for_url(url).context("--address")?;
+        let rest = AdminClient::for_address(address, tls).with_token(options.token.clone());
+        Ok(Self {
+            runtime,
+            client,
+            rest,
+        })
     }
 
     /// Makes a call, and retries while the node is temporarily unavailable or the outcome is unknown.
@@ -133,7 +142,7 @@ impl GrpcClient {
 /// The node rejected a call because the user lacks permission.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct PermissionDenied(String);
+pub struct PermissionDenied(pub(crate) String);
 
 /// A call failed for any other reason.
 #[derive(Debug, thiserror::Error)]

@@ -5,6 +5,7 @@
 extern crate logs;
 
 pub mod account_lookup;
+mod account_numbers;
 pub mod admin_client;
 pub mod amount;
 pub mod audit;

@@ -131,6 +131,13 @@ impl LedgerPort for GrpcPort {
         accounts.collect::<Result<_, _>>().map_err(invalid_response)
     }
 
+    fn number_states(
+        &mut self,
+        numbers: &[payments::AccountNumber],
+    ) -> Result<Vec<payments::NumberState>, PortError> {
+        self.remote().number_states(numbers).map_err(port_error)
+    }
+
     fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
         let request = proto::QueryRequest {
             code: u32::from(code.0),

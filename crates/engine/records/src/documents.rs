@@ -23,6 +23,11 @@ pub enum Collection {
     Webhooks = 5,
     /// How far a webhook's delivery has come. The key is the webhook's number.
     WebhookProgress = 6,
+    /// An account's number, which is written only once. The key is the account's id. See [`crate::NumberEntry`].
+    AccountNumbers = 7,
+    /// The id of the account that has a number. The key is the number's hash. It is derived from
+    /// [`Self::AccountNumbers`], and no command writes it.
+    NumberHolders = 8,
 }
 
 impl Collection {
@@ -36,6 +41,8 @@ impl Collection {
             Self::LedgerDurability,
             Self::Webhooks,
             Self::WebhookProgress,
+            Self::AccountNumbers,
+            Self::NumberHolders,
         ]
         .into_iter()
         .find(|collection| *collection as u8 == code)
@@ -82,7 +89,10 @@ impl Records {
                 timestamp: self.changed_at,
                 value: put.value.clone(),
             };
-            self.insert_document(put.collection, put.key, document);
+            match put.collection {
+                Collection::AccountNumbers | Collection::NumberHolders => self.insert_number(put, document),
+                collection => self.insert_document(collection, put.key, document),
+            }
         }
     }
 

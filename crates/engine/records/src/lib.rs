@@ -1,5 +1,5 @@
 //! The state machine for what the ledger keeps beside its accounts and transfers: replaceable documents, such
-//! as account labels, and the refunds of each transfer.
+//! as account labels, the directory of account numbers, and the refunds of each transfer.
 //!
 //! Documents are encrypted before they get here, and this crate never reads them. It must not perform I/O,
 //! read clocks or draw randomness.
@@ -7,10 +7,12 @@
 #![deny(missing_docs)]
 
 mod documents;
+mod numbers;
 mod refunds;
 mod snapshot;
 
 pub use documents::{Collection, Command, DOCUMENTS_PER_COMMAND_MAX, Document, PutDocument};
+pub use numbers::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
 pub use refunds::{RefundRefusal, is_refundable, refund_of};
 pub use snapshot::RestoreError;
 

@@ -87,6 +87,13 @@ impl Command {
         match self {
             Self::BeginEpoch | Self::Ledger(_) => ledger::RULES_VERSION_FIRST,
             Self::Access(_) => ledger::ACCESS_SINCE,
+            Self::Documents(_)
+                if self
+                    .kinds()
+                    .contains(&controls::contract::ChangeKind::AccountNumber) =>
+            {
+                records::ACCOUNT_NUMBERS_SINCE
+            }
             Self::Refund(_) | Self::Documents(_) => ledger::RECORDS_SINCE,
             Self::Controls(command) => command.first_rules_version(),
             Self::Shard(_) => ledger::SHARDS_SINCE,

@@ -12,6 +12,7 @@ use records::Collection;
 pub fn document_kind(collection: Collection) -> ChangeKind {
     match collection {
         Collection::AccountLabels => ChangeKind::AccountLabel,
+        Collection::AccountNumbers | Collection::NumberHolders => ChangeKind::AccountNumber,
         Collection::PaymentMapping => ChangeKind::PaymentMapping,
         Collection::ImportReceipts => ChangeKind::ImportReceipt,
         Collection::LedgerDurability => ChangeKind::Durability,

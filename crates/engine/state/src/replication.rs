@@ -1,4 +1,4 @@
-//! Keeps the users, controls, ledger descriptions and account labels of every shard equal to those of shard 0.
+//! Keeps the users, controls, ledger descriptions, account labels and numbers of every shard equal to those of shard 0.
 //!
 //! Shard 0 sends each change that it has applied, and the other shards apply it with shard 0's timestamp. They never
 //! make such a change themselves. What screening finds on them goes to shard 0, and comes back as a change.
@@ -8,10 +8,10 @@ use access::{Access, ChangeResult};
 use controls::Controls;
 use controls::contract::Shards;
 use ledger::{
-    ActorId, Archive, ArchiveFault, CommandBody, DescribeLedgerResult, EncryptedMetadata, LedgerDescription,
-    Outcome, TimestampNs,
+    AccountId, ActorId, Archive, ArchiveFault, CommandBody, DescribeLedgerResult, EncryptedMetadata,
+    LedgerDescription, Outcome, TimestampNs,
 };
-use records::{Collection, DOCUMENTS_PER_COMMAND_MAX, PutDocument};
+use records::{Collection, DOCUMENTS_PER_COMMAND_MAX, NumberEntry, PutDocument};
 use shards::codec::{self, enum_codec};
 use shards::{DecodeError, ShardId};
 
@@ -35,6 +35,8 @@ enum Update {
     Labels(Vec<(u128, EncryptedMetadata)>),
     /// To shard 0: the command that records findings.
     Findings(EncryptedMetadata),
+    /// Encrypted account numbers, by account id and hash.
+    Numbers(Vec<((u128, u128), EncryptedMetadata)>),
 }
 enum_codec! {
     Update {
@@ -44,7 +46,17 @@ enum_codec! {
         4 => Ledger(description),
         5 => Labels(labels),
         6 => Findings(command),
+        7 => Numbers(numbers),
     }
+}
+
+fn numbers_update(entries: &[NumberEntry]) -> Update {
+    Update::Numbers(
+        entries
+            .iter()
+            .map(|it| ((it.account.0, it.hash), it.number.clone()))
+            .collect(),
+    )
 }
 
 fn invalid(what: &'static str) -> ArchiveFault {
@@ -116,9 +128,18 @@ impl State {
                 });
             }
             (Command::Documents(command), _) => {
+                let numbers: Vec<_> = command
+                    .documents
+                    .iter()
+                    .filter_map(NumberEntry::from_document)
+                    .collect();
+                if !numbers.is_empty() {
+                    self.replicate(|| numbers_update(&numbers));
+                }
                 let labels = command
                     .documents
                     .iter()
+                    .filter(|it| it.collection != Collection::AccountNumbers)
                     .filter(|it| crate::document_kind(it.collection).contract().shards == Shards::Replicated);
                 let labels = labels.inspect(|it| {
                     assert_eq!(it.collection, Collection::AccountLabels, "no other update exists")
@@ -151,6 +172,8 @@ impl State {
                 .chunks(DOCUMENTS_PER_COMMAND_MAX)
                 .map(|it| Update::Labels(it.to_vec())),
         );
+        let numbers: Vec<_> = self.records.numbers().collect();
+        updates.extend(numbers.chunks(DOCUMENTS_PER_COMMAND_MAX).map(numbers_update));
         updates.push(Update::Initial {
             access: self.access.encode().into(),
             controls: self.controls.for_new_shard().encode().into(),
@@ -165,6 +188,13 @@ impl State {
         self.usage.refuse_next(command.findings());
         self.controls.await_cases(now, command.findings());
         self.send([ShardId::FIRST], &Update::Findings(command.encode().into()));
+    }
+
+    fn apply_replicated_documents(&mut self, now: TimestampNs, documents: Vec<PutDocument>) {
+        let actor = ActorId(0);
+        self.records
+            .apply(TimestampNs(now.0 + 1), &records::Command { actor, documents });
+        self.ledger.pass(self.records.changed_at());
     }
 
     pub(crate) fn apply_update<A: Archive>(
@@ -207,10 +237,19 @@ impl State {
                     value,
                     attachment: EncryptedMetadata::default(),
                 };
-                let (actor, documents) = (ActorId(0), labels.into_iter().map(put).collect());
-                self.records
-                    .apply(TimestampNs(now.0 + 1), &records::Command { actor, documents });
-                self.ledger.pass(self.records.changed_at());
+                self.apply_replicated_documents(now, labels.into_iter().map(put).collect());
+            }
+            Update::Numbers(numbers) => {
+                let documents = numbers.into_iter().map(|((id, hash), number)| {
+                    let account = AccountId(id);
+                    NumberEntry {
+                        account,
+                        hash,
+                        number,
+                    }
+                    .into_document()
+                });
+                self.apply_replicated_documents(now, documents.collect());
             }
             Update::Findings(command) => {
                 let command = decode_controls_command(&command)?;

@@ -25,7 +25,7 @@ pub struct DescribeAccount {
     /// At most 140 characters. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<AccountName>,
-    /// At most 8 further search terms of up to 70 characters, such as an IBAN or a customer number. They need
+    /// At most 8 further search terms of up to 70 characters, such as a customer number. They need
     /// not be unique, and never route a payment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aliases: Option<List<Alias, ALIASES_MAX>>,
@@ -64,7 +64,7 @@ pub struct AccountsDescribed {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SearchAccounts {
-    /// An id, the IBAN or number under which a file opened the account, or words that all occur in its name or
+    /// An id, the account's IBAN or number, or words that all occur in its name or
     /// aliases. Case, accents and punctuation are ignored.
     pub query: ShortText,
     /// Only accounts of this ledger.
@@ -73,6 +73,10 @@ pub struct SearchAccounts {
     /// The maximum number of results, from 1 to 200. Default: 20.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
+    /// If true, finds only the accounts with exactly this id or number or, if there are none, with this whole name or
+    /// alias in any letter case. `#17` means only the id 17.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exact: Option<bool>,
 }
 
 /// An account's balance at evenly spaced times.
@@ -134,6 +138,8 @@ pub struct StoredAccount {
     pub name: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_number: Option<String>,
     pub user_data_128: Decimal,
     pub user_data_64: Decimal,
     pub user_data_32: u32,

@@ -2,9 +2,11 @@
 
 use crate::output;
 use anyhow::{Context, Result, bail, ensure};
+use api_types::account_numbers::{AccountNumberSet, SetAccountNumber, TwinList};
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
+use remote::account_lookup::AccountArg;
 use remote::admin_client::AdminClient;
 use remote::books::BooksClient;
 use remote::grpc::{GrpcClient, RemoteArgs};
@@ -18,6 +20,9 @@ use wire::v1 as proto;
 pub struct AccountArgs {
     #[command(flatten)]
     remote: RemoteArgs,
+    /// Selects the account if its number is held in several currencies.
+    #[arg(long, global = true)]
+    currency: Option<String>,
     #[command(subcommand)]
     action: Action,
 }
@@ -48,17 +53,26 @@ enum Action {
     /// Set an account's name, its aliases or both.
     #[command(group = clap::ArgGroup::new("label").required(true).multiple(true))]
     Describe {
-        /// Account id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
+        /// Account id or IBAN.
+        id: AccountArg,
         /// The new name. An empty name removes it.
         #[arg(long, group = "label")]
         name: Option<String>,
-        /// A further search term, such as an IBAN. May be repeated, and replaces all earlier aliases. An empty
+        /// A further search term, such as a nickname. May be repeated, and replaces all earlier aliases. An empty
         /// alias only removes them.
         #[arg(long = "alias", group = "label")]
         aliases: Option<Vec<String>>,
     },
+    /// Give an account its permanent IBAN or number, by which payment files find it.
+    SetNumber {
+        /// Account id.
+        #[arg(value_parser = id::parse)]
+        id: u128,
+        /// An IBAN, or another account number.
+        number: String,
+    },
+    /// List the accounts that carry the number of another account.
+    Twins,
     /// Find accounts by id, IBAN, name or alias. Exits with 2 if none matches.
     Search {
         /// What to look for. Case, accents and word order do not matter.
@@ -73,15 +87,13 @@ enum Action {
     },
     /// Show an account's open holds, newest first.
     Holds {
-        /// Account id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
+        /// Account id or IBAN.
+        id: AccountArg,
     },
     /// Show an account's balance at evenly spaced times.
     Balances {
-        /// Account id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
+        /// Account id or IBAN.
+        id: AccountArg,
         /// The first time, as RFC 3339 or nanoseconds since 1970. Default: 30 days before the last.
         #[arg(long, value_parser = parse_timestamp)]
         from: Option<u64>,
@@ -106,24 +118,22 @@ enum Action {
     },
     /// Show accounts. Exits with 2 if any is not found.
     Get {
-        /// Account ids.
-        #[arg(required = true, value_parser = id::parse)]
-        ids: Vec<u128>,
+        /// Account ids or IBANs.
+        #[arg(required = true)]
+        ids: Vec<AccountArg>,
     },
     /// Show an account's newest transfers.
     Transfers {
-        /// Account id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
+        /// Account id or IBAN.
+        id: AccountArg,
         /// Maximum number of transfers, up to 8,190.
         #[arg(long, default_value_t = 20)]
         limit: u32,
     },
     /// Show an account's balance and totals, now or at a point in time.
     Balance {
-        /// Account id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
+        /// Account id or IBAN.
+        id: AccountArg,
         /// Point in time, as RFC 3339 or nanoseconds since 1970. Default: now.
         #[arg(long)]
         at: Option<String>,
@@ -132,9 +142,8 @@ enum Action {
 
 #[derive(Debug, Args)]
 struct FreezeArgs {
-    /// Account id.
-    #[arg(value_parser = id::parse)]
-    id: u128,
+    /// Account id or IBAN.
+    id: AccountArg,
     /// Why. It stays in the journal, so leave out personal data.
     #[arg(long)]
     reason: String,
@@ -145,8 +154,9 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
     let json = args.remote.json;
     let connect = || args.remote.connect();
     let books = || BooksClient::new(&args.remote);
+    let id_of = |account: &AccountArg| account.id(&args.remote, args.currency.as_deref());
     let change_freeze = |verb: &str, FreezeArgs { id, reason }: &FreezeArgs| {
-        let path = format!("/v1/accounts/{id}/{verb}");
+        let path = format!("/v1/accounts/{}/{verb}", id_of(id)?);
         let reason = reason.as_str().into();
         let client = AdminClient::new(&args.remote)?;
         let freeze = client.post_as::<AccountFreeze>(&path, &ChangeFreeze { reason })?;
@@ -164,9 +174,11 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
             aliases
                 .iter_mut()
                 .for_each(|aliases| aliases.retain(|alias| !alias.is_empty()));
-            let label = books()?.describe_account(*id, name.clone(), aliases)?;
+            let label = books()?.describe_account(id_of(id)?, name.clone(), aliases)?;
             output::print(&[json!(label)], json).map(|()| true)
         }
+        Action::SetNumber { id, number } => set_number(&args.remote, *id, number),
+        Action::Twins => list_twins(&args.remote),
         Action::Search { words, ledger, limit } => {
             let books = books()?;
             let page = books.search(&words.join(" "), *ledger, *limit)?;
@@ -178,9 +190,9 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
             }
             Ok(!page.accounts.is_empty())
         }
-        Action::Holds { id } => output::print(&books()?.holds(*id)?, json).map(|()| true),
-        &Action::Balances { id, from, to, points } => {
-            output::print(&books()?.balance_series(id, [from, to], points)?, json).map(|()| true)
+        Action::Holds { id } => output::print(&books()?.holds(id_of(id)?)?, json).map(|()| true),
+        Action::Balances { id, from, to, points } => {
+            output::print(&books()?.balance_series(id_of(id)?, [*from, *to], *points)?, json).map(|()| true)
         }
         Action::Create {
             id,
@@ -206,13 +218,31 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
             };
             list(&mut connect()?, request, limit.unwrap_or(u64::MAX), json)
         }
-        Action::Get { ids } => show_accounts(&mut connect()?, ids, json),
-        Action::Transfers { id, limit } => show_transfers(&mut connect()?, *id, *limit, json),
+        Action::Get { ids } => {
+            let ids = ids.iter().map(id_of).collect::<Result<Vec<_>>>()?;
+            show_accounts(&mut connect()?, &ids, json)
+        }
+        Action::Transfers { id, limit } => show_transfers(&mut connect()?, id_of(id)?, *limit, json),
         Action::Balance { id, at } => {
             let at = at.as_deref().map_or(Ok(0), parse_timestamp)?;
-            show_balance(&mut connect()?, *id, at, json)
+            show_balance(&mut connect()?, id_of(id)?, at, json)
         }
     }
+}
+
+fn set_number(remote: &RemoteArgs, id: u128, number: &str) -> Result<bool> {
+    let body = SetAccountNumber {
+        account_number: number.into(),
+    };
+    let set =
+        AdminClient::new(remote)?.put_as::<AccountNumberSet>(&format!("/v1/accounts/{id}/number"), &body)?;
+    output::print(&[set.json], remote.json).map(|()| true)
+}
+
+fn list_twins(remote: &RemoteArgs) -> Result<bool> {
+    let list = AdminClient::new(remote)?.get_as::<TwinList>("/v1/accounts/twins")?;
+    let twins: Vec<_> = list.twins.iter().map(|it| json!(it)).collect();
+    output::print(&twins, remote.json).map(|()| true)
 }
 
 fn create(remote: &mut GrpcClient, account: &Account, json: bool) -> Result<bool> {

@@ -195,6 +195,14 @@ enum ImportTarget<'p> {
 }
 
 impl ImportTarget<'_> {
+    /// Adds the accounts that a dry run would have opened for this file.
+    fn announce(&mut self, mut summary: Summary) -> Summary {
+        if let Self::DryRun(ledger) = self {
+            summary.notes.extend(ledger.take_announcements());
+        }
+        summary
+    }
+
     fn ledger(&mut self) -> &mut dyn LedgerPort {
         match self {
             Self::Real(ledger) => *ledger,
@@ -231,7 +239,7 @@ impl Importer<'_> {
             if summary.error.is_some() {
                 skip_reason = Some("skipped because the opening balances failed");
             }
-            summaries.push(summary);
+            summaries.push(target.announce(summary));
         }
         for (index, path) in self.args.files.iter().enumerate() {
             if let ImportTarget::DryRun(ledger) = target
@@ -250,7 +258,7 @@ impl Importer<'_> {
             if skip_reason.is_none() && summary.is_ledger_unresponsive() {
                 skip_reason = Some("skipped because the ledger stopped responding");
             }
-            summaries.push(summary);
+            summaries.push(target.announce(summary));
         }
         summaries
     }

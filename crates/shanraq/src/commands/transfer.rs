@@ -8,10 +8,11 @@ use api_types::transfers::Preview;
 use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
 use ledger::{
-    AccountId, Amount, CancelTransferResult, Code, Control, CreateTransferResult, LedgerId, TimestampNs,
-    Transfer, TransferFlags, TransferId,
+    Amount, CancelTransferResult, Code, Control, CreateTransferResult, LedgerId, TimestampNs, Transfer,
+    TransferFlags, TransferId,
 };
 use proto::transfer_state::State;
+use remote::account_lookup::AccountArg;
 use remote::amount::AmountArg;
 use remote::books::{BooksClient, Refund};
 use remote::grpc::{GrpcClient, RemoteArgs};
@@ -114,12 +115,12 @@ struct CreateTransferArgs {
     /// A unique transfer id of your choice. It can never be reused.
     #[arg(long, value_parser = id::parse)]
     id: u128,
-    /// The account to debit. Omit when posting or voiding.
-    #[arg(long, value_parser = id::parse, default_value_t = 0)]
-    debit: u128,
-    /// The account to credit. Omit when posting or voiding.
-    #[arg(long, value_parser = id::parse, default_value_t = 0)]
-    credit: u128,
+    /// The id or IBAN of the account to debit. Omit when posting or voiding.
+    #[arg(long, default_value = "0")]
+    debit: AccountArg,
+    /// The id or IBAN of the account to credit. Omit when posting or voiding.
+    #[arg(long, default_value = "0")]
+    credit: AccountArg,
     /// The amount, as an integer in minor units (1250 for 12.50 EUR), or with all of the currency's decimals
     /// (12.50) if the ledger has been described. When posting or voiding, the default is the full pending
     /// amount.
@@ -157,7 +158,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             let amount = create.amount(flags);
             let mut remote = args.remote.connect()?;
             let amount = create.minor_units(amount, &mut remote)?;
-            let transfer = create.to_transfer(flags, amount)?;
+            let transfer = create.to_transfer(flags, amount, &mut remote)?;
             if matches!(args.action, Action::Create(_)) {
                 return create_transfer(&mut remote, &transfer, create.metadata.clone(), json);
             }
@@ -443,13 +444,16 @@ impl CreateTransferArgs {
         amount.to_minor(ledger, remote.ledger_descriptions()?.get(&ledger))
     }
 
-    fn to_transfer(&self, flags: TransferFlags, amount: u128) -> Result<Transfer> {
+    fn to_transfer(&self, flags: TransferFlags, amount: u128, remote: &mut GrpcClient) -> Result<Transfer> {
         let not_before = self.not_before.as_deref().map(parse_timestamp).transpose();
         Ok(Transfer {
             timestamp: TimestampNs(not_before.context("--not-before")?.unwrap_or_default()),
             id: TransferId(self.id),
-            debit_account_id: AccountId(self.debit),
-            credit_account_id: AccountId(self.credit),
+            debit_account_id: self.debit.id_in_ledger(remote, self.ledger).context("--debit")?,
+            credit_account_id: self
+                .credit
+                .id_in_ledger(remote, self.ledger)
+                .context("--credit")?,
             amount: Amount(amount),
             pending_id: TransferId(self.pending_id),
             timeout: self.timeout,

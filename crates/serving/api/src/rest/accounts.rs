@@ -21,7 +21,6 @@ use api_types::values::{AccountName, Alias, Decimal, List};
 use auth::{AccountLabel, AccountQuery, PageToken, Permission, action};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::SystemClock;
-use payments::{AccountKind, AccountRef};
 use records::DOCUMENTS_PER_COMMAND_MAX;
 
 const SEARCH_LIMIT_DEFAULT: u32 = 20;
@@ -118,24 +117,23 @@ async fn search_accounts(
     call: Call,
     mut input: Input<SearchAccounts>,
 ) -> RestResult<AccountPage> {
-    let SearchAccounts { query, ledger, limit } = input.read(&state, &call).await?.parse_with_nulls()?;
+    let SearchAccounts {
+        query,
+        ledger,
+        limit,
+        exact,
+    } = input.read(&state, &call).await?.parse_with_nulls()?;
     let limit = limit.unwrap_or(SEARCH_LIMIT_DEFAULT);
     if !(1..=SEARCH_LIMIT_MAX).contains(&limit) {
         return Err(BodyPath::Key(&BodyPath::Root, "limit").invalid("must be from 1 to 200"));
     }
     let text = query.0.trim();
-    let mut exact: Vec<AccountId> = crate::service::number::parse_id(text)
-        .map(AccountId)
-        .into_iter()
-        .collect();
-    if let Ok(reference) = AccountRef::parse(text) {
-        let currencies = state.gateway.currencies(call.auth_request()).await?;
-        let id_in = |currency: &String| payments::account_id(AccountKind::Own, &reference, currency);
-        exact.extend(currencies.iter().map(id_in));
-    }
+    let is_exact = exact == Some(true);
+    let id = text.strip_prefix('#').filter(|_| is_exact).unwrap_or(text);
     let query = AccountQuery {
         text: text.to_owned(),
-        exact,
+        id: crate::service::number::parse_id(id).ok().map(AccountId),
+        is_exact,
         ledger: ledger.unwrap_or(0),
         limit: limit as usize,
     };

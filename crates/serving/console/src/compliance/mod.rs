@@ -9,10 +9,12 @@ mod reconciliation;
 mod screening;
 
 use crate::layout::{NavItem, PageResult, redirect};
+use crate::money::directory::{account_name, account_number};
+use crate::money::resolver::{Resolution, resolve};
 use crate::problem::Problem;
 use crate::ui;
 use crate::visitor::Visitor;
-use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::accounts::StoredAccount;
 use api_types::compliance::screening::SanctionsHit;
 use api_types::values::Id;
 use axum::Router;
@@ -99,7 +101,7 @@ async fn finish(
     match result {
         Ok(location) => Ok(redirect(&location)),
         Err(problem) if problem.status == StatusCode::UNAUTHORIZED => Err(problem),
-        Err(problem) => Ok((problem.status, page(ui::problem_notice(v, &problem)).await?).into_response()),
+        Err(problem) => Ok((problem.status, page(notice_with_choices(v, &problem)).await?).into_response()),
     }
 }
 
@@ -116,31 +118,29 @@ async fn find_account(v: &Visitor, text: &str) -> Result<StoredAccount, Problem>
     if text.is_empty() {
         return Err(complaint("no_such_account"));
     }
-    let found: AccountPage = v
-        .query_as(
-            "/v1/accounts/search",
-            &SearchAccounts {
-                query: text.into(),
-                ledger: None,
-                limit: Some(20),
-            },
-        )
-        .await?;
-    let by_id: Vec<_> = found
-        .accounts
-        .iter()
-        .filter(|it| it.id.to_string() == text)
-        .collect();
-    let by_name: Vec<_> = found
-        .accounts
-        .iter()
-        .filter(|it| it.name.as_deref() == Some(text))
-        .collect();
-    match (&by_id[..], &by_name[..], &found.accounts[..]) {
-        ([account], ..) | (_, [account], _) => Ok(StoredAccount::clone(account)),
-        (.., [account]) => Ok(account.clone()),
-        (.., []) => Err(complaint("no_such_account")),
-        _ => Err(complaint("several_accounts")),
+    match resolve(v, text, None).await? {
+        Resolution::Selected(account) => Ok(*account),
+        Resolution::Choices(accounts) if accounts.is_empty() => Err(complaint("no_such_account")),
+        Resolution::Choices(accounts) => {
+            let mut problem = complaint("several_accounts");
+            problem.document["choices"] = json!(accounts);
+            Err(problem)
+        }
+    }
+}
+
+/// Explains a problem, and lists the accounts that [`find_account`] offers.
+fn notice_with_choices(v: &Visitor, problem: &Problem) -> Markup {
+    let choices: Vec<StoredAccount> =
+        serde_json::from_value(problem.document["choices"].clone()).unwrap_or_default();
+    html! {
+        (ui::problem_notice(v, problem))
+        @for account in &choices {
+            p {
+                bdi { (account_name(v, account)) } " " bdi.id.muted { (account_number(account)) } " "
+                span.id { "#" (account.id) }
+            }
+        }
     }
 }
 

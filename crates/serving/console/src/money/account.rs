@@ -185,7 +185,10 @@ impl AccountView<'_> {
             directory,
             account,
         } = *self;
-        let iban = metadata_text(&account.metadata, "account");
+        let iban = account
+            .account_number
+            .as_deref()
+            .or(metadata_text(&account.metadata, "account"));
         let aliases = account
             .aliases
             .iter()

@@ -65,6 +65,7 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
                 query: text.into(),
                 ledger: None,
                 limit: Some(PAGE_SIZE),
+                exact: None,
             },
         )
         .await?;

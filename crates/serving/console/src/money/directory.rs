@@ -118,7 +118,10 @@ pub(super) fn metadata_text<'a>(metadata: &'a Option<Value>, key: &str) -> Optio
 
 /// The IBAN or number under which a file opened the account, or else its first alias.
 pub(crate) fn account_number(account: &StoredAccount) -> &str {
-    let number = metadata_text(&account.metadata, "account");
+    let number = account
+        .account_number
+        .as_deref()
+        .or(metadata_text(&account.metadata, "account"));
     number
         .or(account.aliases.first().map(String::as_str))
         .unwrap_or_default()

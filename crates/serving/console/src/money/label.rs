@@ -1,4 +1,4 @@
-//! Editing an account's name and aliases.
+//! Editing an account's name and aliases, and giving it its number.
 
 use super::directory::account_name;
 use super::parse_id;
@@ -7,6 +7,7 @@ use crate::params::Params;
 use crate::problem::Problem;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
+use api_types::account_numbers::SetAccountNumber;
 use api_types::accounts::{DescribeAccount, StoredAccount};
 use api_types::values::List;
 use axum::extract::Path;
@@ -31,6 +32,13 @@ pub(super) fn body(form: &Params) -> DescribeAccount {
         name: form.given("name").map(Into::into),
         aliases: Some(List(aliases(form).into_iter().map(Into::into).collect())),
     }
+}
+
+/// The body of `setAccountNumber`, if a number was entered.
+pub(super) fn number(form: &Params) -> Option<SetAccountNumber> {
+    form.given("account_number").map(|it| SetAccountNumber {
+        account_number: it.into(),
+    })
 }
 
 /// Whether the name and the aliases are within the API's limits.
@@ -61,14 +69,27 @@ pub(super) async fn edit(v: Visitor, Path(id): Path<String>) -> PageResult {
     let account: StoredAccount = v.get_as(&format!("/v1/accounts/{id}")).await?;
     let mut form = Params::default();
     form.set("name", account.name.as_deref().unwrap_or_default());
+    form.set(
+        "account_number",
+        account.account_number.as_deref().unwrap_or_default(),
+    );
     form.set("aliases", account.aliases.join("\n"));
     Ok(v.page(&account_name(&v, &account), card(&v, id, &form, None)))
 }
 
+async fn store(v: &Visitor, id: u128, form: &Params) -> Result<(), Problem> {
+    if let Some(number) = number(form).filter(|_| validity(form) == [true; 2]) {
+        v.put(&format!("/v1/accounts/{id}/number"), &number).await?;
+    }
+    v.put(&format!("/v1/accounts/{id}/label"), &body(form))
+        .await
+        .map(drop)
+}
+
 pub(super) async fn save(v: Visitor, Path(id): Path<String>, form: Params) -> PageResult {
     let id = parse_id(&id)?;
-    let problem = match v.put(&format!("/v1/accounts/{id}/label"), &body(&form)).await {
-        Ok(_) => return Ok(redirect(&format!("/console/accounts/{id}?done=saved"))),
+    let problem = match store(&v, id, &form).await {
+        Ok(()) => return Ok(redirect(&format!("/console/accounts/{id}?done=saved"))),
         Err(problem) => problem,
     };
     let content = card(
@@ -84,6 +105,9 @@ fn card(v: &Visitor, id: u128, form: &Params, problem: Option<&Problem>) -> Mark
     let fields = html! {
         @if let Some(problem) = problem { (ui::problem_notice(v, problem)) }
         (fields(v, form))
+        @if v.can("setAccountNumber") {
+            (Field::new("account_number", t!(v, "account-iban"), form.get("account_number")).hint(t!(v, "account-iban-hint")))
+        }
         p.actions {
             button.primary { (t!(v, "money-save")) }
             a.button href={ "/console/accounts/" (id) } { (t!(v, "money-back")) }

@@ -6,6 +6,7 @@ use crate::{AuthError, Gateway, Request};
 use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{AccountView, Node, ReadError};
+use payments::AccountRef;
 use records::{Collection, Document};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,11 @@ pub struct AccountLabel {
 }
 
 impl AccountLabel {
+    /// The aliases that are valid IBANs.
+    pub(super) fn ibans(&self) -> impl Iterator<Item = AccountRef> {
+        self.aliases.iter().filter_map(|alias| as_iban(alias))
+    }
+
     /// A label that is withheld is empty.
     pub(super) fn decrypt(node: &Node, account: AccountId, document: &Document) -> Result<Self, ReadError> {
         let (json, _) = node.read_text([account; 2], Some(&document.value))?;
@@ -28,11 +34,19 @@ impl AccountLabel {
     }
 }
 
+pub(super) fn as_iban(text: &str) -> Option<AccountRef> {
+    AccountRef::parse(text)
+        .ok()
+        .filter(|it| matches!(it, AccountRef::Iban(_)))
+}
+
 /// An account with its label, which is empty if none was set.
 #[derive(Clone, Debug)]
 pub struct LabeledAccount {
     pub view: AccountView,
     pub label: AccountLabel,
+    /// Its number in the directory.
+    pub number: Option<String>,
 }
 
 impl Gateway {
@@ -49,23 +63,22 @@ impl Gateway {
             let document = records.document(Collection::AccountLabels, view.account.id.0);
             let label = document.map(|document| AccountLabel::decrypt(&self.node, view.account.id, document));
             let label = label.transpose()?.unwrap_or_default();
-            Ok(LabeledAccount { view, label })
+            let number = self.node.account_number(view.account.id)?;
+            Ok(LabeledAccount { view, label, number })
         });
         let items = items.collect::<Result<_, ReadError>>()?;
         Ok(Filtered(Page { items, next }))
     }
 
-    /// Replaces the labels of all these accounts, or of none. Returns the position of the first account that
-    /// does not exist or is hidden from the caller, if there is one.
-    pub async fn set_labels(
+    /// Authorizes a change to these accounts. Returns the position of the first that is missing or hidden.
+    pub(super) async fn first_unmanageable(
         &self,
         request: Request<'_>,
-        labels: &[(AccountId, AccountLabel)],
-    ) -> Result<Result<(), usize>, AuthError> {
+        ids: Vec<AccountId>,
+    ) -> Result<Option<usize>, AuthError> {
         let permissions =
             self.authorizer
                 .permissions(&self.node.access(), request.caller, request.action, None)?;
-        let ids: Vec<AccountId> = labels.iter().map(|(id, _)| *id).collect();
         request.note(SubjectKind::Account, ids.iter().map(|id| id.0));
         let facts = self.account_facts(request.deadline, &ids).await?;
         let filter = self.write_result_filter(request.caller);
@@ -75,10 +88,24 @@ impl Gateway {
             let is_known =
                 facts.is_some() && filter.shows_totals(id, facts) || is_allowed && filter.shows_no_totals();
             match (is_known, is_allowed) {
-                (false, _) => return Ok(Err(index)),
+                (false, _) => return Ok(Some(index)),
                 (true, false) => return Err(AuthError::NotAllowed(request.action.name)),
                 (true, true) => {}
             }
+        }
+        Ok(None)
+    }
+
+    /// Replaces the labels of all these accounts, or of none. Returns the position of the first account that
+    /// does not exist or is hidden from the caller, if there is one.
+    pub async fn set_labels(
+        &self,
+        request: Request<'_>,
+        labels: &[(AccountId, AccountLabel)],
+    ) -> Result<Result<(), usize>, AuthError> {
+        let ids: Vec<AccountId> = labels.iter().map(|(id, _)| *id).collect();
+        if let Some(index) = self.first_unmanageable(request, ids).await? {
+            return Ok(Err(index));
         }
         for (_, label) in labels {
             self.check_for_card_number("name", &label.name)?;

@@ -3,6 +3,7 @@
 //! Each node keeps the normalized labels in one string in memory, and scans it. The index is never stored. A
 //! search first adds the labels that changed since the last one, so its results are always current.
 
+use super::labels::as_iban;
 use super::{AccountLabel, Filtered, LabeledAccount, Page};
 use crate::{AuthError, Gateway, Request};
 use evidence::record::SubjectKind;
@@ -10,7 +11,9 @@ use foldhash::HashSet;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use memchr::memmem::Finder;
 use node::{Node, ReadError, run_query};
+use payments::{AccountKind, AccountRef, account_reference};
 use records::{Collection, Records};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
@@ -23,8 +26,10 @@ const SEPARATOR: char = '|';
 pub struct AccountQuery {
     /// Every word must occur in the account's name or in one of its aliases.
     pub text: String,
-    /// The accounts that the text names exactly, as an id or an IBAN. They come first.
-    pub exact: Vec<AccountId>,
+    /// The text as an id. That account comes first, followed by those that have the text as their number.
+    pub id: Option<AccountId>,
+    /// Finds only the accounts with that id or number or, if there are none, with that whole name or alias.
+    pub is_exact: bool,
     /// Only accounts of this ledger; 0 matches all.
     pub ledger: u32,
     pub limit: usize,
@@ -47,10 +52,26 @@ struct Entry {
     end: usize,
 }
 
+impl Entry {
+    fn current_label<'r>(&self, records: &'r Records) -> Option<&'r records::Document> {
+        let label = records.document(Collection::AccountLabels, self.account.0);
+        label.filter(|label| label.timestamp == self.written_at)
+    }
+}
+
+fn current_accounts(entries: Vec<Entry>, records: &Records) -> Vec<AccountId> {
+    let current = entries
+        .into_iter()
+        .filter(|entry| entry.current_label(records).is_some());
+    current.map(|entry| entry.account).collect()
+}
+
 #[derive(Default)]
 pub(crate) struct SearchIndex {
     text: String,
     entries: Vec<Entry>,
+    /// The hash of each alias that is an IBAN, with the position of its entry.
+    ibans: BTreeSet<(u128, usize)>,
     /// The time of the newest label in the index.
     updated_to: TimestampNs,
     /// Changes whenever labels may have been erased or become readable.
@@ -65,6 +86,13 @@ fn normalize(text: &str) -> impl Iterator<Item = char> {
         // Upper case first, so that ß matches ss.
         .flat_map(char::to_uppercase)
         .flat_map(char::to_lowercase)
+}
+
+/// The form in which whole names are compared. Only case and the amount of space between words are ignored.
+fn exact_form(text: &str) -> Vec<String> {
+    text.split_whitespace()
+        .map(|word| word.nfc().collect::<String>().to_lowercase())
+        .collect()
 }
 
 impl SearchIndex {
@@ -95,6 +123,10 @@ impl SearchIndex {
         for field in std::iter::once(&label.name).chain(&label.aliases) {
             self.text.extend(normalize(field).chain([SEPARATOR]));
         }
+        for iban in label.ibans() {
+            self.ibans
+                .insert((account_reference(AccountKind::Own, &iban), self.entries.len()));
+        }
         self.entries.push(Entry {
             account,
             written_at,
@@ -103,13 +135,45 @@ impl SearchIndex {
         self.updated_to = written_at;
     }
 
+    /// The accounts that have this IBAN as an alias.
+    pub(super) fn find_iban(&self, records: &Records, iban: &AccountRef) -> Vec<AccountId> {
+        let hash = account_reference(AccountKind::Own, iban);
+        let found = self.ibans.range((hash, 0)..=(hash, usize::MAX));
+        current_accounts(
+            found.map(|(_, position)| self.entries[*position]).collect(),
+            records,
+        )
+    }
+
+    /// The accounts whose whole name, or one whole alias, is this text.
+    fn find_exact(&self, node: &Node, records: &Records, text: &str) -> Result<Vec<AccountId>, ReadError> {
+        let [similar, ..] = self.find(text);
+        let wanted = exact_form(text);
+        let mut found = as_iban(text).map_or_else(Vec::new, |iban| self.find_iban(records, &iban));
+        for entry in similar {
+            let Some(document) = entry.current_label(records) else {
+                continue;
+            };
+            let label = AccountLabel::decrypt(node, entry.account, document)?;
+            if label
+                .aliases
+                .iter()
+                .chain([&label.name])
+                .any(|it| exact_form(it) == wanted)
+            {
+                found.push(entry.account);
+            }
+        }
+        Ok(found)
+    }
+
     /// The entries that contain every word: first those with a name or alias that equals the query, then those
     /// with one that begins with it, then the rest.
-    fn find(&self, query: &str) -> Vec<Entry> {
+    fn find(&self, query: &str) -> [Vec<Entry>; 3] {
         let words = query.split_whitespace().map(|word| normalize(word).collect());
         let words: Vec<String> = words.filter(|word: &String| !word.is_empty()).collect();
         let Some(longest_word) = words.iter().max_by_key(|word| word.len()) else {
-            return Vec::new();
+            return Default::default();
         };
         let prefix = format!("{SEPARATOR}{}", words.concat());
         let whole = format!("{prefix}{SEPARATOR}");
@@ -135,21 +199,21 @@ impl SearchIndex {
             }
             offset = entry.end;
         }
-        ranked.concat()
+        ranked
     }
 }
 
-/// Brings the index up to date, and returns the matches with the records that they are current in.
-async fn search_index(
+/// Brings the index up to date, and reads it together with the records that it is current in.
+pub(super) async fn search_index<T: Send + 'static>(
     index: Arc<Mutex<SearchIndex>>,
     node: Node,
-    query: String,
-) -> Result<(Vec<Entry>, Arc<Records>), ReadError> {
+    read: impl FnOnce(&SearchIndex, &Node, &Records) -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
     run_query(move || {
         let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
         let records = node.records();
         index.update(&node, &records)?;
-        Ok((index.find(&query), records))
+        read(&index, &node, &records)
     })
     .await
 }
@@ -157,16 +221,29 @@ async fn search_index(
 impl Gateway {
     /// Adds new labels to the search index, so that the next search need not wait for that.
     pub fn update_search_index(&self) -> impl Future<Output = ()> + use<> {
-        let update = search_index(self.search_index.clone(), self.node.clone(), String::new());
+        let update = search_index(self.search_index.clone(), self.node.clone(), |_, _, _| Ok(()));
         // A label that cannot be decrypted has been logged, and fails the next search.
         async move { drop(update.await) }
     }
 
-    /// The currencies of all ledgers. They are used only to derive account ids, and never sent to a client.
-    pub async fn currencies(&self, request: Request<'_>) -> Result<Vec<String>, AuthError> {
-        let read = self.node.ledger_descriptions();
-        let descriptions = self.await_read(request.deadline, read).await?;
-        Ok(descriptions.into_iter().map(|ledger| ledger.currency).collect())
+    async fn find_by_label(
+        &self,
+        request: Request<'_>,
+        query: &AccountQuery,
+    ) -> Result<Vec<AccountId>, AuthError> {
+        let (text, is_exact) = (query.text.clone(), query.is_exact);
+        let search = search_index(
+            self.search_index.clone(),
+            self.node.clone(),
+            move |index, node, records| {
+                if is_exact {
+                    return index.find_exact(node, records, &text);
+                }
+                let text = as_iban(&text).map_or(text, |iban| iban.to_string());
+                Ok(current_accounts(index.find(&text).concat(), records))
+            },
+        );
+        self.await_read(request.deadline, search).await
     }
 
     /// The accounts that match a query, best match first.
@@ -176,16 +253,20 @@ impl Gateway {
         query: AccountQuery,
     ) -> Result<SearchResults, AuthError> {
         let filter = self.read_filter(request, None)?;
-        let search = search_index(self.search_index.clone(), self.node.clone(), query.text);
-        let (entries, records) = self.await_read(request.deadline, search).await?;
-        let is_current = |entry: &Entry| {
-            let label = records.document(Collection::AccountLabels, entry.account.0);
-            label.is_some_and(|label| label.timestamp == entry.written_at)
+        let mut identified = Vec::from_iter(query.id);
+        identified.extend(self.accounts_with_number(request, &query.text).await?);
+        let facts = self.account_facts(request.deadline, &identified).await?;
+        let is_identified = identified.iter().zip(facts).any(|(id, facts)| {
+            facts.is_some_and(|facts| {
+                [0, facts.ledger].contains(&query.ledger) && filter.shows_facts(*id, facts)
+            })
+        });
+        let labeled = match query.is_exact && is_identified {
+            true => Vec::new(),
+            false => self.find_by_label(request, &query).await?,
         };
         let mut seen = HashSet::default();
-        let labeled = entries.into_iter().filter(is_current).map(|entry| entry.account);
-        let mut candidates = query
-            .exact
+        let mut candidates = identified
             .into_iter()
             .chain(labeled)
             .filter(|id| seen.insert(*id));
@@ -257,7 +338,12 @@ mod tests {
             ("leeusers", &[]),
             ("| -", &[]),
         ] {
-            let found: Vec<u128> = index.find(query).iter().map(|entry| entry.account.0).collect();
+            let found: Vec<u128> = index
+                .find(query)
+                .concat()
+                .iter()
+                .map(|entry| entry.account.0)
+                .collect();
             assert_eq!(found, expected, "{query}");
         }
     }

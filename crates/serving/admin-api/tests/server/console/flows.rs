@@ -58,7 +58,7 @@ async fn a_user_logs_in_opens_accounts_moves_money_and_reverses_it() {
         open_account(tab, "Cash desk", "asset");
         open_account(tab, "Әйгерім", "customer");
         tab.activate("a[href*='new?to=']");
-        tab.fill("from", "cash");
+        tab.fill("from", "cash desk");
         tab.fill("amount", "1 250,50");
         tab.fill("description", "First deposit");
         tab.press_enter();

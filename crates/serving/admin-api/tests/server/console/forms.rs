@@ -183,6 +183,32 @@ async fn an_ambiguous_account_or_amount_is_not_guessed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_single_similar_account_is_offered_but_never_selected() {
+    let console = Console::with_bank().await;
+    let key = &console.root_key;
+    let fields = [("from", "cash DESK"), ("to", "Aida Cust"), ("amount", "1")];
+    let question = preview(&console, key, NEW_TRANSFER, &fields).await;
+    assert_eq!(question.status, 422);
+    assert_eq!(question.text().matches("type=\"radio\"").count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_is_opened_only_with_a_valid_and_unused_iban() {
+    let console = Console::with_bank().await;
+    let path = "/console/accounts/new";
+    let fields = |number: &'static str| [("name", "Alia"), ("ledger", "1"), ("account_number", number)];
+    book_twice(&console, path, &fields("DE89 3704 0044 0532 0130 00")).await;
+    for number in ["DE89370400440532013000", "DE89370400440532013001"] {
+        assert_eq!(
+            preview(&console, &console.root_key, path, &fields(number))
+                .await
+                .status,
+            422
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn neither_another_site_nor_a_link_can_book() {
     let console = Console::with_bank().await;
     let fields = [

@@ -54,16 +54,16 @@ impl Console {
                 json!({ "name": "Tenge", "currency": "KZT", "scale": 2 }),
             )
             .await;
-        for (id, name, flag) in [
-            (CASH, "Cash desk", "credits_must_not_exceed_debits"),
-            (AIDA, "Aida Customer", "debits_must_not_exceed_credits"),
-            (BOLAT, MARKUP, "debits_must_not_exceed_credits"),
+        for (id, name, alias, flag) in [
+            (CASH, "Cash desk", "cash", "credits_must_not_exceed_debits"),
+            (AIDA, "Aida Customer", "aida", "debits_must_not_exceed_credits"),
+            (BOLAT, MARKUP, "bolat", "debits_must_not_exceed_credits"),
         ] {
             let account = json!({ "id": id.to_string(), "ledger": 1, "code": 1, "flags": [flag] });
             console
                 .rest("POST", "/v1/accounts", json!({ "accounts": [account] }))
                 .await;
-            let label = json!({ "name": name, "aliases": [format!("NUMBER-{id}")] });
+            let label = json!({ "name": name, "aliases": [format!("NUMBER-{id}"), alias] });
             console
                 .rest("PUT", &format!("/v1/accounts/{id}/label"), label)
                 .await;

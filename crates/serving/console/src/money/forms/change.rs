@@ -4,6 +4,7 @@ use super::refused;
 use crate::json::parse_outcome;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
+use api_types::account_numbers::{AccountNumberSet, SetAccountNumber};
 use api_types::accounts::{AccountResults, AccountsDescribed, CreateAccounts, DescribeAccount};
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult};
 use api_types::queries::Lookup;
@@ -23,6 +24,7 @@ pub(super) enum Change {
     DescribeLedger(u32, DescribeLedger),
     CreateAccount(CreateAccounts),
     DescribeAccount(u128, DescribeAccount),
+    SetAccountNumber(u128, SetAccountNumber),
 }
 
 impl Change {
@@ -39,6 +41,7 @@ impl Change {
             Self::Cancel(body) => v.post("/v1/transfers/cancel", body).await,
             Self::DescribeLedger(ledger, body) => v.put(&format!("/v1/ledgers/{ledger}"), body).await,
             Self::CreateAccount(body) => v.post("/v1/accounts", body).await,
+            Self::SetAccountNumber(id, body) => v.put(&format!("/v1/accounts/{id}/number"), body).await,
             Self::DescribeAccount(id, body) => v.put(&format!("/v1/accounts/{id}/label"), body).await,
         };
         self.check(response?)
@@ -51,6 +54,7 @@ impl Change {
             | Self::Refund(..)
             | Self::ReverseTransfer(..)
             | Self::ReverseTransaction(..) => return parse_outcome::<Booking>(response).map(drop),
+            Self::SetAccountNumber(..) => return parse_outcome::<AccountNumberSet>(response).map(drop),
             Self::DescribeAccount(..) => return parse_outcome::<AccountsDescribed>(response).map(drop),
             Self::Transaction(_) => {
                 let TransactionResult {

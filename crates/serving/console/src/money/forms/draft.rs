@@ -2,11 +2,12 @@
 
 use crate::amount::{self, AmountError};
 use crate::money::directory::{Directory, account_name, account_number, short_id};
+use crate::money::resolver::{Resolution, resolve};
 use crate::params::Params;
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
-use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::accounts::{AccountPage, StoredAccount};
 use api_types::queries::Lookup;
 use api_types::values::Id;
 use axum::http::StatusCode;
@@ -16,7 +17,6 @@ use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-const CHOICES_MAX: u32 = 10;
 /// The length of one line of remittance information in ISO 20022.
 const DESCRIPTION_CHARS_MAX: usize = 140;
 /// The name under which an error of the whole form is recorded.
@@ -245,41 +245,28 @@ impl Draft {
         }
         let found = match self.pinned_id(name) {
             Some(id) => {
-                self.v
-                    .query_as("/v1/accounts/lookup", &Lookup { ids: vec![Id(id)] })
-                    .await
+                let lookup = Lookup { ids: vec![Id(id)] };
+                let page = self
+                    .v
+                    .query_as::<AccountPage>("/v1/accounts/lookup", &lookup)
+                    .await;
+                page.map(|mut page| match page.accounts.pop() {
+                    Some(account) => Resolution::Selected(Box::new(account)),
+                    None => Resolution::Choices(Vec::new()),
+                })
             }
-            None => {
-                self.v
-                    .query_as(
-                        "/v1/accounts/search",
-                        &SearchAccounts {
-                            query: text.as_str().into(),
-                            ledger: None,
-                            limit: Some(CHOICES_MAX),
-                        },
-                    )
-                    .await
-            }
+            None => resolve(&self.v, &text, ledger).await,
         };
-        let found: AccountPage = match found {
-            Ok(found) => found,
-            Err(problem) => return self.reject(name, problem.message(self.v.language)),
-        };
-        let mut candidates = found.accounts;
-        let is_complete = found.has_more != Some(true);
-        if let Some(exact) = candidates.iter().find(|account| account.id.to_string() == text) {
-            candidates = vec![exact.clone()];
-        } else if is_complete && candidates.iter().any(|account| Some(account.ledger) == ledger) {
-            candidates.retain(|account| Some(account.ledger) == ledger);
-        }
-        match candidates.as_slice() {
-            [] => self.reject(name, t!(self.v, "account-error-unknown")),
-            [account] if is_complete || account.id.to_string() == text => {
-                self.pin(name, account.clone());
-                Some(account.clone())
+        match found {
+            Err(problem) => self.reject(name, problem.message(self.v.language)),
+            Ok(Resolution::Selected(account)) => {
+                self.pin(name, StoredAccount::clone(&account));
+                Some(*account)
             }
-            _ => {
+            Ok(Resolution::Choices(candidates)) if candidates.is_empty() => {
+                self.reject(name, t!(self.v, "account-error-unknown"))
+            }
+            Ok(Resolution::Choices(candidates)) => {
                 self.choices.insert(name.to_owned(), candidates);
                 self.reject(name, t!(self.v, "account-error-ambiguous"))
             }

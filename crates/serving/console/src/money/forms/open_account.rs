@@ -4,10 +4,11 @@ use super::draft::WHOLE_FORM;
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::account::kind_key;
 use crate::money::directory::ledger_name;
-use crate::money::label;
-use crate::problem::refusal;
+use crate::money::{label, resolver};
+use crate::problem::{Problem, refusal};
 use crate::ui;
 use crate::visitor::Visitor;
+use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
 use api_types::accounts::{AccountPage, CreateAccounts, NewAccount, StoredAccount};
 use api_types::ledgers::{DescribeLedger, Ledger};
 use api_types::queries::Query;
@@ -105,6 +106,42 @@ async fn has_other_label(draft: &mut Draft) -> Option<bool> {
     Some(is_labeled && !is_same)
 }
 
+/// Whether another account in this currency carries the number.
+async fn is_number_taken(draft: &Draft, number: &str, currency: &str) -> Result<bool, Problem> {
+    let numbers = vec![NumberInCurrency {
+        account_number: number.into(),
+        currency: currency.into(),
+    }];
+    let found: NumberRoutes = draft
+        .v
+        .query_as("/v1/accounts/numbers/lookup", &LookupAccountNumbers { numbers })
+        .await?;
+    let Some(holder) = found.routes.first().and_then(|it| it.account_id) else {
+        return Ok(true);
+    };
+    let existing = resolver::search(&draft.v, &format!("#{holder}"), true).await?;
+    Ok(holder.0 != draft.id() && !existing.accounts.is_empty())
+}
+
+/// Rejects an invalid or used number before the account is opened.
+async fn check_number(draft: &mut Draft, ledger: &Ledger) -> Option<()> {
+    let number = draft.get("account_number").to_owned();
+    if number.is_empty() {
+        return Some(());
+    }
+    let language = draft.v.language;
+    if ledger.currency.is_empty() {
+        return draft.reject("account_number", refusal(language, "ledger_has_no_currency"));
+    }
+    let message = match is_number_taken(draft, &number, &ledger.currency).await {
+        Ok(false) => return Some(()),
+        Ok(true) => refusal(language, "account_number_taken"),
+        Err(problem) if problem.status == StatusCode::BAD_REQUEST => t!(draft.v, "account-iban-error"),
+        Err(problem) => problem.message(language),
+    };
+    draft.reject("account_number", message)
+}
+
 impl MoneyForm for OpenAccount {
     type Subject = ();
 
@@ -136,6 +173,7 @@ impl MoneyForm for OpenAccount {
             ["customer", "asset", "unlimited"].map(|kind| (kind, t!(v, &format!("account-kind-{kind}"))));
         html! {
             @if v.can("describeAccount") { (label::fields(v, &draft.params)) }
+            @if v.can("setAccountNumber") { (draft.field("account_number", t!(v, "account-iban")).hint(t!(v, "account-iban-hint"))) }
             (draft.field("ledger", t!(v, "ledger-currency")).options(prompt.into_iter().chain(known).chain(new)).required())
             @if v.can("describeLedger") { (new_ledger_fields(draft)) }
             (draft.field("kind", t!(v, "account-kind")).options(kinds).hint(t!(v, "account-kind-hint")))
@@ -155,6 +193,7 @@ impl MoneyForm for OpenAccount {
                 refusal(draft.v.language, "exists_with_different_label"),
             );
         }
+        check_number(draft, &ledger).await?;
         let flags: &[&str] = match draft.get("kind") {
             "asset" => &["credits_must_not_exceed_debits"],
             "unlimited" => &[],
@@ -172,6 +211,10 @@ impl MoneyForm for OpenAccount {
         let aliases = label::aliases(&draft.params);
         let summary = ui::facts(&[
             (t!(v, "account-name"), ui::user_text(draft.params.given("name"))),
+            (
+                t!(v, "account-iban"),
+                ui::user_text(draft.params.given("account_number")),
+            ),
             (
                 t!(v, "account-aliases"),
                 html! { @for alias in &aliases { div { bdi { (alias) } } } },
@@ -196,6 +239,7 @@ impl MoneyForm for OpenAccount {
         requests.push(Change::CreateAccount(CreateAccounts {
             accounts: vec![account],
         }));
+        requests.extend(label::number(&draft.params).map(|body| Change::SetAccountNumber(id, body)));
         if label.name.is_some() || !aliases.is_empty() {
             requests.push(Change::DescribeAccount(id, label));
         }

@@ -1,0 +1,54 @@
+//! Reads a node's directory of account numbers.
+
+use crate::admin_client::AdminClient;
+use crate::grpc::{GrpcClient, PermissionDenied, RETRY_TIMEOUT};
+use anyhow::{Result, bail, ensure};
+use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
+use ledger::AccountId;
+use payments::{AccountNumber, NumberState};
+use std::time::{Duration, Instant};
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+impl GrpcClient {
+    /// Returns which account each number names. Like [`Self::call`], it retries while the node is unavailable.
+    pub(crate) fn number_states(&self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>> {
+        let items = numbers.iter().map(|it| NumberInCurrency {
+            account_number: it.account.to_string().as_str().into(),
+            currency: it.currency.as_str().into(),
+        });
+        let body = LookupAccountNumbers {
+            numbers: items.collect(),
+        };
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let routes = loop {
+            let error = match self
+                .rest
+                .query_as::<NumberRoutes>("/v1/accounts/numbers/lookup", &body)
+            {
+                Ok(response) => break response.body.routes,
+                Err(error) => error,
+            };
+            match AdminClient::problem(&error).and_then(|it| it["status"].as_u64()) {
+                // A node without this operation cannot run a ledger that has a directory.
+                Some(404) => return Ok(vec![NumberState::Derived; numbers.len()]),
+                Some(403) => bail!(PermissionDenied(format!("{error:#}"))),
+                None | Some(429 | 502..=504) if Instant::now() < deadline => std::thread::sleep(RETRY_DELAY),
+                _ => return Err(error),
+            }
+        };
+        ensure!(
+            routes.len() == numbers.len(),
+            "the node did not answer for every account number"
+        );
+        let states = numbers
+            .iter()
+            .zip(routes)
+            .map(|(number, route)| match route.account_id {
+                Some(id) if id.0 == number.derived_id().0 => NumberState::Derived,
+                Some(id) => NumberState::Assigned(AccountId(id.0)),
+                None => NumberState::Reserved,
+            });
+        Ok(states.collect())
+    }
+}

@@ -1,0 +1,119 @@
+//! Handlers for the directory of account numbers.
+
+use crate::error::ApiError;
+use crate::operations::RequiredNode::{Reader, Writer};
+use crate::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::endpoint::Endpoint;
+use crate::rest::input::Input;
+use crate::rest::params;
+use crate::rest::reply::{RestResult, json_response};
+use crate::service::call::Call;
+use crate::service::state::ApiState;
+use api_types::account_numbers::{
+    AccountNumberSet, LookupAccountNumbers, NumberRoute, NumberRoutes, SetAccountNumber, TwinAccounts,
+    TwinList,
+};
+use api_types::values::Decimal;
+use auth::{NumberRefusal, Permission, action};
+use ledger::AccountId;
+use payments::{AccountNumber, AccountRef, NUMBERS_PER_CALL_MAX, NumberState};
+
+#[rustfmt::skip]
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        Operation::new(Writer, Permission::ManageAccounts, "setAccountNumber", "Give an account its permanent IBAN or number.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
+            .rest(RestBinding::new("PUT", "/v1/accounts/{id}/number")
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 409, 422]))
+            .handler(set_number),
+        Operation::new(Reader, Permission::ReadBooks, "lookupAccountNumbers", "Get the account ids that payment files use for some numbers.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::LOOKUP_ACCOUNTS)
+            .rest(RestBinding::new("POST", "/v1/accounts/numbers/lookup"))
+            .handler(lookup_numbers),
+        Operation::new(Reader, Permission::ReadBooks, "listTwinAccounts", "List the accounts that carry the number of another account.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS)
+            .rest(RestBinding::new("GET", "/v1/accounts/twins"))
+            .handler(list_twins),
+    ]
+}
+
+async fn set_number(
+    state: ApiState,
+    call: Call,
+    mut input: Input<SetAccountNumber>,
+) -> RestResult<AccountNumberSet> {
+    let id = AccountId(params::path_id(&input.path_value)?);
+    let SetAccountNumber { account_number } = input.read(&state, &call).await?.parse()?;
+    if account_number.0.contains(char::is_control) {
+        return Err(ApiError::invalid_body_field(
+            "account_number",
+            "must not contain control characters",
+        ));
+    }
+    let number = AccountRef::parse(&account_number.0)
+        .map_err(|error| ApiError::invalid_body_field("account_number", error.to_string()))?;
+    match state
+        .gateway
+        .set_account_number(call.auth_request(), id, &number)
+        .await?
+    {
+        Ok(()) => json_response(&AccountNumberSet {
+            account_number: number.to_string(),
+        }),
+        Err(NumberRefusal::AccountNotFound) => Err(ApiError::AccountNotFound),
+        Err(refusal) => Err(ApiError::NumberRefused {
+            result: refusal.name(),
+        }),
+    }
+}
+
+async fn lookup_numbers(
+    state: ApiState,
+    call: Call,
+    mut input: Input<LookupAccountNumbers>,
+) -> RestResult<NumberRoutes> {
+    let LookupAccountNumbers { numbers } = input.read(&state, &call).await?.parse()?;
+    if numbers.len() > NUMBERS_PER_CALL_MAX {
+        return Err(ApiError::invalid_body_field(
+            "numbers",
+            "must have at most 4000 items",
+        ));
+    }
+    let mut parsed = Vec::new();
+    for (index, number) in numbers.iter().enumerate() {
+        let account = AccountRef::parse(&number.account_number.0).map_err(|error| {
+            ApiError::invalid_body_field(&format!("numbers/{index}/account_number"), error.to_string())
+        })?;
+        parsed.push(AccountNumber::new(&account, &number.currency.0));
+    }
+    let states = state
+        .gateway
+        .number_states(call.auth_request(), parsed.clone())
+        .await?;
+    let routes = parsed
+        .iter()
+        .zip(states.into_inner())
+        .map(|(number, state)| NumberRoute {
+            account_id: match state {
+                NumberState::Derived => Some(Decimal(number.derived_id().0)),
+                NumberState::Assigned(id) => Some(Decimal(id.0)),
+                NumberState::Reserved => None,
+            },
+        });
+    json_response(&NumberRoutes {
+        routes: routes.collect(),
+    })
+}
+
+async fn list_twins(state: ApiState, call: Call, _: Input) -> RestResult<TwinList> {
+    let twins = state.gateway.twin_accounts(call.auth_request()).await?;
+    let twins = twins.into_inner().into_iter().map(|twin| TwinAccounts {
+        account_number: twin.number.account.to_string(),
+        currency: twin.number.currency,
+        account_id: Decimal(twin.holder.0),
+        twin_id: Decimal(twin.other.0),
+    });
+    json_response(&TwinList {
+        twins: twins.collect(),
+    })
+}

@@ -1,0 +1,308 @@
+//! Account numbers. A number and a currency name the account that the directory lists for them, and otherwise
+//! the account whose id derives from them, as payment files open it.
+
+use super::search::search_index;
+use super::{AccountLabel, Filtered};
+use crate::action::CREATE_ACCOUNTS;
+use crate::{AuthError, Gateway, Request};
+use evidence::record::SubjectKind;
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
+use node::replay::StepResult;
+use node::{Node, ReadError, run_query};
+use payments::{AccountNumber, AccountRef, NumberState, account_names};
+use records::{ACCOUNT_NUMBERS_SINCE, Collection, NumberEntry};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why an account was not given a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NumberRefusal {
+    /// The account is missing, hidden or erased.
+    AccountNotFound,
+    LedgerHasNoCurrency,
+    /// Another account has the number in this currency.
+    Taken,
+    HasOtherNumber,
+}
+
+impl NumberRefusal {
+    /// The name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AccountNotFound => "account_not_found",
+            Self::LedgerHasNoCurrency => "ledger_has_no_currency",
+            Self::Taken => "account_number_taken",
+            Self::HasOtherNumber => "account_has_other_number",
+        }
+    }
+}
+
+/// Two accounts that carry the same number in one currency.
+#[derive(Clone, Debug)]
+pub struct Twin {
+    pub number: AccountNumber,
+    /// The account that payment files use.
+    pub holder: AccountId,
+    pub other: AccountId,
+}
+
+/// Every account with its number in the directory, and with each alias that is an IBAN.
+fn claimed_numbers(node: &Node) -> Result<Vec<(AccountId, AccountRef)>, ReadError> {
+    let (records, mut claims) = (node.records(), BTreeSet::new());
+    for (id, document) in records.documents_after(Collection::AccountLabels, TimestampNs(0)) {
+        let label = AccountLabel::decrypt(node, AccountId(id), document)?;
+        claims.extend(label.ibans().map(|iban| (AccountId(id), iban)));
+    }
+    for entry in records.numbers() {
+        let number = node
+            .account_number(entry.account)?
+            .and_then(|it| AccountRef::parse(&it).ok());
+        claims.extend(number.map(|number| (entry.account, number)));
+    }
+    Ok(claims.into_iter().collect())
+}
+
+impl Gateway {
+    async fn currency_by_ledger(&self, request: Request<'_>) -> Result<BTreeMap<u32, String>, AuthError> {
+        let ledgers = self
+            .await_read(request.deadline, self.node.ledger_descriptions())
+            .await?;
+        let described = ledgers.into_iter().filter(|it| !it.currency.is_empty());
+        Ok(described.map(|it| (it.ledger.0, it.currency)).collect())
+    }
+
+    /// The id that this text names as a number, in each currency. The accounts need not exist.
+    pub(super) async fn accounts_with_number(
+        &self,
+        request: Request<'_>,
+        text: &str,
+    ) -> Result<Vec<AccountId>, AuthError> {
+        let Ok(account) = AccountRef::parse(text) else {
+            return Ok(Vec::new());
+        };
+        let currencies = self.currency_by_ledger(request).await?;
+        let (records, hash) = (self.node.records(), self.node.account_number_hasher());
+        let ids = currencies.values().filter_map(|currency| {
+            let derived = AccountNumber::new(&account, currency).derived_id();
+            match records.number_holder(hash(derived)) {
+                Some(holder) => (!self.node.is_erased(holder)).then_some(holder),
+                None => Some(derived),
+            }
+        });
+        Ok(ids.collect())
+    }
+
+    /// Gives an account its number, permanently. Repeating a successful call succeeds.
+    pub async fn set_account_number(
+        &self,
+        request: Request<'_>,
+        id: AccountId,
+        number: &AccountRef,
+    ) -> Result<Result<(), NumberRefusal>, AuthError> {
+        if self.first_unmanageable(request, vec![id]).await?.is_some() || self.node.is_erased(id) {
+            return Ok(Err(NumberRefusal::AccountNotFound));
+        }
+        let text = number.to_string();
+        self.check_for_card_number("account_number", &text)?;
+        let Some(view) = self
+            .await_read(request.deadline, self.node.accounts(vec![id]))
+            .await?
+            .pop()
+        else {
+            return Ok(Err(NumberRefusal::AccountNotFound));
+        };
+        let currencies = self.currency_by_ledger(request).await?;
+        let Some(currency) = currencies.get(&view.account.ledger.0) else {
+            return Ok(Err(NumberRefusal::LedgerHasNoCurrency));
+        };
+        let derived = AccountNumber::new(number, currency).derived_id();
+        let hash = self.node.account_number_hasher()(derived);
+        if let Some(outcome) = self.stored_number_outcome(id, hash) {
+            return Ok(outcome);
+        }
+        if derived != id {
+            if account_names::is_derived(id, currency, &view.metadata.unwrap_or_default()) {
+                return Ok(Err(NumberRefusal::HasOtherNumber));
+            }
+            if self.account_facts(request.deadline, &[derived]).await?[0].is_some() {
+                return Ok(Err(NumberRefusal::Taken));
+            }
+        }
+        let number = self.node.encrypt_account_number(&text);
+        self.put_number(
+            request,
+            NumberEntry {
+                account: id,
+                hash,
+                number,
+            },
+        )
+        .await
+    }
+
+    /// `None` if the directory has neither the account nor the hash.
+    fn stored_number_outcome(&self, account: AccountId, hash: u128) -> Option<Result<(), NumberRefusal>> {
+        let records = self.node.records();
+        match records.number_holder(hash) {
+            Some(holder) if holder == account => Some(Ok(())),
+            Some(_) => Some(Err(NumberRefusal::Taken)),
+            None => records
+                .number_of(account)
+                .map(|_| Err(NumberRefusal::HasOtherNumber)),
+        }
+    }
+
+    /// The sequencer keeps the first of concurrent entries. Entries never change, so a read tells which one that was.
+    async fn put_number(
+        &self,
+        request: Request<'_>,
+        entry: NumberEntry,
+    ) -> Result<Result<(), NumberRefusal>, AuthError> {
+        self.require_rules(ACCOUNT_NUMBERS_SINCE)?;
+        let (account, hash) = (entry.account, entry.hash);
+        self.put_documents(request, vec![entry.into_document()]).await?;
+        self.stored_number_outcome(account, hash)
+            .ok_or(AuthError::OutcomeUnknown)
+    }
+
+    pub(crate) async fn replay_number(
+        &self,
+        request: Request<'_>,
+        entry: NumberEntry,
+    ) -> Result<StepResult, AuthError> {
+        if self.node.accounts(vec![entry.account]).await?.is_empty() {
+            return Ok(StepResult::Skipped);
+        }
+        let outcome = match self.stored_number_outcome(entry.account, entry.hash) {
+            Some(outcome) => outcome.map(|()| StepResult::Exists),
+            None => self.put_number(request, entry).await?.map(|()| StepResult::Done),
+        };
+        Ok(outcome.unwrap_or_else(|refusal| StepResult::Refused(refusal.name().to_owned())))
+    }
+
+    /// What a payment file must do with each of these numbers.
+    pub async fn number_states(
+        &self,
+        request: Request<'_>,
+        numbers: Vec<AccountNumber>,
+    ) -> Result<Filtered<Vec<NumberState>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        // Only a caller who could open a twin learns that a hidden account has the number.
+        let may_open = self
+            .authorizer
+            .permissions(&self.node.access(), request.caller, &CREATE_ACCOUNTS, None)
+            .is_ok();
+        let currencies = self.currency_by_ledger(request).await?;
+        let mut states = vec![NumberState::Derived; numbers.len()];
+        let claims = self.claims_to(request, numbers).await?;
+        let ids: Vec<AccountId> = claims.iter().flat_map(|it| [it.account, it.derived]).collect();
+        let facts = self.account_facts(request.deadline, &ids).await?;
+        let mut shown = Vec::new();
+        for (claim, pair) in claims.iter().zip(facts.chunks(2)) {
+            let (account, derived_exists) = (pair[0], pair[1].is_some());
+            let is_shown = account.is_some_and(|it| filter.shows_facts(claim.account, it));
+            let has_currency = account.is_some_and(|it| currencies.get(&it.ledger) == Some(&claim.currency));
+            let is_binding = claim.is_listed || has_currency && !derived_exists;
+            if claim.is_listed && is_shown {
+                states[claim.position] = NumberState::Assigned(claim.account);
+                shown.push(claim.account.0);
+            } else if is_binding && (is_shown || may_open) {
+                states[claim.position] = NumberState::Reserved;
+            }
+        }
+        request.note(SubjectKind::Account, shown.iter().copied());
+        Ok(Filtered(states))
+    }
+
+    async fn claims_to(
+        &self,
+        request: Request<'_>,
+        numbers: Vec<AccountNumber>,
+    ) -> Result<Vec<Claim>, AuthError> {
+        let search = search_index(
+            self.search_index.clone(),
+            self.node.clone(),
+            move |index, node, records| {
+                let (hash, mut claims) = (node.account_number_hasher(), Vec::new());
+                for (position, number) in numbers.iter().enumerate() {
+                    let derived = number.derived_id();
+                    let holder = records.number_holder(hash(derived));
+                    let accounts =
+                        holder.map_or_else(|| index.find_iban(records, &number.account), |it| vec![it]);
+                    if !accounts.contains(&derived) {
+                        claims.extend(accounts.into_iter().map(|account| Claim {
+                            position,
+                            currency: number.currency.clone(),
+                            derived,
+                            account,
+                            is_listed: holder.is_some(),
+                        }));
+                    }
+                }
+                Ok(claims)
+            },
+        );
+        self.await_read(request.deadline, search).await
+    }
+
+    /// All twins of which the caller may read both accounts.
+    pub async fn twin_accounts(&self, request: Request<'_>) -> Result<Filtered<Vec<Twin>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let currencies = self.currency_by_ledger(request).await?;
+        let node = self.node.clone();
+        let claims = self
+            .await_read(request.deadline, run_query(move || claimed_numbers(&node)))
+            .await?;
+        let (records, hash) = (self.node.records(), self.node.account_number_hasher());
+        let mut twins = Vec::new();
+        for claims in claims.chunks(EVENTS_PER_REQUEST_MAX / 2) {
+            let ids: Vec<AccountId> = claims.iter().map(|(id, _)| *id).collect();
+            let facts = self.account_facts(request.deadline, &ids).await?;
+            let mut candidates = Vec::new();
+            for ((id, account), facts) in claims.iter().zip(facts) {
+                let Some(currency) = facts.and_then(|it| currencies.get(&it.ledger)) else {
+                    continue;
+                };
+                let number = AccountNumber::new(account, currency);
+                let derived = number.derived_id();
+                let holder = records.number_holder(hash(derived)).unwrap_or(derived);
+                let other = if *id == holder { derived } else { *id };
+                if other != holder && !self.node.is_erased(holder) {
+                    candidates.push(Twin {
+                        number,
+                        holder,
+                        other,
+                    });
+                }
+            }
+            let ids: Vec<AccountId> = candidates.iter().flat_map(|it| [it.holder, it.other]).collect();
+            let facts = self.account_facts(request.deadline, &ids).await?;
+            for (twin, pair) in candidates.into_iter().zip(facts.chunks(2)) {
+                if pair[0].is_some_and(|it| filter.shows_facts(twin.holder, it))
+                    && pair[1].is_some_and(|it| filter.shows_facts(twin.other, it))
+                {
+                    twins.push(twin);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        twins.sort_by_key(|it| (it.holder, it.other));
+        twins.dedup_by_key(|it| (it.holder, it.other));
+        request.note(
+            SubjectKind::Account,
+            twins.iter().flat_map(|it| [it.holder.0, it.other.0]),
+        );
+        Ok(Filtered(twins))
+    }
+}
+
+/// An account that carries a requested number, although its id does not derive from it.
+struct Claim {
+    /// The number's position in the request.
+    position: usize,
+    currency: String,
+    derived: AccountId,
+    account: AccountId,
+    /// Whether the directory lists it. Otherwise the number is only an alias, and the account can have any currency.
+    is_listed: bool,
+}

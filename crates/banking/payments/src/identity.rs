@@ -6,7 +6,7 @@
 
 use crate::AccountRef;
 use crate::calendar::{self, Calendar, Day, IMMEDIATE_DATE, encode_date};
-use crate::ids::{self, AccountKind};
+use crate::ids;
 use crate::iso20022::to_timestamp;
 use crate::mapping::{Currency, Mapping};
 use crate::model::{SourceFormat, StatedAccount};
@@ -40,7 +40,7 @@ fn party_id(
     proxy: Option<&str>,
     currency: &Currency,
 ) -> Option<AccountId> {
-    let own_account_id = |account: &AccountRef| ids::account_id(AccountKind::Own, account, &currency.code);
+    let own_account_id = |account: &AccountRef| mapping.own_account_id(account, &currency.code);
     let with_scheme = |scheme: &str, id: String| AccountRef::Other {
         scheme: scheme.to_owned(),
         id,

@@ -12,6 +12,7 @@
 
 use crate::calendar::Calendar;
 use crate::confirmation::Confirmation;
+use crate::directory::{DirectoryReader, ResolvingFile};
 use crate::duplicates::Comparison;
 use crate::findings::{Findings, Relation};
 use crate::fingerprint::Fingerprint;
@@ -153,12 +154,23 @@ pub fn import_file(
     progress: &mut dyn FnMut(Progress),
     sink: &mut dyn ReportSink,
 ) -> Result<ImportReport, ImportFailure> {
+    let calendar = Calendar::new(mapping, options.now);
+    let mut resolving = ResolvingFile {
+        file: &mut *file,
+        mapping,
+        reader: DirectoryReader::new(&mut *port),
+    };
+    let mut outline = FileOutline::read(mapping, &calendar, &mut resolving)?;
+    let mapping = &mapping.with_directory(resolving.reader.finish()?);
+    if !mapping.directory.is_empty() {
+        // The outline holds account ids, which the directory has changed.
+        outline = FileOutline::read(mapping, &calendar, file)?;
+    }
     let context = ImportContext {
         mapping,
         options,
-        calendar: Calendar::new(mapping, options.now),
+        calendar,
     };
-    let mut outline = FileOutline::read(mapping, &context.calendar, file)?;
     let mut report = ImportReport::new(&outline.file, outline.confirmation_code);
     match port.lock(&outline.lock_keys) {
         Err(error) if error.is_denied && mapping.duplicate_policy() == DuplicatePolicy::Warn => {

@@ -61,6 +61,8 @@ pub struct Mapping {
     file: MappingFile,
     currencies: BTreeMap<String, Currency>,
     overdraft_accounts: BTreeSet<AccountRef>,
+    /// Empty, except during an import.
+    pub(crate) directory: crate::directory::Directory,
 }
 
 /// The ledger account that an identifier maps to.
@@ -71,6 +73,9 @@ pub struct MappedAccount {
     pub definition: NewAccount,
     /// Whether a payment may create the account; `None` if the mapping does not specify it.
     pub opened_by_payments: Option<bool>,
+    pub(crate) number_state: crate::NumberState,
+    /// The name that the account gets if it is opened.
+    pub(crate) holder_name: Option<String>,
 }
 
 /// Which bank holds an account, according to the agent given with it.
@@ -121,6 +126,7 @@ impl Mapping {
             file,
             currencies,
             overdraft_accounts,
+            directory: Default::default(),
         })
     }
 
@@ -270,10 +276,10 @@ impl Mapping {
         if self.overdraft_accounts.contains(account) {
             flags -= AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS;
         }
-        Ok(MappedAccount {
+        Ok(self.apply_directory(MappedAccount {
             opened_by_payments: rule.opened_by_payments,
             ..new_mapped_account(AccountKind::Own, account, currency, rule.code, flags)
-        })
+        }))
     }
 
     /// Returns the clearing account for an account at another bank. The most specific rule wins: the longest
@@ -442,5 +448,7 @@ fn new_mapped_account(
             metadata: Some(metadata),
         },
         opened_by_payments: Some(true),
+        number_state: crate::NumberState::Derived,
+        holder_name: None,
     }
 }

@@ -115,6 +115,17 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError>;
 
+    /// Returns which account each number names, in order. By default there is no directory.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn number_states(
+        &mut self,
+        numbers: &[crate::AccountNumber],
+    ) -> Result<Vec<crate::NumberState>, PortError> {
+        Ok(vec![crate::NumberState::Derived; numbers.len()])
+    }
+
     /// Returns the oldest accounts with this code, up to `limit`.
     ///
     /// # Errors

@@ -45,6 +45,9 @@ pub struct DiscardedEntry {
     pub expired: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<LabelLine>,
+    /// Accounts that were given a number. Only the proofs hold the numbers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub numbered: Vec<String>,
     /// One [`node::replay::Proof`] for each chain and for each other item of the line.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub proofs: Vec<String>,
@@ -217,6 +220,7 @@ impl DiscardedEntry {
                 result: CreateTransferResult::Created.name().to_owned(),
             }),
             Effect::Expired(id) => shown.expired.push(id.0.to_string()),
+            Effect::Numbered { account, .. } => shown.numbered.push(account.0.to_string()),
             Effect::Labeled(account, label) => shown.labels.push(LabelLine {
                 account_id: account.0.to_string(),
                 label: text.read([*account; 2], Some(label))?,
@@ -234,6 +238,7 @@ impl DiscardedEntry {
         self.cancelled.extend(other.cancelled);
         self.executed.extend(other.executed);
         self.expired.extend(other.expired);
+        self.numbered.extend(other.numbered);
         self.labels.extend(other.labels);
     }
 
@@ -270,6 +275,10 @@ impl DiscardedEntry {
         }));
         items.extend(self.expired.into_iter().map(|it| Self {
             expired: vec![it],
+            ..Self::default()
+        }));
+        items.extend(self.numbered.into_iter().map(|it| Self {
+            numbered: vec![it],
             ..Self::default()
         }));
         items.extend(self.labels.into_iter().map(|it| Self {

@@ -26,6 +26,7 @@ pub struct ReplayRequest {
     pub expired_ids: Vec<u128>,
     /// Accounts, each with the body that sets its label.
     pub labels: Vec<(u128, serde_json::Value)>,
+    pub numbered_ids: Vec<u128>,
 }
 
 /// A batch is closed at this size, which leaves room for a large chain within the limit of a request.
@@ -93,6 +94,11 @@ impl ReplayRequest {
             .iter()
             .filter_map(|it| Some((&it.account_id, it.label.as_ref()?)));
         Ok(Self {
+            numbered_ids: entry
+                .numbered
+                .iter()
+                .map(|id| parse_id("numbered", id))
+                .collect::<Result<_, _>>()?,
             labels: labels
                 .map(|(id, label)| Ok((parse_id("labels", id)?, serde_json::from_str(label.get())?)))
                 .collect::<Result<_>>()?,

@@ -1,5 +1,6 @@
 //! The public handle of a node: startup, shutdown, request submission and status.
 
+mod account_numbers;
 #[cfg(test)]
 mod bounds_tests;
 mod customer_text;

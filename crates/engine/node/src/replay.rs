@@ -54,6 +54,12 @@ pub enum Effect {
     Executed(Transfer),
     Expired(TransferId),
     Labeled(AccountId, EncryptedMetadata),
+    /// The fields of a [`records::NumberEntry`].
+    Numbered {
+        account: AccountId,
+        hash: u128,
+        number: EncryptedMetadata,
+    },
 }
 enum_codec! {
     Effect {
@@ -65,6 +71,7 @@ enum_codec! {
         6 => Executed(transfer),
         7 => Expired(id),
         8 => Labeled(account, label),
+        9 => Numbered { account, hash, number },
     }
 }
 
@@ -120,7 +127,7 @@ impl Step {
     /// The id whose shard applies the step, or `None` for shard 0.
     pub(crate) fn home_id(&self) -> Option<u128> {
         match &self.effect {
-            Effect::Described(_) | Effect::Labeled(..) => None,
+            Effect::Described(_) | Effect::Labeled(..) | Effect::Numbered { .. } => None,
             Effect::Accounts(chain) => chain.events.first().map(|it| it.id.0),
             Effect::Transfers { chain, .. } => chain.events.first().map(|it| it.id.0),
             Effect::Failed(Transfer { id, .. }, _)

@@ -308,6 +308,19 @@ impl LedgerPort for GatewayPort {
         })
     }
 
+    fn number_states(
+        &mut self,
+        numbers: &[payments::AccountNumber],
+    ) -> Result<Vec<payments::NumberState>, PortError> {
+        self.call("lookupAccounts", &numbers.to_vec(), |step, numbers| async move {
+            Ok(step
+                .gateway
+                .number_states(step.request(), numbers)
+                .await?
+                .into_inner())
+        })
+    }
+
     fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
         let query = Filter {
             code,

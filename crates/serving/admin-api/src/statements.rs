@@ -173,13 +173,15 @@ async fn statement_request(
         .lookup_accounts(as_operation("lookupAccounts"), vec![id])
         .await?;
     let account = gateway.with_labels(found)?.into_inner().items.pop();
-    let LabeledAccount { view, label } = account.ok_or(ApiError::AccountNotFound)?;
+    let LabeledAccount { view, label, number } = account.ok_or(ApiError::AccountNotFound)?;
     let ledgers = gateway.ledgers(as_operation("listLedgers")).await?;
     let ledger = ledgers.iter().find(|it| it.ledger == view.account.ledger);
     let currency = ledger.map(|it| it.currency.clone()).unwrap_or_default();
     Ok(StatementRequest {
         account: id,
-        identification: account_names::identification(id, &currency, &view.metadata.unwrap_or_default()),
+        identification: number
+            .and_then(|it| payments::AccountRef::parse(&it).ok())
+            .or_else(|| account_names::identification(id, &currency, &view.metadata.unwrap_or_default())),
         currency,
         scale: ledger.map_or(0, |it| it.scale),
         owner: Some(label.name).filter(|name| !name.is_empty()),

@@ -31,6 +31,7 @@ macro_rules! named_enum {
     };
 }
 
+pub mod account_numbers;
 pub mod accounts;
 pub mod approvals;
 pub mod cases;

@@ -91,6 +91,9 @@ pub enum ApiError {
     /// An account that the body names does not exist.
     #[error("{pointer}: the account does not exist; nothing was done")]
     UnknownAccount { pointer: String },
+    /// An account cannot have this number.
+    #[error("the account was not given the number: {result}")]
+    NumberRefused { result: &'static str },
     /// The lock holder named in the request has lost its import locks.
     #[error("the import lost its locks; nothing was done")]
     LockLost,
@@ -392,6 +395,7 @@ impl ApiError {
             Self::TransferRefused { .. } => problem_type("API-0030", "transfer-refused", "The transfer was refused", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::TransferConflict { .. } => problem_type("API-0031", "transfer-conflict", "The id belongs to a different transfer", S::CONFLICT, Code::AlreadyExists),
             Self::InvalidFile { .. } => problem_type("API-0040", "invalid-file", "The file is invalid", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
+            Self::NumberRefused { .. } => problem_type("API-0079", "account-number-refused", "The account cannot have this number", S::CONFLICT, Code::FailedPrecondition),
             Self::NoPaymentMapping => problem_type("API-0041", "no-payment-mapping", "No mapping is stored", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::UploadInterrupted { .. } => problem_type("API-0042", "upload-interrupted", "The upload was interrupted", S::INTERNAL_SERVER_ERROR, Code::Aborted),
             Self::StatementRefused(_) => problem_type("API-0043", "statement-refused", "The statement cannot be produced", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
@@ -563,6 +567,7 @@ impl ApiError {
                 (problem.result, problem.new_id_required) = (Some(*result), Some(true));
             }
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
+            Self::NumberRefused { result } => problem.result = Some(*result),
             Self::ApprovalRequired { proposal, .. } => problem.proposal = proposal.map(|id| id.to_string()),
             Self::RepeatAfterApproval { proposal } => problem.proposal = Some(proposal.to_string()),
             Self::InvalidFile { line, .. } => problem.line = *line,

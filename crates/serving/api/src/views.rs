@@ -133,7 +133,7 @@ pub(crate) fn raw_metadata(json: Option<Vec<u8>>) -> Result<Option<Box<RawValue>
 }
 
 /// An account as JSON.
-pub fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Serialize, ApiError> {
+pub fn account(LabeledAccount { view, label, number }: LabeledAccount) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Account<F: Serialize> {
         id: Decimal,
@@ -144,6 +144,8 @@ pub fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Se
         normal_side: Side,
         #[serde(flatten)]
         label: auth::AccountLabel,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        account_number: Option<String>,
         user_data_128: Decimal,
         user_data_64: Decimal,
         user_data_32: u32,
@@ -163,6 +165,7 @@ pub fn account(LabeledAccount { view, label }: LabeledAccount) -> Result<impl Se
         net: net_balance(&account.balances, account.flags),
         normal_side: normal_side(account.flags),
         label,
+        account_number: number,
         user_data_128: Decimal(account.user_data_128),
         user_data_64: decimal64(account.user_data_64),
         user_data_32: account.user_data_32,

@@ -1,5 +1,6 @@
 //! Clients' reads and writes of accounts, transfers and ledgers.
 
+mod account_numbers;
 mod accounts;
 mod customer_text;
 mod details;
@@ -24,6 +25,7 @@ mod search;
 mod statements;
 mod writes;
 
+pub use account_numbers::{NumberRefusal, Twin};
 pub(crate) use accounts::AccountCache;
 pub use customer_text::HasAccounts;
 pub use details::{HoldState, RefundState, TransferDetails};

@@ -23,8 +23,8 @@ const STEPS_IN_FLIGHT_MAX: usize = 250;
 const WORK_TIME_MAX: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-fn is_label(proof: &Proof) -> bool {
-    matches!(proof.step.effect, Effect::Labeled(..))
+fn is_document(proof: &Proof) -> bool {
+    matches!(proof.step.effect, Effect::Labeled(..) | Effect::Numbered { .. })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -130,7 +130,7 @@ impl Gateway {
         };
         let used = self.used_ids(&proofs).await?;
         let may_conflict = |proof: &Proof| created_ids(proof).iter().any(|id| used.contains(id));
-        let runs = proofs.chunk_by(|one, next| !is_label(one) && !is_label(next) && !may_conflict(one));
+        let runs = proofs.chunk_by(|one, next| !is_document(one) && !is_document(next) && !may_conflict(one));
         let started = Instant::now();
         let mut results = Vec::new();
         for proofs in runs.flat_map(|run| run.chunks(window)) {
@@ -259,6 +259,19 @@ impl Gateway {
         request: Request<'_>,
         proofs: &[Proof],
     ) -> Result<Vec<StepResult>, AuthError> {
+        if let Effect::Numbered {
+            account,
+            hash,
+            number,
+        } = &proofs[0].step.effect
+        {
+            let entry = records::NumberEntry {
+                account: *account,
+                hash: *hash,
+                number: number.clone(),
+            };
+            return Ok(vec![self.replay_number(request, entry).await?]);
+        }
         if let Effect::Labeled(account, label) = &proofs[0].step.effect {
             return Ok(vec![
                 self.replay_label(request, &proofs[0].step, *account, label)

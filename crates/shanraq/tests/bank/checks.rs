@@ -19,6 +19,7 @@ impl Bank {
         self.check_limits_and_policies();
         self.check_approval();
         self.check_erasures();
+        self.check_account_numbers();
         self.check_legal_holds();
         self.check_trial_balance();
         self.check_statements();

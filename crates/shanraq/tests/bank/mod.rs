@@ -2,6 +2,7 @@
 //!
 //! An even seed runs on one shard, and an odd one on two. `cargo xtask bank` selects the seeds.
 
+mod account_numbers;
 mod changes;
 mod checks;
 mod contracts;

@@ -217,6 +217,7 @@ impl Bank {
     pub fn open_account(&mut self) {
         let credit = self.new_id();
         self.create_account(credit, &["debits_must_not_exceed_credits"]);
+        self.give_number(credit);
         self.model.customers.push(credit);
         let deposit = Payment {
             credit,

@@ -158,6 +158,7 @@ impl Bank {
         let account = self.new_id();
         let name = format!("Customer {}x", self.id_beside(1));
         self.create_account(account, &[]);
+        self.give_number(account);
         self.admin.call(
             "PUT",
             &format!("/v1/accounts/{account}/label"),

@@ -8,7 +8,7 @@ use ledger::{
 };
 use node::ShardId;
 use node::replay::{Effect, Origin, Step};
-use records::Collection;
+use records::{Collection, NumberEntry};
 use std::ops::Range;
 
 /// The steps of an entry of this shard, without idempotency markers. A replayed entry keeps its first origin.
@@ -87,7 +87,21 @@ fn effects_of(entry: &Entry) -> Vec<(usize, Effect)> {
         (_, Results::Expired(ids)) => effects.extend(ids.iter().copied().map(Effect::Expired).enumerate()),
         _ if let Command::Documents(command) = &entry.command => {
             for (index, (document, kind)) in command.documents.iter().zip(entry.command.kinds()).enumerate() {
-                if kind.contract().restore == Restore::Replayed {
+                if let Some(NumberEntry {
+                    account,
+                    hash,
+                    number,
+                }) = NumberEntry::from_document(document)
+                {
+                    effects.push((
+                        index,
+                        Effect::Numbered {
+                            account,
+                            hash,
+                            number,
+                        },
+                    ));
+                } else if kind.contract().restore == Restore::Replayed {
                     assert_eq!(
                         document.collection,
                         Collection::AccountLabels,

@@ -113,7 +113,8 @@ impl Tail {
                         .filter(|id| *id != 0),
                 ),
                 Effect::Labeled(account, _) => self.labeled_at.extend([(account.0, step.origin.at.0)]),
-                Effect::Described(_) | Effect::Accounts(_) | Effect::Failed(..) => {}
+                Effect::Described(_) | Effect::Accounts(_) | Effect::Failed(..) | Effect::Numbered { .. } => {
+                }
             }
         }
         if let Some(ledger::CommandBody::CreateTransfers(it) | ledger::CommandBody::ApplyScheduled(it)) =

@@ -34,6 +34,7 @@ impl Conflicts {
         self.chain_obstacle(&item.transfers)
             .or_else(|| item.refunds.iter().find_map(|it| self.refund_obstacle(it)))
             .or_else(|| item.labels.iter().find_map(|(id, _)| self.account_obstacle(*id)))
+            .or_else(|| item.numbered_ids.iter().find_map(|id| self.account_obstacle(*id)))
             .or_else(|| item.expired_ids.iter().find_map(|id| self.transfer_obstacle(*id)))
     }
 

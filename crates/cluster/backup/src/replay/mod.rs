@@ -272,6 +272,13 @@ impl Sender<'_> {
             self.rest
                 .post(&format!("{PATH}/replay/end"), &json!({ "ids": ids }))?;
         }
+        for account in &request.numbered_ids {
+            self.replay.count_result(
+                "number of account",
+                &account.to_string(),
+                "it has no valid proof; set the number again",
+            );
+        }
         for (account, label) in &request.labels {
             if let Some(reason) = self.replay.conflicts.account_obstacle(*account) {
                 self.replay
@@ -344,6 +351,11 @@ fn subjects_of(item: &ReplayRequest) -> Vec<String> {
             .map(|id| format!("scheduled transfer {id}")),
     );
     names.extend(item.expired_ids.iter().map(|id| format!("hold {id}")));
+    names.extend(
+        item.numbered_ids
+            .iter()
+            .map(|id| format!("number of account {id}")),
+    );
     names.extend(item.labels.iter().map(|(id, _)| format!("label of account {id}")));
     names
 }

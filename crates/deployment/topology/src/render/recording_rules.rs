@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 19] = [
+pub const WRITE_OPERATIONS: [&str; 20] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -71,6 +71,7 @@ pub const WRITE_OPERATIONS: [&str; 19] = [
     "POST /v1/transactions/{id}/reversal",
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",
+    "PUT /v1/accounts/{id}/number",
     "CreateAccounts",
     "CreateTransfers",
     "CancelTransfers",
@@ -81,7 +82,7 @@ pub const WRITE_OPERATIONS: [&str; 19] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 34] = [
+pub const READ_OPERATIONS: [&str; 35] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/periods",
@@ -103,6 +104,7 @@ pub const READ_OPERATIONS: [&str; 34] = [
     "GET /v1/ledgers",
     "GET /v1/ledgers/{ledger}/trial-balance",
     "POST /v1/accounts/search",
+    "POST /v1/accounts/numbers/lookup",
     "GET /v1/accounts/{id}/balances",
     "GET /v1/accounts/{id}/holds",
     "POST /v1/transfers/preview",
@@ -121,8 +123,9 @@ pub const READ_OPERATIONS: [&str; 34] = [
 /// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
 /// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
 /// the endless feed; and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 31] = [
+const EXCLUDED_OPERATIONS: [&str; 32] = [
     "GET /v1/accounts/{id}/statement",
+    "GET /v1/accounts/twins",
     "POST /v1/accounts/{id}/statement/receipt",
     "POST /v1/proposals/{id}/approval",
     "GET /v1/audit/records",

@@ -58,6 +58,8 @@ contracts! {
         Replayed, Local, System, None, None;
     AccountLabel "Name an account":
         Replayed, Replicated, Never("routes no payment"), AccountKey, Account;
+    AccountNumber "Give an account its number":
+        Replayed, Replicated, Never("takes no number from another account"), AccountKey, Account;
     PaymentMapping "Set the payment mapping":
         Undone, FirstOnly, Never("the amount rules judge each file"), None, None;
     ImportReceipt "Store the receipt of a payment file":

@@ -187,6 +187,7 @@ impl Node {
             census.indestructible += metadata
                 .iter()
                 .chain(label.filter(|_| is_own))
+                .chain(records.number_of(*id).filter(|_| is_own))
                 .map(|it| is_indestructible(it))
                 .sum::<u64>();
             let mut filter = Filter {

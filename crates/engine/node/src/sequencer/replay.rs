@@ -131,7 +131,7 @@ impl<A: Archive> Sequencer<A> {
                 apply(CommandBody::ExpirePending { limit: 1 }, Verdict::Expired(*id))
             }
             Effect::Expired(id) => self.compare_with_expiry(now, *id)?,
-            Effect::Labeled(..) => unreachable!("a label is written as a document"),
+            Effect::Labeled(..) | Effect::Numbered { .. } => unreachable!("it is written as a document"),
         })
     }
 

@@ -139,6 +139,7 @@ fn account_schemas() -> Vec<Field> {
                     metadata_withheld(),
                     ("name", text("The account's name, if it has one.")),
                     ("aliases", string_array("Further search terms, if it has any.")),
+                    ("account_number", text("The number that it was given, if any.")),
                 ],
             ),
         ),

@@ -118,7 +118,10 @@ impl Upload {
     fn dry_run(&mut self, file: &mut dyn PaymentFile) -> Result<ImportReport, ApiError> {
         let mut ledger = DryRun::new(&mut self.port, self.options.now);
         ledger.begin_last_file();
-        let result = import_collecting(&self.mapping, &self.options, file, &mut ledger, &mut |_| ());
+        let mut result = import_collecting(&self.mapping, &self.options, file, &mut ledger, &mut |_| ());
+        if let Ok(report) = &mut result {
+            report.notes.extend(ledger.take_announcements());
+        }
         let report = result.map_err(|failure| self.port.to_api_error(&failure.error))?;
         for confirmation in &self.options.confirmations {
             let mut rows = confirmation.rows.iter().flatten();

@@ -2,6 +2,7 @@
 //!
 //! On the batch path, `requests` parses the JSON bodies by hand. Other bodies are types that derive their parser and their schema.
 
+mod account_numbers;
 mod accounts;
 mod batches;
 pub mod body;
@@ -29,6 +30,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         batches::endpoints(),
         transfers::endpoints(),
         accounts::endpoints(),
+        account_numbers::endpoints(),
         schedule::endpoints(),
         events::endpoints(),
     ]

@@ -5,6 +5,7 @@ mod accounts;
 pub(crate) mod directory;
 mod forms;
 mod label;
+pub(crate) mod resolver;
 mod schedule;
 mod transfer;
 pub(crate) mod transfers;

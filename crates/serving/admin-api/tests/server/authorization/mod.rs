@@ -1,5 +1,6 @@
 //! Every route is subject to the same authorization.
 
+mod account_numbers;
 mod approvals;
 mod audit;
 pub mod bank;

@@ -594,6 +594,26 @@ impl Transcript<'_> {
 
     /// The operations on one account or one transfer at a time.
     async fn record_single_operations(&mut self) {
+        self.record_rest("listTwinAccounts", "GET", "/v1/accounts/twins", Value::Null)
+            .await;
+        for id in [1, 53, 54, 55] {
+            let (path, number) = (format!("/v1/accounts/{id}/number"), format!("N{id}"));
+            self.record_rest(
+                "setAccountNumber",
+                "PUT",
+                &path,
+                json!({ "account_number": number }),
+            )
+            .await;
+            let numbers = json!({ "numbers": [{ "account_number": number, "currency": "EUR" }] });
+            self.record_rest(
+                "lookupAccountNumbers",
+                "POST",
+                "/v1/accounts/numbers/lookup",
+                numbers,
+            )
+            .await;
+        }
         for query in ["customer", "customer 5", "53", "54", "55"] {
             for limit in [2, 3, 20] {
                 let search = json!({ "query": query, "limit": limit });

@@ -1,5 +1,6 @@
 //! Clients' reads and writes of accounts, transfers and ledgers.
 
+mod account_numbers;
 mod accounts;
 mod customer_text;
 mod details;
@@ -30,6 +31,7 @@ mod transactions;
 mod unreadable_metadata;
 mod writes;
 
+pub use account_numbers::{NumberRefusal, Twin};
 pub(crate) use accounts::AccountCache;
 pub use customer_text::{HasAccounts, PaymentText};
 pub use details::{HoldState, RefundState, TransferDetails};

@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 22] = [
+pub const WRITE_OPERATIONS: [&str; 23] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -74,6 +74,7 @@ pub const WRITE_OPERATIONS: [&str; 22] = [
     "POST /v1/transactions/{id}/refunds",
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",
+    "PUT /v1/accounts/{id}/number",
     "CreateAccounts",
     "CreateTransfers",
     "CancelTransfers",
@@ -84,7 +85,7 @@ pub const WRITE_OPERATIONS: [&str; 22] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 34] = [
+pub const READ_OPERATIONS: [&str; 37] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/periods",
@@ -102,10 +103,13 @@ pub const READ_OPERATIONS: [&str; 34] = [
     "POST /v1/transfers/states",
     "GET /v1/transfers/scheduled",
     "GET /v1/transfers/{id}",
+    "GET /v1/transfers/{id}/payment",
+    "POST /v1/payments/query",
     "GET /v1/transactions/{id}",
     "GET /v1/ledgers",
     "GET /v1/ledgers/{ledger}/trial-balance",
     "POST /v1/accounts/search",
+    "POST /v1/accounts/numbers/lookup",
     "GET /v1/accounts/{id}/balances",
     "GET /v1/accounts/{id}/holds",
     "POST /v1/transfers/preview",
@@ -124,8 +128,9 @@ pub const READ_OPERATIONS: [&str; 34] = [
 /// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
 /// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
 /// the endless feed; and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 31] = [
+const EXCLUDED_OPERATIONS: [&str; 32] = [
     "GET /v1/accounts/{id}/statement",
+    "GET /v1/accounts/twins",
     "POST /v1/accounts/{id}/statement/receipt",
     "POST /v1/proposals/{id}/approval",
     "GET /v1/audit/records",

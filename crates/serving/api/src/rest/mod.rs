@@ -2,6 +2,7 @@
 //!
 //! On the batch path, `requests` parses the JSON bodies by hand. Other bodies are types that derive their parser and their schema.
 
+mod account_numbers;
 mod accounts;
 mod batches;
 pub mod body;
@@ -32,6 +33,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         transfers::endpoints(),
         transactions::endpoints(),
         accounts::endpoints(),
+        account_numbers::endpoints(),
         payments::endpoints(),
         schedule::endpoints(),
         events::endpoints(),

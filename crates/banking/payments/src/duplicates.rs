@@ -111,8 +111,9 @@ fn pair_by_key(
             };
         let (row, transfer) = (take_if_min(&mut rows)?, take_if_min(&mut transfers)?);
         let transfer_id_of = |words: &[u64; FINGERPRINT_WORDS]| Fingerprint::from_words(*words).transfer.id;
-        while transfer
-            .is_some_and(|transfer| transfers.peek().map(transfer_id_of) == Some(transfer.transfer.id))
+        while peek_key(&transfers) == Some(min_key)
+            && transfer
+                .is_some_and(|transfer| transfers.peek().map(transfer_id_of) == Some(transfer.transfer.id))
         {
             transfers.next()?;
         }

@@ -14,9 +14,13 @@ pub(crate) enum Relation {
     Duplicate,
     /// The transfer has the row's reference, debtor and day, but a different creditor or amount.
     Changed,
+    /// The transfer has the row's UETR, or its message id, payment id, creditor and amount.
+    Corrected,
+    /// The transfer was created from this row, and then refunded in full.
+    Reversed,
 }
 
-const KIND_UNUSED_ID: u64 = 3;
+const KIND_UNUSED_ID: u64 = 5;
 
 /// The findings for one row. A row without findings is new and uses its primary id.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,22 +28,44 @@ pub(crate) struct RowFindings {
     pub(crate) already_stored: Option<MatchedTransfer>,
     pub(crate) duplicate_of: Option<MatchedTransfer>,
     pub(crate) changed_from: Option<MatchedTransfer>,
+    pub(crate) corrected_from: Option<MatchedTransfer>,
+    reversed: Option<MatchedTransfer>,
     pub(crate) unused_id: UnusedId,
 }
 
 #[derive(Default)]
-pub(crate) struct Findings(Sorter<5>);
+pub(crate) struct Findings {
+    records: Sorter<5>,
+    claimed: Sorter<4>,
+}
 
 impl Findings {
     pub(crate) fn record_relation(&mut self, row: u64, relation: Relation, transfer: MatchedTransfer) {
         let [high, low, timestamp] = transfer.to_words();
-        self.0.push([row, relation as u64, high, low, timestamp]);
+        self.records.push([row, relation as u64, high, low, timestamp]);
+        if relation == Relation::AlreadyStored {
+            self.claimed.push([high, low, timestamp, row]);
+        }
+    }
+
+    /// Records that a row is stored under one of its own ids, and was not reversed.
+    pub(crate) fn record_own_transfer(&mut self, row: u64, transfer: MatchedTransfer) {
+        let [high, low, timestamp] = transfer.to_words();
+        self.records
+            .push([row, Relation::AlreadyStored as u64, high, low, timestamp]);
+        self.claimed.push([high, low, timestamp, 0]);
+    }
+
+    /// Returns the transfers that were created from rows of this file. Each record has the transfer's three words,
+    /// and then the row's number, or 0 if the transfer is known not to be reversed.
+    pub(crate) fn take_claimed(&mut self) -> io::Result<SortedRecords<4>> {
+        std::mem::take(&mut self.claimed).finish()
     }
 
     pub(crate) fn record_unused_id(&mut self, row: u64, unused_id: UnusedId) {
         if unused_id != UnusedId::default() {
             let obstacle = unused_id.conflict.map_or(u64::MAX, |obstacle| obstacle as u64);
-            self.0.push([
+            self.records.push([
                 row,
                 KIND_UNUSED_ID,
                 unused_id.attempt.into(),
@@ -50,7 +76,7 @@ impl Findings {
     }
 
     pub(crate) fn finish(self) -> io::Result<SortedRecords<5>> {
-        self.0.finish()
+        self.records.finish()
     }
 }
 
@@ -64,6 +90,7 @@ impl RowFindings {
                     IdConflict::Cancelled,
                     IdConflict::LegacyRejection,
                     IdConflict::DifferentEndToEndId,
+                    IdConflict::Reversed,
                 ];
                 findings.unused_id = UnusedId {
                     attempt: a as u32,
@@ -75,9 +102,15 @@ impl RowFindings {
                     &mut findings.already_stored,
                     &mut findings.duplicate_of,
                     &mut findings.changed_from,
+                    &mut findings.corrected_from,
+                    &mut findings.reversed,
                 ];
                 relations[kind as usize].get_or_insert(MatchedTransfer::from_words([a, b, c]));
             }
+        }
+        if findings.reversed.is_some() || findings.unused_id.conflict == Some(IdConflict::Reversed) {
+            findings.already_stored = None;
+            findings.unused_id.conflict = Some(IdConflict::Reversed);
         }
         Ok(findings)
     }

@@ -2,7 +2,7 @@
 
 use crate::calendar::{Calendar, Day};
 use crate::identity::{PaymentAttributes, References, hash, without_leading_zeros};
-use ledger::{TimestampNs, TransferId};
+use ledger::{TimestampNs, Transfer, TransferId};
 
 /// The ledger transfer that a row is matched with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,6 +16,14 @@ pub(crate) struct MatchedTransfer {
 impl MatchedTransfer {
     /// Timestamps never use the highest bit.
     const SCHEDULED_BIT: u64 = 1 << 63;
+
+    pub(crate) fn new(transfer: &Transfer, is_scheduled: bool) -> Self {
+        Self {
+            id: transfer.id,
+            timestamp: transfer.timestamp,
+            is_scheduled,
+        }
+    }
 
     pub(crate) fn to_words(self) -> [u64; 3] {
         [
@@ -169,6 +177,11 @@ impl Fingerprint {
             row_number: 0,
             transfer: MatchedTransfer::default(),
         }
+    }
+
+    /// Keeps a hold from proving that a row is paid. The row can still be its duplicate.
+    pub(crate) fn mark_unpaid(&mut self) {
+        self.evidence_keys[Evidence::AllReferences as usize] = 0;
     }
 
     /// Encodes a record that sorts by content, then by the given evidence or else by day. On ties, rows with

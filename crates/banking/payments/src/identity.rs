@@ -73,6 +73,34 @@ pub(crate) struct References {
     pub(crate) uetr: String,
 }
 
+impl References {
+    /// The `payment_id` of a CSV row. In a message, the `EndToEndId`, or else the `InstrId`.
+    pub(crate) fn payment_id(&self) -> &str {
+        match self.message.is_some() && !self.end_to_end.is_empty() {
+            true => without_leading_zeros(&self.end_to_end),
+            false => without_leading_zeros(&self.instruction),
+        }
+    }
+}
+
+/// Hashes a creditor and an amount as the payer states them, so that 100.00 EUR equals 100 JPY.
+fn hash_without_currency(
+    account: Option<&AccountRef>,
+    proxy: Option<&str>,
+    amount: Amount,
+    mut scale: u8,
+) -> u64 {
+    let mut digits = amount.0;
+    while scale > 0 && digits.is_multiple_of(10) {
+        (digits, scale) = (digits / 10, scale - 1);
+    }
+    hash(&(
+        account.map(AccountRef::id).or(proxy).map(without_leading_zeros),
+        digits,
+        scale,
+    ))
+}
+
 /// Strips leading zeros, because a spreadsheet turns `0001` into `1`.
 pub(crate) fn without_leading_zeros(id: &str) -> &str {
     match id.trim_start_matches('0') {
@@ -94,7 +122,11 @@ pub(crate) struct PaymentAttributes {
     /// For an undated payment, the creation date of its file, if stated.
     pub(crate) file_created: Option<Date>,
     /// The day on which the payment was imported or booked, or is due.
-    recorded_on: Date,
+    pub(crate) recorded_on: Date,
+    /// See [`hash_without_currency`].
+    pub(crate) creditor_and_amount: u64,
+    /// Whether the payment is known to come from a file.
+    pub(crate) is_imported: bool,
     pub(crate) references: References,
     pub(crate) remittance: String,
     /// Whether the stored text was truncated.
@@ -118,6 +150,7 @@ impl PaymentAttributes {
                 currency,
             )
         };
+        let amount = payment.amount?.to_minor(currency.scale).ok()?;
         let execution_date = batch
             .execution_date
             .map(|stated| stated.date)
@@ -126,7 +159,7 @@ impl PaymentAttributes {
             content: PaymentContent {
                 debtor: party_id_of(&batch.debtor_account)?,
                 creditor: party_id_of(&payment.creditor_account)?,
-                amount: payment.amount?.to_minor(currency.scale).ok()?,
+                amount,
                 ledger: currency.ledger,
             },
             execution_date,
@@ -135,6 +168,17 @@ impl PaymentAttributes {
                 .then(|| file.creation_date(calendar))
                 .flatten(),
             recorded_on: calendar.today(),
+            creditor_and_amount: hash_without_currency(
+                payment.creditor_account.account.as_ref(),
+                payment
+                    .creditor_account
+                    .proxy
+                    .as_ref()
+                    .map(|proxy| proxy.id.as_str()),
+                amount,
+                currency.scale,
+            ),
+            is_imported: true,
             references: References {
                 message: (file.source != SourceFormat::Csv).then(|| file.message_id.clone()),
                 batch: batch.id.clone(),
@@ -178,6 +222,17 @@ impl PaymentAttributes {
             execution_date: calendar::decode_date(transfer.user_data_32),
             file_created: text_field("file_created").and_then(|text| text.parse().ok()),
             recorded_on: calendar.date_at(to_timestamp(transfer.timestamp)),
+            creditor_and_amount: hash_without_currency(
+                account_field("creditor_account").as_ref(),
+                proxy,
+                transfer.amount,
+                currency.scale,
+            ),
+            is_imported: transfer.user_data_64 != 0
+                && text_field("debtor_account").is_some()
+                && text_field("message_id")
+                    .or(text_field("instruction_id"))
+                    .is_some(),
             references: References {
                 message: text_field("message_id").map(str::to_owned),
                 batch: text_field("payment_information_id").unwrap_or("").to_owned(),
@@ -251,6 +306,9 @@ impl PaymentAttributes {
     }
 }
 
+/// The attempt that stands for a row's [schedule id](crate::schedule_ids).
+pub(crate) const SCHEDULE_ATTEMPT: u32 = u32::MAX;
+
 /// A row of a file, and the ids that it may be booked under.
 #[derive(Clone, Debug)]
 pub(crate) struct RowIdentity {
@@ -266,6 +324,8 @@ pub(crate) struct RowIdentity {
     stated_day: u32,
     /// The debtor and creditor accounts, as hashed into an id.
     account_keys: [String; 2],
+    /// See [`plan::payment_key`].
+    payment_key: [String; 5],
 }
 
 impl RowIdentity {
@@ -283,6 +343,12 @@ impl RowIdentity {
                 .batch
                 .execution_date
                 .map_or(0, |stated| encode_date(stated.date)),
+            payment_key: plan::payment_key(
+                view.file.source == SourceFormat::Csv,
+                view.batch,
+                view.payment,
+                view.index,
+            ),
             account_keys: [
                 account_key(&view.batch.debtor_account),
                 account_key(&view.payment.creditor_account),
@@ -295,6 +361,7 @@ impl RowIdentity {
     pub(crate) fn id_for_attempt(&self, attempt: u32) -> TransferId {
         match (attempt, self.attributes.execution_date) {
             (0, _) => self.primary_id,
+            (SCHEDULE_ATTEMPT, _) => self.schedule_id(),
             (_, Some(_)) => self.derive_id(self.stated_day, "", attempt),
             (_, None) => self.derive_id(0, &self.attributes.remittance, attempt),
         }
@@ -303,6 +370,24 @@ impl RowIdentity {
     /// The id used by releases up to `3974bf1`, which treated the "execute immediately" date as a real date.
     pub(crate) fn legacy_id(&self) -> Option<TransferId> {
         (self.stated_day == encode_date(IMMEDIATE_DATE)).then(|| self.derive_id(self.stated_day, "", 1))
+    }
+
+    fn schedule_id(&self) -> TransferId {
+        let PaymentContent { amount, ledger, .. } = self.attributes.content;
+        let [_batch, instruction, end_to_end, uetr, position] = &self.payment_key;
+        ids::transfer_id(&[
+            "scheduled",
+            instruction,
+            end_to_end,
+            uetr,
+            position,
+            &self.account_keys[0],
+            &self.account_keys[1],
+            &amount.0.to_string(),
+            &ledger.0.to_string(),
+            &self.stated_day.to_string(),
+            &self.repeat_rank.to_string(),
+        ])
     }
 
     fn derive_id(&self, day: u32, text: &str, attempt: u32) -> TransferId {

@@ -3,7 +3,8 @@
 //! 1. [`FileOutline`] checks the counts and totals.
 //! 2. The import locks the file's debtors against other imports, and [`history`] reads their booked and
 //!    scheduled payments.
-//! 3. Each row is looked up under its own ids, and the rest is compared by content ([`Comparison`]).
+//! 3. Each row is looked up under its own ids, and the rest is compared by content ([`crate::duplicates`]) and by
+//!    reference ([`crate::corrections`]).
 //! 4. [`BookingPass`] books the new rows in the order of the file.
 //!
 //! Nothing is written before step 4. After a failure in that step, booked payments remain, and the next
@@ -12,8 +13,7 @@
 
 use crate::calendar::Calendar;
 use crate::confirmation::Confirmation;
-use crate::duplicates::Comparison;
-use crate::findings::{Findings, Relation};
+use crate::findings::Findings;
 use crate::fingerprint::Fingerprint;
 use crate::mapping::{DuplicatePolicy, Mapping};
 use crate::outline::FileOutline;
@@ -24,7 +24,7 @@ use crate::resolve::{Resolution, RowToResolve, resolve_ids};
 use crate::run::BookingPass;
 use crate::sorter::SortedRecords;
 use crate::walk::PaymentFile;
-use crate::{PaymentsError, history, rows};
+use crate::{PaymentsError, history, reversals, rows};
 use jiff::Timestamp;
 use ledger::{DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerId};
 use std::fmt;
@@ -186,12 +186,13 @@ fn find_existing_payments(
     progress: &mut dyn FnMut(Progress),
     notes: &mut Vec<String>,
 ) -> Result<SortedRecords<5>, PaymentsError> {
-    let (mut comparison, mut findings) = (Comparison::default(), Findings::default());
+    let mut findings = Findings::default();
     if !outline.file.issues.is_empty() {
         return Ok(findings.finish()?);
     }
     outline.branches.read_history(port)?;
-    if history::load_transfers(context, outline, port, &mut comparison)? {
+    let mut history = history::load_transfers(context, outline, port)?;
+    if history.may_be_incomplete {
         notes.push(
             "your policies can hide transfers of a debtor, so the search for duplicates may be incomplete"
                 .to_owned(),
@@ -207,17 +208,26 @@ fn find_existing_payments(
             identity: &bookable.identity,
             min_attempt: bookable.min_attempt(context),
         });
-        let resolutions = resolve_ids(context, &candidates.collect::<Vec<_>>(), port)?;
+        let mut resolutions = resolve_ids(context, &candidates.collect::<Vec<_>>(), port)?;
+        let bookables: Vec<_> = bookable_rows().map(|(_, bookable)| bookable).collect();
+        history
+            .schedule_ids
+            .resolve(context, &bookables, &mut resolutions, port)?;
         for ((row_number, bookable), resolution) in bookable_rows().zip(resolutions) {
             let mut own_transfer = Default::default();
             match resolution {
-                Resolution::Unused(unused_id) => findings.record_unused_id(row_number, unused_id),
+                Resolution::Unused(unused_id) => {
+                    findings.record_unused_id(row_number, unused_id);
+                    history
+                        .corrections
+                        .add_row(row_number, bookable, &context.calendar);
+                }
                 Resolution::AlreadyStored(transfer) => {
-                    findings.record_relation(row_number, Relation::AlreadyStored, transfer);
+                    findings.record_own_transfer(row_number, transfer);
                     own_transfer = transfer;
                 }
             }
-            if comparison.has_transfers() {
+            if history.comparison.has_transfers() {
                 let mut fingerprint = Fingerprint::new(
                     &bookable.identity.attributes,
                     bookable.identity.primary_id,
@@ -225,7 +235,7 @@ fn find_existing_payments(
                     &context.calendar,
                 );
                 (fingerprint.row_number, fingerprint.transfer) = (row_number, own_transfer);
-                comparison.add_row(fingerprint);
+                history.comparison.add_row(fingerprint);
             }
         }
         progress(Progress {
@@ -235,7 +245,12 @@ fn find_existing_payments(
         });
         Ok(())
     })?;
-    comparison.finish(&context.calendar, &mut findings)?;
+    history.comparison.finish(&context.calendar, &mut findings)?;
+    let claimed = findings.take_claimed()?;
+    reversals::check_claimed(port, &claimed, &mut findings)?;
+    history
+        .corrections
+        .finish(context, port, &claimed, &mut findings)?;
     Ok(findings.finish()?)
 }
 

@@ -4,6 +4,7 @@
 use crate::PaymentsError;
 use crate::branches::BranchOwners;
 use crate::calendar::{Calendar, Day};
+use crate::corrections::uetr_reference;
 use crate::identity::hash;
 use crate::mapping::{BankMatch, Mapping};
 use crate::model::{Batch, Initiation, Issue, Reason, SourceFormat};
@@ -17,8 +18,19 @@ use std::io;
 
 /// Debtors share this many import locks. Two files that share a lock are imported one after the other.
 const LOCK_COUNT: u64 = 4_096;
+/// Message ids and UETRs share this many further locks, because a corrected file may have another debtor. All locks
+/// together fit into one request.
+const REFERENCE_LOCK_COUNT: u64 = 4_000;
 /// The day value of an undated row.
 const UNDATED: u64 = u64::MAX;
+
+fn reference_lock(reference: u64) -> u16 {
+    (LOCK_COUNT + reference % REFERENCE_LOCK_COUNT) as u16
+}
+
+fn message_lock(id: &str) -> Option<u16> {
+    (!id.is_empty()).then(|| reference_lock(crate::ids::file_reference("lock", id)))
+}
 
 pub(crate) struct FileOutline {
     /// The file without its batches. Its issues include mismatched counts and totals.
@@ -114,6 +126,9 @@ impl OutlineBuilder {
             .push([row_hash, 1, self.file_sums.count, payment.line]);
         let Some(currency) = currency else { return };
         self.branches.add_row(mapping, batch, payment, currency);
+        if let Some(reference) = payment.uetr.as_deref().and_then(uetr_reference) {
+            self.lock_keys.insert(reference_lock(reference as u64));
+        }
         if self.previous_currency == payment.currency {
             return;
         }
@@ -143,6 +158,7 @@ impl OutlineBuilder {
         let sums = std::mem::take(&mut self.batch_sums);
         self.previous_currency = None;
         if is_csv {
+            self.lock_keys.extend(message_lock(&batch.id));
             return;
         }
         let mut issues = batch_issues(mapping, batch, sums.check(batch.declared_totals, "PmtInf"));
@@ -186,6 +202,9 @@ impl FileOutline {
         })?;
         file.issues
             .extend(builder.file_sums.check(file.declared_totals, "GrpHdr"));
+        if !is_csv {
+            builder.lock_keys.extend(message_lock(&file.message_id));
+        }
         Ok(Self {
             row_count: builder.file_sums.count,
             undated_day: Day::from_date(file.creation_date(calendar).unwrap_or(calendar.today())),

@@ -62,7 +62,10 @@ pub enum IdState {
 pub struct HistoryQuery {
     /// The debited account. A nonexistent account has no transfers.
     pub debtor: Option<AccountId>,
+    /// In this and the next two fields, 0 matches any value.
     pub ledger: LedgerId,
+    pub user_data_128: u128,
+    pub user_data_64: u64,
     /// The execution date to match, in the format of `user_data_32`; 0 matches any.
     pub execution_day: u32,
     pub booked_between: RangeInclusive<TimestampNs>,
@@ -70,12 +73,62 @@ pub struct HistoryQuery {
     pub must_be_complete: bool,
 }
 
+/// The maximum number of values in one call of [`LedgerPort::visit_histories`].
+pub(crate) const HISTORY_VALUES_MAX: usize = 2_000;
+
+/// The condition that differs between the queries of [`LedgerPort::visit_histories`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HistoryKey {
+    Debtor,
+    /// `user_data_128`.
+    PaymentReference,
+    /// `user_data_64`.
+    FileReference,
+    /// The id of a refunded transfer, which its refunds have as their `user_data_128`.
+    Refunded,
+}
+
+impl HistoryKey {
+    #[must_use]
+    pub fn value_of(self, transfer: &Transfer) -> u128 {
+        match self {
+            Self::Debtor => transfer.debit_account_id.0,
+            Self::PaymentReference | Self::Refunded => transfer.user_data_128,
+            Self::FileReference => transfer.user_data_64.into(),
+        }
+    }
+}
+
 impl HistoryQuery {
+    pub(crate) const ALL: Self = Self {
+        debtor: None,
+        ledger: LedgerId(0),
+        user_data_128: 0,
+        user_data_64: 0,
+        execution_day: 0,
+        booked_between: TimestampNs(0)..=TimestampNs::MAX,
+        must_be_complete: false,
+    };
+
+    /// Returns this query with one more condition.
+    #[must_use]
+    pub fn with(&self, key: HistoryKey, value: u128) -> Self {
+        let mut query = self.clone();
+        match key {
+            HistoryKey::Debtor => query.debtor = Some(AccountId(value)),
+            HistoryKey::PaymentReference | HistoryKey::Refunded => query.user_data_128 = value,
+            HistoryKey::FileReference => query.user_data_64 = value as u64,
+        }
+        query
+    }
+
     #[must_use]
     pub fn matches(&self, transfer: &Transfer) -> bool {
         self.debtor
             .is_none_or(|debtor| transfer.debit_account_id == debtor)
-            && transfer.ledger == self.ledger
+            && (self.ledger.0 == 0 || transfer.ledger == self.ledger)
+            && (self.user_data_128 == 0 || transfer.user_data_128 == self.user_data_128)
+            && (self.user_data_64 == 0 || transfer.user_data_64 == self.user_data_64)
             && (self.execution_day == 0 || transfer.user_data_32 == self.execution_day)
             && self.booked_between.contains(&transfer.timestamp)
     }
@@ -133,7 +186,7 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError>;
 
-    /// Visits all booked transfers that match, in any order.
+    /// Visits all booked transfers that match. A hold comes before its post or void.
     ///
     /// # Errors
     /// Fails if the request fails.
@@ -142,6 +195,23 @@ pub trait LedgerPort {
         query: &HistoryQuery,
         visit: &mut dyn FnMut(StoredTransfer),
     ) -> Result<(), PortError>;
+
+    /// Like [`Self::visit_history`] for each of the distinct values, in as few requests as possible.
+    ///
+    /// # Errors
+    /// Fails if a request fails.
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        values: &[u128],
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        for value in values {
+            self.visit_history(&query.with(key, *value), visit)?;
+        }
+        Ok(())
+    }
 
     /// Visits the scheduled transfers of one account, or of all. Their timestamps are their due times.
     ///

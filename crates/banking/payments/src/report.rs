@@ -30,9 +30,10 @@ pub enum Outcome {
 pub enum SuspicionKind {
     /// The ledger has a payment with the same debtor, creditor, amount and day, but different references.
     Duplicate,
-    /// The ledger has a payment with the same reference, debtor and day, but a different creditor or amount.
+    /// The ledger has a payment with the same reference, debtor and day, but a different creditor or amount;
+    /// or one with the same UETR, or the same message id, payment id, creditor and amount.
     Changed,
-    /// This same payment was scheduled and then cancelled.
+    /// This same payment was scheduled and then cancelled, or booked and then reversed.
     Cancelled,
 }
 

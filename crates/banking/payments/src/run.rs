@@ -88,7 +88,10 @@ fn describe_transfer(transfer: MatchedTransfer) -> String {
 fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
     Some(match (findings.unused_id.conflict, findings.duplicate_of, findings.changed_from) {
         (Some(IdConflict::Cancelled), ..) => {
-            (SuspicionKind::Cancelled, "the payment was scheduled and then cancelled; to pay it anyway, confirm it or give it a new reference".to_owned())
+            (SuspicionKind::Cancelled, "the payment was scheduled and then cancelled; to pay it anyway, confirm it".to_owned())
+        }
+        (Some(IdConflict::Reversed), ..) => {
+            (SuspicionKind::Cancelled, "the payment was booked and then reversed; to pay it again, confirm it".to_owned())
         }
         (Some(IdConflict::DifferentEndToEndId), ..) => {
             (SuspicionKind::Duplicate, "a payment with the same id, debtor, creditor, amount and day was booked with a different end-to-end id".to_owned())
@@ -99,12 +102,19 @@ fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
         (_, _, Some(transfer)) => {
             let text = format!(
                 "the file was changed: {} has the same reference, debtor and day, but a different creditor \
-                 or amount; to pay both, confirm this one or give it a new reference",
+                 or amount; to pay both, confirm this one",
                 describe_transfer(transfer)
             );
             (SuspicionKind::Changed, text)
         }
-        _ => return None,
+        _ => {
+            let text = format!(
+                "the payment was sent before: {} has the same UETR, or the same message or batch id, payment \
+                 id, creditor and amount; to pay both, confirm this one",
+                describe_transfer(findings.corrected_from?)
+            );
+            (SuspicionKind::Changed, text)
+        }
     })
 }
 
@@ -181,7 +191,7 @@ impl<'a> BookingPass<'a> {
         let notes = [
             self.undated_already_paid.to_note(
                 "undated payments were paid some time ago under the same ids and texts, and were not paid again (a new run needs a new \
-                 batch_id or an execution_date)",
+                 batch_id)",
             ),
             self.identical_rows.to_note("payments are identical to an earlier one in the file, and were also paid"),
             self.reused_reference_rows.to_note("payments reuse the reference of an earlier payment, and were paid separately"),
@@ -247,6 +257,7 @@ impl<'a> BookingPass<'a> {
             let is_allowed_by_policy = policy_only_warns
                 && kind == SuspicionKind::Duplicate
                 && findings.changed_from.is_none()
+                && findings.corrected_from.is_none()
                 && findings.unused_id.conflict != Some(IdConflict::DifferentEndToEndId);
             row.suspicion = Some(Suspicion {
                 kind,

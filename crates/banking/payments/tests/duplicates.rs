@@ -3,7 +3,7 @@
 
 use crate::support;
 
-use ledger::CommandBody;
+use ledger::{Amount, CommandBody, CreateTransferResult, TimestampNs, Transfer, TransferFlags, TransferId};
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping, import_collecting, open_payments_from_bytes};
 use support::{MemoryLedger, OVERDRAFT_ACCOUNT, no_progress, own_iban, pain001, statuses, test_payment};
 
@@ -168,11 +168,10 @@ fn immediate_date_counts_as_undated_even_with_a_reused_message_id() {
     for expected in ["ACSC", "again"] {
         for month in ["09", "10", "11"] {
             assert_eq!(
-                bank.import(&rent_message(
-                    "M",
-                    &format!("2026-{month}-02T08:00:00"),
-                    "<Dt>1999-01-01</Dt>"
-                )),
+                bank.import(
+                    &rent_message("M", &format!("2026-{month}-02T08:00:00"), "<Dt>1999-01-01</Dt>")
+                        .replace("RENT", &format!("RENT-{month}"))
+                ),
                 expected
             );
         }
@@ -426,4 +425,104 @@ fn a_reference_that_paid_rows_share_still_reveals_a_correction() {
     );
     assert_eq!(bank.import_csv("2026-11-22", &[("S", 1, 11, "")]), "AM05");
     assert_eq!(bank.import_csv("2026-11-22", &[("S", 3, 30, "")]), "ACSC");
+}
+
+#[test]
+fn an_old_undated_file_that_was_just_paid_is_recognized_in_a_new_export() {
+    let mut bank = TestBank::new("refuse");
+    for (id, created, expected) in [
+        ("M", "2026-08-01T08:00:00", "ACSC"),
+        ("N", "2026-11-22T08:00:00", "AM05"),
+    ] {
+        assert_eq!(
+            bank.import(&rent_message(id, created, "<Dt>1999-01-01</Dt>")),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_payment_that_an_application_holds_or_has_booked_is_a_duplicate() {
+    use TransferFlags as Flags;
+    for (flags, timeout, user_data_32, resolution, expected) in [
+        (Flags::PENDING, 0, 0, None, "AM05 ACSC"),
+        (Flags::PENDING, 60, 0, None, "ACSC ACSC"),
+        (
+            Flags::PENDING,
+            0,
+            0,
+            Some(Flags::POST_PENDING_TRANSFER),
+            "AM05 ACSC",
+        ),
+        (
+            Flags::PENDING,
+            0,
+            0,
+            Some(Flags::VOID_PENDING_TRANSFER),
+            "ACSC ACSC",
+        ),
+        (Flags::empty(), 0, 20_261_001, None, "AM05 ACSC"),
+        (Flags::empty(), 0, 20_261_120, None, "AM05 ACSC"),
+        (Flags::empty(), 0, 20_261_122, None, "AM05 ACSC"),
+    ] {
+        let mut bank = TestBank::new("refuse");
+        assert_eq!(bank.import_csv("2026-11-22", &[("A", 1, 1, "")]), "ACSC");
+        let payment = Transfer {
+            id: TransferId(1),
+            amount: Amount(1_000),
+            flags,
+            timeout,
+            user_data_32,
+            timestamp: TimestampNs(0),
+            ..bank.ledger.rows[0].0.transfer
+        };
+        let resolution = resolution.map(|flags| Transfer {
+            id: TransferId(2),
+            pending_id: payment.id,
+            flags,
+            ..payment
+        });
+        for transfer in std::iter::once(payment).chain(resolution) {
+            assert_eq!(
+                bank.ledger.book_transfer(transfer).result,
+                CreateTransferResult::Created
+            );
+        }
+        bank.ledger.advance_to("2026-11-22T07:00Z");
+        assert_eq!(
+            bank.import_csv("2026-11-22", &[("B", 1, 10, ""), ("C", 1, 10, "")]),
+            expected,
+            "{payment:?} {resolution:?}"
+        );
+    }
+}
+
+#[test]
+fn a_payment_counts_as_paid_until_it_is_refunded_in_full() {
+    let mut bank = TestBank::new("warn");
+    assert_eq!(bank.import_csv("2026-11-22", &[("01", 1, 10, "")]), "ACSC");
+    let paid = bank.ledger.rows[0].0.transfer;
+    for expected in ["again", "NARR"] {
+        bank.ledger.refund(paid, 500);
+        for id in ["01", "1"] {
+            assert_eq!(bank.import_csv("2026-11-22", &[(id, 1, 10, "")]), expected);
+        }
+    }
+}
+
+#[test]
+fn debtors_and_references_are_looked_up_in_batches() {
+    let [few, many] = [10, 500].map(|debtors: u64| {
+        let mut csv = "payment_id,batch_id,uetr,debtor_account,creditor_account,amount,currency\n".to_owned();
+        for number in 1..=debtors {
+            csv += &format!(
+                "{number},B{number},{number:032},{},{OVERDRAFT_ACCOUNT},1,EUR\n",
+                own_iban(number)
+            );
+        }
+        let mut bank = TestBank::new("refuse");
+        bank.import(&csv);
+        bank.ledger.history_requests
+    });
+    assert_eq!(few, many);
 }

@@ -378,13 +378,16 @@ fn a_message_that_was_changed_after_it_was_booked_is_refused() {
         "again"
     );
     assert_eq!(ledger.snapshot().0, before, "no transfer was created");
+    // Only the debtor was corrected.
+    assert_eq!(import(&mut ledger, "M1", &own_iban(9), &original).0, "AM05");
     // Another company uses the same message and payment ids.
+    let unrelated = test_payment("E1", "70", "EUR", &own_iban(2));
     assert_eq!(
-        import(&mut ledger, "M1", &own_iban(9), &original),
+        import(&mut ledger, "M1", &own_iban(9), &unrelated),
         ("ACSC".to_owned(), 1)
     );
     assert_eq!(
-        import(&mut ledger, "M1", &own_iban(9), &original),
+        import(&mut ledger, "M1", &own_iban(9), &unrelated),
         ("again".to_owned(), 0)
     );
 }

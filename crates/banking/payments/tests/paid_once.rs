@@ -39,6 +39,9 @@ struct GeneratedFile {
     /// The id and creation day of a pain.001 message. A CSV file has none.
     message: Option<(u32, Date)>,
     rows: Vec<Row>,
+    /// The currency of a message, and the UETR of its payments.
+    currency: &'static str,
+    uetr: Option<u128>,
 }
 
 impl GeneratedFile {
@@ -58,6 +61,8 @@ impl GeneratedFile {
             debtor: own_iban(debtor),
             date,
             message: None,
+            currency: "EUR",
+            uetr: None,
             rows,
         };
         if random.random() {
@@ -91,6 +96,20 @@ impl GeneratedFile {
             6 if self.rows.len() > 1 => drop(self.rows.remove(row_index)),
             7 if self.message.is_some() => self.rows.iter_mut().for_each(|row| row.id.clear()),
             _ => self.rows[row_index].remittance.push('!'),
+        }
+    }
+
+    /// Corrects at least one of a message's date, currency and debtor.
+    fn move_payments(&mut self, random: &mut StdRng, today: Date) {
+        let changes: u8 = random.random_range(1..8);
+        if changes & 1 != 0 {
+            self.date = Some(today + random.random_range(-400..-10).days());
+        }
+        if changes & 2 != 0 {
+            self.currency = "JPY";
+        }
+        if changes & 4 != 0 {
+            self.debtor = own_iban(3);
         }
     }
 
@@ -130,15 +149,19 @@ impl GeneratedFile {
             ..test_payment(
                 if row.id.is_empty() { "NOTPROVIDED" } else { &row.id },
                 &row.amount.to_string(),
-                "EUR",
+                self.currency,
                 &row.creditor,
             )
         });
+        let uetr = self
+            .uetr
+            .map_or(String::new(), |uetr| format!("<UETR>{uetr:032x}</UETR>"));
         pain001(&format!("M{id}"), &self.debtor, &payments.collect::<Vec<_>>())
             .replace(
                 "<Dt>2026-11-22",
                 &format!("<Dt>{}", date.as_deref().unwrap_or("1999-01-01")),
             )
+            .replace("</PmtId>", &format!("{uetr}</PmtId>"))
             .replace("2026-11-22T", &format!("{created}T"))
     }
 }
@@ -280,6 +303,7 @@ impl Simulation {
             if let Some(report) = self.import_and_check(&file, Vec::new(), true) {
                 self.maybe_confirm_duplicate(&file, &report, &mut allowed);
                 self.check_correction_is_rejected(&file, &report);
+                self.check_moved_payment_is_rejected(&file, &report);
             }
             for (content, count) in self.paid_counts() {
                 let [paid_before, allowed] =
@@ -334,6 +358,23 @@ impl Simulation {
         }
     }
 
+    /// Resends a row that a message has just paid or scheduled, with another date, currency or debtor.
+    fn check_moved_payment_is_rejected(&mut self, file: &GeneratedFile, report: &ImportReport) {
+        let accepted = payments(report)
+            .position(|payment| matches!(payment.outcome, Outcome::Settled | Outcome::Scheduled(_)));
+        let Some(index) = accepted.filter(|_| file.message.is_some()) else {
+            return;
+        };
+        let mut moved = GeneratedFile {
+            rows: vec![file.rows[index].clone()],
+            ..file.clone()
+        };
+        moved.move_payments(&mut self.random, self.today);
+        let options = support::import_options(&self.ledger);
+        let report = import(&self.mapping, &options, &moved, &mut self.ledger).unwrap();
+        assert_eq!(support::statuses(&report), ["AM05"]);
+    }
+
     /// Corrects the amount of a row that has just been paid under a reference which nothing else uses. It
     /// must not be paid again.
     fn check_correction_is_rejected(&mut self, file: &GeneratedFile, report: &ImportReport) {
@@ -380,6 +421,64 @@ fn no_payment_is_made_twice_and_the_dry_run_matches_the_import() {
             simulation.advance_to(start + (run * DAYS_BETWEEN_RUNS).days());
             let debtor = simulation.random.random_range(1..=2);
             simulation.resend_payment_run(debtor);
+        }
+    }
+}
+
+#[test]
+fn a_corrected_cancelled_or_reversed_payment_is_paid_only_once_confirmed() {
+    let mapping = support::mapping();
+    for seed in 0..100 {
+        println!("seed {seed}");
+        let (mut random, today) = (StdRng::seed_from_u64(seed), date(2026, 2, 2));
+        let mut books = MemoryLedger::default();
+        books.state.follow_rules(ledger::RULES_VERSION);
+        for debtor in [own_iban(1), own_iban(3)] {
+            support::fund(&mut books, &[(&debtor, "EUR", "100"), (&debtor, "JPY", "100")]);
+        }
+        books.advance_to(&format!("{today}T08:00Z"));
+        let mut file = GeneratedFile::random(&mut random, 1, today);
+        file.rows.truncate(1);
+        file.message = Some((1, today));
+        file.uetr = random.random_bool(0.5).then(|| random.random());
+        let send = |books: &mut MemoryLedger, file: &GeneratedFile, confirmations: Vec<Confirmation>| {
+            let options = ImportOptions {
+                future_payments: FuturePaymentPolicy::Schedule,
+                confirmations,
+                ..support::import_options(books)
+            };
+            import(&mapping, &options, file, books).unwrap()
+        };
+        send(&mut books, &file, Vec::new());
+        if random.random_bool(0.5) {
+            books.advance_to("2027-02-02T08:00Z");
+        }
+        let expected = if random.random_bool(0.5) {
+            file.move_payments(&mut random, today);
+            if file.uetr.is_some() {
+                file.message = Some((2, today));
+            }
+            "AM05"
+        } else if let Some(scheduled) = books.scheduled_transfers().pop() {
+            books
+                .apply(ledger::CommandBody::CancelScheduled(vec![scheduled.transfer.id]))
+                .unwrap();
+            file.message = Some((2, today));
+            "NARR"
+        } else {
+            let paid = books.rows.last().unwrap().0.transfer;
+            books.refund(paid, paid.amount.0);
+            "NARR"
+        };
+        let count = |books: &MemoryLedger| books.rows.len() + books.scheduled_transfers().len();
+        let before = count(&books);
+        let report = send(&mut books, &file, Vec::new());
+        assert_eq!(support::statuses(&report), [expected]);
+        assert_eq!(count(&books), before);
+        let confirmation: Confirmation = format!("1@{:x}", report.confirmation_code).parse().unwrap();
+        for _ in 0..2 {
+            send(&mut books, &file, vec![confirmation.clone()]);
+            assert_eq!(count(&books), before + 1);
         }
     }
 }

@@ -10,8 +10,8 @@ use ledger::{
     RowKind, RowNumber, TimestampNs, TransferId, TransferReply,
 };
 use payments::{
-    BalanceReading, EntryPage, EntryRow, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer,
-    PortError, StatementPort,
+    BalanceReading, EntryPage, EntryRow, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount,
+    NewTransfer, PortError, StatementPort,
 };
 use wire::convert::{self, ConvertError};
 use wire::v1 as proto;
@@ -23,6 +23,8 @@ pub struct GrpcPort {
     page_tokens: Vec<String>,
     /// Set while an import runs.
     import_lock: Option<ImportLock>,
+    /// Cleared when the node rejects a batch of queries, as earlier releases do.
+    batches_queries: bool,
 }
 
 impl GrpcPort {
@@ -32,6 +34,7 @@ impl GrpcPort {
             remote,
             page_tokens: Vec::new(),
             import_lock: None,
+            batches_queries: true,
         }
     }
 
@@ -46,6 +49,60 @@ impl GrpcPort {
             lock.renew_if_due(&mut self.remote);
         }
         &mut self.remote
+    }
+
+    /// Visits all matches of some leading values, and returns the number of those values, which may be 0.
+    fn visit_batch(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        values: &[u128],
+        visit: &mut dyn FnMut(payments::StoredTransfer),
+    ) -> Result<usize, PortError> {
+        if !self.batches_queries {
+            return Ok(0);
+        }
+        let name = match key {
+            HistoryKey::Debtor => "debtor",
+            HistoryKey::PaymentReference => "user_data_128",
+            HistoryKey::FileReference => "user_data_64",
+            HistoryKey::Refunded => "refunded",
+        };
+        let values: Vec<String> = values
+            .iter()
+            .take(BATCH_VALUES)
+            .map(|value| format!("{value:x}"))
+            .collect();
+        let entry = format!("{name}:{}", values.join(","));
+        let request = proto::QueryRequest {
+            limit: 0,
+            ..history_request(query)
+        };
+        let page = self.remote().call(request, async |client, request| {
+            let mut request =
+                request_with_metadata(request, wire::ALL_DEBITS, query.must_be_complete.then_some(1));
+            request
+                .metadata_mut()
+                .insert(wire::FOR_EACH, entry.parse().expect("the entry is ASCII"));
+            client.query_transfers(request).await
+        });
+        let is_unsupported = |failed: &CallFailed| failed.status == tonic::Code::InvalidArgument;
+        let page = match page {
+            Err(error) if error.downcast_ref::<CallFailed>().is_some_and(is_unsupported) => {
+                self.batches_queries = false;
+                return Ok(0);
+            }
+            page => page.map_err(port_error)?,
+        };
+        let answered = page.next_page.parse::<usize>().ok();
+        let Some(answered) = answered.filter(|count| *count <= values.len()) else {
+            self.batches_queries = false;
+            return Ok(0);
+        };
+        for stored in page.transfers.into_iter().filter(|stored| !stored.expired) {
+            visit(stored_transfer_from_wire(stored)?);
+        }
+        Ok(answered)
     }
 
     /// One page of transfers. An account that is missing or hidden has none.
@@ -78,6 +135,28 @@ impl GrpcPort {
 
 /// Transfers are read this many at a time, which bounds the importer's memory.
 const PAGE_TRANSFERS: u32 = 2_000;
+
+/// This many values keep a request's metadata below the 8 KiB that proxies commonly allow.
+const BATCH_VALUES: usize = 200;
+
+fn history_request(query: &HistoryQuery) -> proto::QueryRequest {
+    proto::QueryRequest {
+        ledger: query.ledger.0,
+        user_data_128: Some(query.user_data_128.into()),
+        user_data_64: query.user_data_64,
+        user_data_32: query.execution_day,
+        timestamp_min: query.booked_between.start().0,
+        timestamp_max: query.booked_between.end().0,
+        limit: PAGE_TRANSFERS,
+        order: proto::Order::OldestFirst as i32,
+        of: query.debtor.map(|debtor| proto::AccountSides {
+            account_id: Some(debtor.0.into()),
+            debits: true,
+            credits: false,
+        }),
+        ..proto::QueryRequest::default()
+    }
+}
 
 /// Wraps a message in a request, adding a gRPC metadata entry if `value` is set.
 fn request_with_metadata<T>(message: T, name: &'static str, value: Option<u128>) -> tonic::Request<T> {
@@ -178,20 +257,7 @@ impl LedgerPort for GrpcPort {
         query: &HistoryQuery,
         visit: &mut dyn FnMut(payments::StoredTransfer),
     ) -> Result<(), PortError> {
-        let mut request = proto::QueryRequest {
-            ledger: query.ledger.0,
-            user_data_32: query.execution_day,
-            timestamp_min: query.booked_between.start().0,
-            timestamp_max: query.booked_between.end().0,
-            limit: PAGE_TRANSFERS,
-            order: proto::Order::OldestFirst as i32,
-            of: query.debtor.map(|debtor| proto::AccountSides {
-                account_id: Some(debtor.0.into()),
-                debits: true,
-                credits: false,
-            }),
-            ..proto::QueryRequest::default()
-        };
+        let mut request = history_request(query);
         loop {
             let page = self.query_transfers_page(request.clone(), query.must_be_complete)?;
             for stored in page.transfers.into_iter().filter(|stored| !stored.expired) {
@@ -202,6 +268,23 @@ impl LedgerPort for GrpcPort {
             }
             request.page = page.next_page;
         }
+    }
+
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        mut values: &[u128],
+        visit: &mut dyn FnMut(payments::StoredTransfer),
+    ) -> Result<(), PortError> {
+        while let Some(&first) = values.first() {
+            let answered = self.visit_batch(query, key, values, visit)?;
+            if answered == 0 {
+                self.visit_history(&query.with(key, first), visit)?;
+            }
+            values = &values[answered.max(1)..];
+        }
+        Ok(())
     }
 
     fn visit_scheduled(

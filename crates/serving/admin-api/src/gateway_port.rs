@@ -6,7 +6,7 @@
 use api::error::ApiError;
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::{Action, AuthError, Caller, Gateway, Request, VisibleTransfer};
+use auth::{Action, AuthError, Caller, Gateway, QueryKey, Request, VisibleTransfer};
 use axum::http::StatusCode;
 use history::{Filter, Order};
 use ledger::{
@@ -15,8 +15,8 @@ use ledger::{
 };
 use node::{AccountEntryFilter, LockRequest, ScheduledQuery, TransferState};
 use payments::{
-    BalanceReading, EntryPage, EntryRow, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer,
-    PaymentsError, PortError, StatementPort, StoredTransfer,
+    BalanceReading, EntryPage, EntryRow, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount,
+    NewTransfer, PaymentsError, PortError, StatementPort, StoredTransfer,
 };
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -244,6 +244,20 @@ fn stored_transfer(visible: VisibleTransfer) -> StoredTransfer {
     }
 }
 
+fn history_filter(query: &HistoryQuery) -> Filter {
+    Filter {
+        ledger: query.ledger,
+        user_data_128: query.user_data_128,
+        user_data_64: query.user_data_64,
+        user_data_32: query.execution_day,
+        timestamp_min: *query.booked_between.start(),
+        timestamp_max: *query.booked_between.end(),
+        limit: PAGE_TRANSFERS,
+        order: Order::OldestFirst,
+        ..Filter::default()
+    }
+}
+
 /// Pairs each metadata text with the index of its event.
 fn indexed<'a>(metadata: impl Iterator<Item = &'a Option<String>>) -> Vec<(u32, String)> {
     (0..)
@@ -362,15 +376,7 @@ impl LedgerPort for GatewayPort {
             debits: true,
             credits: false,
         });
-        let mut next_query = Some(Filter {
-            ledger: query.ledger,
-            user_data_32: query.execution_day,
-            timestamp_min: *query.booked_between.start(),
-            timestamp_max: *query.booked_between.end(),
-            limit: PAGE_TRANSFERS,
-            order: Order::OldestFirst,
-            ..Filter::default()
-        });
+        let mut next_query = Some(history_filter(query));
         while let Some(query) = next_query {
             let page;
             (page, next_query) = self.transfer_page(sides, query)?;
@@ -378,6 +384,39 @@ impl LedgerPort for GatewayPort {
                 .filter(|it| !it.is_expiry)
                 .map(stored_transfer)
                 .for_each(&mut *visit);
+        }
+        Ok(())
+    }
+
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        mut values: &[u128],
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        let filter = history_filter(query);
+        let query_key = match key {
+            HistoryKey::Debtor => QueryKey::Debtor {
+                must_be_complete: query.must_be_complete,
+            },
+            HistoryKey::PaymentReference => QueryKey::UserData128,
+            HistoryKey::FileReference => QueryKey::UserData64,
+            HistoryKey::Refunded => QueryKey::Refunded,
+        };
+        while let Some(&first) = values.first() {
+            let (answered, page) =
+                self.call("queryTransfers", &values.to_vec(), |step, values| async move {
+                    step.gateway
+                        .query_transfer_batch(step.request(), filter, query_key, &values)
+                        .await
+                })?;
+            let booked = page.into_inner().items.into_iter().filter(|it| !it.is_expiry);
+            booked.map(stored_transfer).for_each(&mut *visit);
+            if answered == 0 {
+                self.visit_history(&query.with(key, first), visit)?;
+            }
+            values = &values[answered.max(1)..];
         }
         Ok(())
     }

@@ -10,9 +10,9 @@ use ledger::{
     TimestampNs, Transfer, TransferId, TransferReply,
 };
 use payments::{
-    BalanceReading, EntryPage, EntryRow, FuturePaymentPolicy, HistoryQuery, IdState, ImportFailure,
-    ImportOptions, ImportReport, Initiation, LedgerPort, Mapping, NewAccount, NewTransfer, PaymentsError,
-    PortError, Progress, StatementPort, StoredTransfer,
+    BalanceReading, EntryPage, EntryRow, FuturePaymentPolicy, HistoryKey, HistoryQuery, IdState,
+    ImportFailure, ImportOptions, ImportReport, Initiation, LedgerPort, Mapping, NewAccount, NewTransfer,
+    PaymentsError, PortError, Progress, StatementPort, StoredTransfer,
 };
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -26,6 +26,7 @@ pub struct MemoryLedger {
     pub rows: Vec<(Row, Option<Vec<u8>>)>,
     /// The number of write requests so far.
     pub write_requests: usize,
+    pub history_requests: usize,
     /// Fails the request with that number, before it is applied.
     pub fail_at_request: Option<usize>,
     /// Books only this many transfers of the next call, and then drops the response.
@@ -45,6 +46,7 @@ impl Default for MemoryLedger {
             now_ns: START_NS,
             rows: Vec::new(),
             write_requests: 0,
+            history_requests: 0,
             fail_at_request: None,
             interrupt_after: None,
             page_size: 3,
@@ -85,6 +87,21 @@ impl MemoryLedger {
         self.apply(CommandBody::CreateTransfers(events))
             .expect("the command applies")
             .transfers[0]
+    }
+
+    /// Books the transfer that refunds `amount` of `original`.
+    pub fn refund(&mut self, original: Transfer, amount: u128) {
+        let reply = self.book_transfer(Transfer {
+            id: TransferId(self.rows.len() as u128),
+            debit_account_id: original.credit_account_id,
+            credit_account_id: original.debit_account_id,
+            amount: ledger::Amount(amount),
+            user_data_128: original.id.0,
+            ledger: original.ledger,
+            code: original.code,
+            ..Transfer::default()
+        });
+        assert_eq!(reply.result, ledger::CreateTransferResult::Created);
     }
 
     fn book_concurrent_transfer(&mut self) {
@@ -248,8 +265,25 @@ impl LedgerPort for MemoryLedger {
         query: &HistoryQuery,
         visit: &mut dyn FnMut(StoredTransfer),
     ) -> Result<(), PortError> {
+        self.history_requests += 1;
         self.applied_transfers(|transfer| query.matches(transfer))
             .for_each(visit);
+        Ok(())
+    }
+
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        values: &[u128],
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.history_requests += 1;
+        let values: HashSet<u128> = values.iter().copied().collect();
+        self.applied_transfers(|transfer| {
+            query.matches(transfer) && values.contains(&key.value_of(transfer))
+        })
+        .for_each(visit);
         Ok(())
     }
 

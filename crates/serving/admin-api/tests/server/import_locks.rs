@@ -1,4 +1,4 @@
-//! Import locks, over gRPC.
+//! Import locks and batched queries, over gRPC.
 
 use crate::support::Server;
 use serde_json::json;
@@ -68,5 +68,52 @@ async fn a_write_is_refused_unless_its_holder_has_its_locks() {
         (lock(0, &[1]).await, lock(3, &[65_536]).await),
         (Err(Code::InvalidArgument), Err(Code::InvalidArgument))
     );
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_of_queries_answers_the_leading_values_that_fit() {
+    let server = Server::start().await;
+    let accounts = [1, 2, 3].map(|id| json!({ "id": id, "ledger": 7, "code": 1 }));
+    let transfers = (1..=2_003).map(|id| {
+        let debtor = if id <= 2 { 1 } else { 2 };
+        json!({ "id": id, "debit_account_id": debtor, "credit_account_id": 3, "amount": "1", "ledger": 7,
+            "code": 1, "user_data_128": format!("{id}") })
+    });
+    for (path, body) in [
+        ("/v1/accounts", json!({ "accounts": accounts })),
+        (
+            "/v1/transfers",
+            json!({ "transfers": transfers.collect::<Vec<_>>() }),
+        ),
+    ] {
+        server.post(path, &body.to_string()).await.ok();
+    }
+    let mut client = LedgerClient::connect(format!("http://{}", server.address))
+        .await
+        .unwrap();
+    for (entry, expected) in [
+        ("debtor:9,1,3", Ok((3, 2))),
+        ("debtor:1,2,3", Ok((1, 2))),
+        ("debtor:2,1", Ok((0, 0))),
+        ("user_data_128:a,ffff,b", Ok((3, 2))),
+        ("refunded:1,2", Ok((2, 0))),
+        ("user_data_64:0", Err(Code::InvalidArgument)),
+        ("amount:1", Err(Code::InvalidArgument)),
+    ] {
+        let mut request = Request::new(v1::QueryRequest::default());
+        request
+            .metadata_mut()
+            .insert(wire::FOR_EACH, entry.parse().unwrap());
+        let reply = client
+            .query_transfers(request)
+            .await
+            .map_err(|status| status.code());
+        let counts = reply.map(|reply| {
+            let page = reply.into_inner();
+            (page.next_page.parse::<usize>().unwrap(), page.transfers.len())
+        });
+        assert_eq!(counts, expected, "{entry}");
+    }
     server.stop().await;
 }

@@ -32,6 +32,21 @@ impl Gateway {
         }
     }
 
+    /// Whether [`Gateway::require_all_debits`] accepts the caller for every account.
+    pub(super) fn shows_all_payments(&self, request: Request<'_>) -> bool {
+        let access = self.node.access();
+        let reads = [
+            (request.action, Some(&GET_ACCOUNT_TRANSFERS)),
+            (&SCHEDULED_TRANSFERS, None),
+            (&LOOKUP_TRANSFERS, None),
+        ];
+        reads.into_iter().all(|(action, via)| {
+            self.authorizer
+                .permissions(&access, request.caller, action, via)
+                .is_ok_and(|it| it.is_all())
+        })
+    }
+
     /// Rejects a caller whose policies could hide a booked or scheduled payment from this account.
     ///
     /// The decision depends on the policies and on what the caller may read of the account, never on its

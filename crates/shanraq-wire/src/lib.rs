@@ -38,6 +38,11 @@ pub const IMPORT_LOCK: &str = "shanraq-import-lock";
 /// gRPC metadata of `QueryTransfers` for one account and ledger: rejects the query if the caller's policies
 /// could hide a booked or scheduled payment from that account.
 pub const ALL_DEBITS: &str = "shanraq-all-debits";
+/// gRPC metadata of `QueryTransfers`: repeats the query for each of several values. It has the form `KEY:1f,2a`, with
+/// hexadecimal values of `debtor`, `user_data_128`, `user_data_64` or `refunded`. The query's `limit` must be 0, so
+/// that a node without this feature rejects it. The reply has all matches of some leading values, and the decimal
+/// number of those values in `next_page`.
+pub const FOR_EACH: &str = "shanraq-for-each";
 /// The error code of a write that was rejected because the holder lost its import locks.
 pub const LOCK_LOST: &str = "API-0029";
 /// gRPC trailer: milliseconds to wait before trying again.

@@ -5,13 +5,13 @@
 //! [`LedgerPort::authorize_transfers`] predicts a denial.
 
 use crate::PortError;
-use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use crate::port::{HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Balances, Code, CreateAccountResult,
     CreateTransferResult, DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags,
     TransferId, TransferReply,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 pub struct DryRun<'p> {
     ledger: &'p mut dyn LedgerPort,
@@ -215,6 +215,26 @@ impl LedgerPort for DryRun<'_> {
             |stored: &&StoredTransfer| !is_scheduled(&stored.transfer) && query.matches(&stored.transfer);
         self.recorded_transfers(query.debtor)
             .filter(matches_query)
+            .cloned()
+            .for_each(visit);
+        Ok(())
+    }
+
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        values: &[u128],
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        let mut real_values = values.to_vec();
+        real_values.retain(|value| key != HistoryKey::Debtor || !self.is_simulated(AccountId(*value)));
+        self.ledger.visit_histories(query, key, &real_values, visit)?;
+        let values: HashSet<u128> = values.iter().copied().collect();
+        self.transfers
+            .values()
+            .filter(|stored| values.contains(&key.value_of(&stored.transfer)))
+            .filter(|stored| !is_scheduled(&stored.transfer) && query.matches(&stored.transfer))
             .cloned()
             .for_each(visit);
         Ok(())

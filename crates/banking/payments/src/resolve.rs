@@ -9,8 +9,9 @@ use crate::fingerprint::MatchedTransfer;
 use crate::identity::{PaymentAttributes, RowIdentity, failure_marker_id};
 use crate::import::{ImportContext, check_result_count};
 use crate::port::{IdState, LedgerPort, StoredTransfer};
+use crate::reversals::find_reversed;
 use ledger::{CreateTransferResult, EVENTS_PER_REQUEST_MAX, TransferId};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// What the ledger has recorded under one of a row's ids that calls for an operator's approval before the row
 /// is booked under an unused id.
@@ -22,6 +23,8 @@ pub(crate) enum IdConflict {
     LegacyRejection,
     /// Its id holds an equal payment with a different `EndToEndId`.
     DifferentEndToEndId,
+    /// It was paid, and then refunded in full.
+    Reversed,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,6 +70,7 @@ pub(crate) fn look_up_transfers(
 struct LookupCache {
     states: HashMap<TransferId, IdState>,
     transfers: HashMap<TransferId, StoredTransfer>,
+    reversed: HashSet<TransferId>,
 }
 
 impl LookupCache {
@@ -80,7 +84,10 @@ impl LookupCache {
             .iter()
             .copied()
             .filter(|id| matches!(self.states[id], IdState::Applied(_)));
-        self.transfers.extend(look_up_transfers(port, applied_ids)?);
+        let applied = look_up_transfers(port, applied_ids)?;
+        self.reversed
+            .extend(find_reversed(port, applied.keys().copied())?);
+        self.transfers.extend(applied);
         Ok(())
     }
 
@@ -122,6 +129,10 @@ impl LookupCache {
                 && let Some(attributes) =
                     stored_attributes(id).filter(|attributes| attributes.matches_row(identity, calendar))
             {
+                if self.reversed.contains(&id) {
+                    unused_id.conflict = Some(IdConflict::Reversed);
+                    continue;
+                }
                 if !attributes.has_other_end_to_end_id(&identity.attributes) {
                     return already_stored(id, timestamp, false);
                 }
@@ -156,6 +167,9 @@ impl LookupCache {
                     }) =>
                 {
                     unused_id.conflict = Some(IdConflict::DifferentEndToEndId);
+                }
+                IdState::Applied(_) if self.reversed.contains(&id) => {
+                    unused_id.conflict = Some(IdConflict::Reversed);
                 }
                 IdState::Applied(timestamp) => return already_stored(id, timestamp, false),
                 IdState::Scheduled(timestamp) => return already_stored(id, timestamp, true),

@@ -9,6 +9,7 @@ mod journal_search;
 mod ledger_reads;
 mod preview;
 mod queries;
+mod query_batches;
 mod regions;
 mod replication;
 mod scans;

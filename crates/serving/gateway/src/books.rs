@@ -13,6 +13,7 @@ mod imports;
 mod labels;
 mod payment_files;
 mod preview;
+mod query_batches;
 mod read_filter;
 mod reads;
 mod refunds;
@@ -38,6 +39,7 @@ pub use payment_files::{
     VisiblePayment, VisibleReceipt,
 };
 pub use preview::Preview;
+pub use query_batches::QueryKey;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};
 pub use refunds::Reversal;

@@ -180,7 +180,7 @@ impl Node {
         receiver.await.map_err(|_| ReadError::Unavailable)
     }
 
-    async fn find_accounts(&self, ids: Vec<AccountId>) -> Result<Vec<FoundAccount>, ReadError> {
+    pub(super) async fn find_accounts(&self, ids: Vec<AccountId>) -> Result<Vec<FoundAccount>, ReadError> {
         match self.inner.shared.lent_ledger.accounts(&ids) {
             Some(found) => Ok(found),
             None => self.read_state(|sender| StateRead::Accounts(ids, sender)).await,

@@ -65,6 +65,9 @@ impl Service {
         call: Call,
         request: Request<v1::QueryRequest>,
     ) -> Result<v1::TransferPage, ApiError> {
+        if request.metadata().contains_key(wire::FOR_EACH) {
+            return self.find_transfer_batch(call, request).await;
+        }
         let query = request.get_ref();
         let filter = filter_from_wire(query, PageKind::Transfers)?;
         let account_filter = match &query.of {
@@ -165,7 +168,7 @@ fn query_timestamp(field_name: &str, number: u64) -> Result<TimestampNs, ApiErro
     check_nanoseconds(number).map_err(|detail| invalid_field(field_name, detail))
 }
 
-fn filter_from_wire(query: &v1::QueryRequest, kind: PageKind) -> Result<Filter, ApiError> {
+pub(super) fn filter_from_wire(query: &v1::QueryRequest, kind: PageKind) -> Result<Filter, ApiError> {
     let code = u16::try_from(query.code).map_err(|_| invalid_field("code", "must be at most 65535"))?;
     let order = match v1::Order::try_from(query.order) {
         Ok(v1::Order::Unspecified | v1::Order::NewestFirst) => Order::NewestFirst,
@@ -234,7 +237,7 @@ fn account_page(page: Filtered<Page<AccountView>>) -> Result<v1::AccountPage, Ap
     })
 }
 
-fn transfer_page(page: Filtered<Page<VisibleTransfer>>) -> Result<v1::TransferPage, ApiError> {
+pub(super) fn transfer_page(page: Filtered<Page<VisibleTransfer>>) -> Result<v1::TransferPage, ApiError> {
     let page = page.into_inner();
     let next_page = page.next.map_or(String::new(), |after| {
         page::format_token(PageKind::Transfers, after)

@@ -528,6 +528,12 @@ impl Transcript<'_> {
                 .metadata_mut()
                 .insert(wire::ALL_DEBITS, "1".parse().unwrap());
             self.record_grpc("queryTransfers", client.query_transfers(all_debits).await);
+            let mut batch = with_key(self.key, v1::QueryRequest::default());
+            let entry = format!("debtor:{:x}", wire::convert::number(account_id));
+            batch
+                .metadata_mut()
+                .insert(wire::FOR_EACH, entry.parse().unwrap());
+            self.record_grpc("queryTransfers", client.query_transfers(batch).await);
             let request = v1::ScheduledTransfersRequest {
                 account_id,
                 limit: 2,

@@ -10,6 +10,7 @@ mod journal_search;
 mod ledger_reads;
 mod preview;
 mod queries;
+mod query_batches;
 mod references;
 mod regions;
 mod replication;

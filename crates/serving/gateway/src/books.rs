@@ -18,6 +18,7 @@ mod payment_facts;
 mod payment_files;
 mod payments;
 mod preview;
+mod query_batches;
 mod read_filter;
 mod reads;
 mod refunds;
@@ -49,6 +50,7 @@ pub use payment_files::{
 pub use payment_view::{Party, PaymentFacts};
 pub use payments::Payment;
 pub use preview::Preview;
+pub use query_batches::QueryKey;
 pub use read_filter::{Filtered, VisibleTransfer};
 pub use reads::{Page, PageToken, VisibleTrialBalance};
 pub use results::{ResultNotes, TransferResults};

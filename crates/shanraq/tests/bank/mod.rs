@@ -13,6 +13,7 @@ mod money;
 mod planted;
 mod recovery;
 mod restrictions;
+mod views;
 
 use model::Bank;
 use rand::rngs::StdRng;

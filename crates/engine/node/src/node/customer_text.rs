@@ -3,10 +3,10 @@
 use super::Node;
 use crate::metadata::account_header;
 use crate::{PlainText, ReadError, Withheld};
-use account_keys::{ACCOUNTS_MAX, AccountKeys, KeySet};
-use history::{AccountSide, Filter, HistoryError, Order, Reader, StoredRow};
+use account_keys::{AccountKeys, KeySet};
+use history::{AccountSide, Filter, Order};
 use ledger::envelope::{self, Envelope};
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, RowKind, TransferFlags};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, RowKind};
 use records::Collection;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,27 +29,6 @@ pub struct TextCensus {
 
 fn is_indestructible(encrypted: &[u8]) -> u64 {
     account_header(encrypted).is_none().into()
-}
-
-/// The first transfer of the linked chain that a row continues. It holds the metadata of a transaction.
-fn first_of_chain(reader: &Reader, row: &StoredRow) -> Result<Option<StoredRow>, HistoryError> {
-    let mut filter = Filter {
-        limit: 1,
-        order: Order::NewestFirst,
-        after: Some(row.number),
-        ..Filter::default()
-    };
-    let mut first = None;
-    for _ in 0..ACCOUNTS_MAX {
-        let previous = reader.query_transfers(&filter)?.items.pop();
-        let Some(previous) = previous.filter(|it| it.row.transfer.flags.contains(TransferFlags::LINKED))
-        else {
-            break;
-        };
-        filter.after = Some(previous.number);
-        first = Some(previous);
-    }
-    Ok(first)
 }
 
 impl Node {
@@ -275,11 +254,13 @@ impl Node {
             loop {
                 let page = self.scan_history(move |reader| {
                     let mut page = reader.query_transfers(&filter)?;
-                    let heads = page
-                        .items
-                        .iter()
-                        .filter_map(|it| first_of_chain(reader, it).transpose());
-                    let heads: Vec<StoredRow> = heads.collect::<Result<_, _>>()?;
+                    // The first leg holds the text of a transaction.
+                    let numbers = page.items.iter().map(|it| it.number).collect();
+                    let heads: BTreeSet<_> = reader.first_legs(&numbers)?.into_values().collect();
+                    let heads = reader
+                        .lookup_transfers(&Vec::from_iter(heads))?
+                        .into_iter()
+                        .flatten();
                     let cursor = page.items.last().map(|it| it.number);
                     page.items.extend(heads);
                     Ok((page, cursor))

@@ -3,12 +3,18 @@
 //!
 //! The sequencer looks up the markers, applies the request and records the markers in one step and one block,
 //! so requests with the same key never race. The journal and the index need no special support.
+//!
+//! A request that runs later or on another shard has its markers recorded ahead, as a claim. A claim names the request's
+//! first transfer, so that a replay list can connect the two.
 
 use crate::{IdempotencyMarkers, Reply};
 use ledger::{
     AccountId, ActorId, Archive, ArchiveFault, Code, Command, CommandBody, CreateAccountResult,
     CreateTransferResult, Events, Ledger, LedgerId, Transfer, TransferId,
 };
+
+/// The rules version from which a claim differs from other markers.
+const CLAIMS_SINCE: u32 = 9;
 
 /// How an idempotency key was used before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +85,46 @@ pub fn marker_command(actor: ActorId, markers: &IdempotencyMarkers) -> Command {
     Command { actor, body }
 }
 
+/// Builds the command that records the markers ahead of their request. A payment file has no `first_id`.
+#[must_use]
+pub fn claim_command(
+    actor: ActorId,
+    markers: &IdempotencyMarkers,
+    first_id: Option<TransferId>,
+    rules_version: u32,
+) -> Command {
+    let mut command = marker_command(actor, markers);
+    if let CommandBody::CreateTransfers(request) = &mut command.body
+        && rules_version >= CLAIMS_SINCE
+    {
+        request.events[0].user_data_128 = first_id.filter(|id| id.0 != 0).unwrap_or(markers.key).0;
+    }
+    command
+}
+
+/// The markers of a claim or of its replay, and the transfer that it names.
+#[must_use]
+pub fn claim_in(command: &state::Command) -> Option<(IdempotencyMarkers, TransferId)> {
+    let CommandBody::CreateTransfers(Events { events, .. }) = command.ledger_body()? else {
+        return None;
+    };
+    let key = events.first().filter(|it| it.user_data_128 != 0)?;
+    let markers = IdempotencyMarkers {
+        key: key.id,
+        request: TransferId(key.credit_account_id.0),
+    };
+    let is_claim = is_key_marker(key, &markers) && (events.len() == 1 || is_marker_command(command));
+    is_claim.then_some((markers, TransferId(key.user_data_128)))
+}
+
+fn is_key_marker(transfer: &Transfer, markers: &IdempotencyMarkers) -> bool {
+    marker_transfer(markers.key, markers)
+        == Transfer {
+            user_data_128: 0,
+            ..*transfer
+        }
+}
+
 /// Whether a command only records idempotency markers. Journal readers may skip such commands.
 #[must_use]
 pub fn is_marker_command(command: &state::Command) -> bool {
@@ -96,7 +142,7 @@ pub fn markers_in(command: &state::Command) -> Option<IdempotencyMarkers> {
         key: key.id,
         request: request.id,
     };
-    (*key == marker_transfer(markers.key, &markers) && *request == marker_transfer(markers.request, &markers))
+    (is_key_marker(key, &markers) && *request == marker_transfer(markers.request, &markers))
         .then_some(markers)
 }
 

@@ -86,6 +86,9 @@ enum_codec! { StepResult { 1 => Done, 2 => Exists, 3 => Skipped, 4 => Refused(re
 /// The result of a chain that exists in part. The ledger compares a repeated chain only up to its first existing event.
 pub const DIFFERENT_CHAIN: &str = "exists_with_different_chain";
 
+/// How a step differs if its idempotency key now belongs to another request.
+pub const KEY_REUSED: &str = "not replayed, because another request has used its idempotency key";
+
 /// The shortest chain that starts with this event: itself, and an unlinked copy if it is linked. If its id is in use, the chain
 /// creates nothing, and its first result says whether the stored event is the same.
 pub fn comparison_chain<E: Clone + PartialEq>(event: &E, unlink: fn(&mut E)) -> Vec<E> {

@@ -284,6 +284,15 @@ impl<A: Archive> Sequencer<A> {
         let command_time =
             TimestampNs(self.state.next_timestamp(now).0 + u64::from(!hits.payments.is_empty()));
         if let Some(rejection) = self.enforce_controls(command_time, &command, preconditions.as_deref())? {
+            if let (
+                SubmitError::ApprovalRequired {
+                    proposal: Some(_), ..
+                },
+                Some(markers),
+            ) = (&rejection, &markers)
+            {
+                self.claim_key_for_proposal(now, &command, markers)?;
+            }
             self.send_when_durable(DeferredReply::Rejection(reply, rejection));
             return Ok(());
         }

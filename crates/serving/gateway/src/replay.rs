@@ -6,12 +6,17 @@
 use crate::compliance_work::{holder, payment_subjects};
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
+use compliance::Subject;
 use controls::compliance::{ComplianceAction, Target};
 use controls::recovery::{RecoveryAction, ReplayList};
 use controls::{Action, Refusal, Setting};
 use evidence::record::SubjectKind;
-use ledger::{AccountFlags, AccountId, ActorId, EncryptedMetadata, EventMetadata, Events, TransferFlags};
-use node::replay::{DIFFERENT_CHAIN, Effect, Proof, Step, StepResult, comparison_chain, hash_all};
+use ledger::{
+    AccountFlags, AccountId, ActorId, EncryptedMetadata, EventMetadata, Events, Transfer, TransferFlags,
+};
+use node::replay::{
+    DIFFERENT_CHAIN, Effect, KEY_REUSED, Proof, Step, StepResult, comparison_chain, hash_all,
+};
 use node::{Preconditions, Reply, RequestBody, SubmitError, TransferRecord};
 use records::{Collection, PutDocument};
 use std::collections::HashSet;
@@ -57,6 +62,28 @@ fn comparisons<E: Clone + PartialEq>(
             })),
         }
     })
+}
+
+/// What is screened of a chain. Each held leg can be posted alone, so a hit in the first leg's text blocks all of them.
+fn replayed_subjects(chain: &Events<Transfer>) -> Vec<Subject> {
+    let is_waiting = |it: &Transfer| {
+        it.flags
+            .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
+    };
+    let mut subjects = payment_subjects(chain);
+    for subject in &mut subjects {
+        let waiting = subject.transfer.filter(is_waiting);
+        subject.target = waiting.map_or(Target::Pattern, |it| Target::WaitingPayment(it.id.0));
+    }
+    if let Some(text) = chain.metadata.first().filter(|it| it.index == 0 && it.has_text()) {
+        let other_legs = chain.events[1..].iter().copied().filter(is_waiting);
+        subjects.extend(other_legs.map(|leg| Subject {
+            target: Target::WaitingPayment(leg.id.0),
+            transfer: Some(leg),
+            metadata: text.sealed.clone(),
+        }));
+    }
+    subjects
 }
 
 fn caller_number(request: Request<'_>) -> u64 {
@@ -265,6 +292,15 @@ impl Gateway {
                     .await?,
             ]);
         }
+        // An added shard cannot look up keys. An earlier step has claimed this one, unless another request had it.
+        if let Some(markers) = proofs[0].step.markers
+            && proofs.len() == 1
+            && self.shard_count() > 1
+            && self.node.any_transfer_used(vec![markers.key]).await?
+            && !self.node.any_transfer_used(vec![markers.request]).await?
+        {
+            return Ok(vec![StepResult::Differs(KEY_REUSED.to_owned())]);
+        }
 
         let mut results = Vec::new();
         while results.len() < proofs.len() {
@@ -339,17 +375,7 @@ impl Gateway {
                         .iter()
                         .map(|at| holder(chain.events[at.index as usize].id.0, &at.sealed)),
                 ),
-                Effect::Transfers { chain, .. } => {
-                    subjects.extend(payment_subjects(chain).into_iter().map(|mut subject| {
-                        let waiting = subject.transfer.filter(|it| {
-                            it.flags
-                                .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
-                        });
-                        subject.target =
-                            waiting.map_or(Target::Pattern, |it| Target::WaitingPayment(it.id.0));
-                        subject
-                    }))
-                }
+                Effect::Transfers { chain, .. } => subjects.extend(replayed_subjects(chain)),
                 _ => {}
             }
         }

@@ -30,9 +30,13 @@ pub struct ListWriter<'a> {
     pub cipher: &'a MetadataCipher,
 }
 
+/// The idempotency keys that were recorded ahead of their requests, by maker and transfer.
+type Claims = HashMap<(u128, TransferId), IdempotencyMarkers>;
+
 /// What is known while one shard's blocks are read.
 struct ShardState<'a> {
     tail: &'a Tail,
+    claims: &'a Claims,
     /// What each balancing transfer moved.
     amounts: HashMap<TransferId, Amount>,
     /// The idempotency keys of the cross-shard chains that have begun, by their first id.
@@ -57,10 +61,15 @@ impl ListWriter<'_> {
 
     /// Returns the number of transfers in the list. There is one source for each of the ledger's own tails.
     pub fn write(&self, sources: &[ListSource<'_>], out: &mut impl Write) -> Result<u64> {
+        let claims = match sources.first() {
+            Some(&(blocks, cut)) => lost_claims(blocks, cut)?,
+            None => Claims::new(),
+        };
         let mut shards = Vec::new();
         for (&(blocks, cut), tail) in sources.iter().zip(self.loss.tails.iter().filter(|it| it.is_own)) {
             let mut shard = ShardState {
                 tail,
+                claims: &claims,
                 amounts: balancing_amounts(blocks, cut, tail)?,
                 begun: HashMap::new(),
             };
@@ -117,7 +126,13 @@ impl ListWriter<'_> {
                 .extend(markers.map(|it| (chain.events.events[0].id, it)));
         }
         if let Some(CommandBody::CreateTransfers(request)) = entry.command.ledger_body() {
-            markers = shard.begun.remove(&request.events[0].id).or(markers);
+            let id = request.events[0].id;
+            let own_claim = node::claim_in(&entry.command).map(|(markers, _)| markers);
+            let earlier_claim = shard.claims.get(&(entry.command.actor().0, id)).copied();
+            markers = own_claim
+                .or(shard.begun.remove(&id))
+                .or(markers)
+                .or(earlier_claim);
         }
         let text = TextReader {
             cipher: self.cipher,
@@ -200,7 +215,31 @@ fn markers_of(entries: &[Entry]) -> Option<IdempotencyMarkers> {
     let [previous, marker] = entries.array_windows().take(2).find(|[_, next]| !is_hit(next))?;
     let belongs = marker.timestamp.0 == previous.last_event_timestamp().0 + 1
         && marker.command.actor() == entries[0].command.actor();
-    node::markers_in(&marker.command).filter(|_| belongs)
+    node::markers_in(&marker.command).filter(|_| belongs && node::claim_in(&marker.command).is_none())
+}
+
+/// Reads the claims of shard 0. The claim that follows a proposal covers all of its transfers, which may be booked in parts.
+fn lost_claims(blocks: &dyn BlockReader, cut: Cut) -> Result<Claims> {
+    let mut claims = Claims::new();
+    for block in blocks.scan(cut.height) {
+        let block = block?;
+        let entries = cut.entries_after(&block);
+        for (index, entry) in entries.iter().enumerate() {
+            let Some((markers, first_id)) = node::claim_in(&entry.command) else {
+                continue;
+            };
+            let maker = entry.command.actor().0;
+            claims.insert((maker, first_id), markers);
+            if let Some(Command::Controls(previous)) = entries[..index].last().map(|it| &it.command)
+                && let controls::Action::Propose(proposal) = &previous.action
+                && let Some(proposed) = proposal.content.transfers()
+                && proposed.events.first().is_some_and(|it| it.id == first_id)
+            {
+                claims.extend(proposed.events.iter().map(|it| ((maker, it.id), markers)));
+            }
+        }
+    }
+    Ok(claims)
 }
 
 /// The journal does not hold what a balancing transfer moved, so finding out takes a replay of the whole shard.

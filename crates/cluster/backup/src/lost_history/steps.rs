@@ -33,6 +33,13 @@ pub(super) fn steps_of(entry: &Entry, shard: ShardId) -> Vec<Step> {
 fn effects_of(entry: &Entry) -> Vec<(usize, Effect)> {
     let mut effects = Vec::new();
     match (entry.command.ledger_body(), &entry.results) {
+        // The step uses up the id of the key, and its markers then record the request.
+        (Some(CommandBody::CreateTransfers(claim)), Results::Transfers(results))
+            if node::claim_in(&entry.command).is_some() =>
+        {
+            let is_recorded = results[0].burns_id();
+            effects.extend(is_recorded.then_some((0, Effect::Failed(claim.events[0], results[0]))));
+        }
         _ if node::is_marker_command(&entry.command) => {}
         (Some(CommandBody::CreateAccounts(request)), Results::Accounts(results)) => {
             let created = positions(shards::account_chains(&request.events))

@@ -5,7 +5,7 @@ use super::Sequencer;
 use super::dedicated_blocks::DedicatedEntry;
 use crate::reads::DeferredReply;
 use crate::reply::ReplySender;
-use crate::{NodeError, Preconditions, Reply, SubmitError};
+use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::Finding;
 use controls::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
@@ -132,6 +132,22 @@ impl<A: Archive> Sequencer<A> {
         }
         let proposal = pending_id(self);
         Ok(SubmitError::ApprovalRequired { reason, proposal })
+    }
+
+    /// Binds an idempotency key to a request that has a proposal, so that the key cannot make a second one.
+    pub(super) fn claim_key_for_proposal(
+        &mut self,
+        now: TimestampNs,
+        command: &Command,
+        markers: &IdempotencyMarkers,
+    ) -> Result<(), NodeError> {
+        let first_id = self.transfers_of(command).map(|(it, _)| it.events[0].id);
+        let claim = crate::claim_command(command.actor(), markers, first_id, self.state.rules_version());
+        // The skipped nanosecond shows that the markers do not belong to the previous entry.
+        self.record_marker(
+            TimestampNs(self.state.next_timestamp(now).0 + 1),
+            Some(claim.into()),
+        )
     }
 
     pub(super) fn check_payment_file(

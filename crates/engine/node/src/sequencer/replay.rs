@@ -5,7 +5,7 @@
 use super::{CommandWrite, Sequencer};
 use crate::idempotency::{self, KeyUse};
 use crate::reads::DeferredReply;
-use crate::replay::{Effect, Step, StepResult};
+use crate::replay::{Effect, KEY_REUSED, Step, StepResult};
 use crate::reply::ReplySender;
 use crate::{NodeError, Reply, SubmitError};
 use ledger::{
@@ -47,7 +47,9 @@ impl<A: Archive> Sequencer<A> {
             reply.send(Err(SubmitError::SHARD_UNAVAILABLE));
             return Ok(());
         }
-        let marker = step.markers.map(|it| {
+        // Only shard 0 stores keys.
+        let markers = step.markers.filter(|_| self.cross_shard.is_first_shard());
+        let marker = markers.map(|it| {
             command_of(
                 step,
                 idempotency::marker_command(ActorId(0), &it).body,
@@ -82,9 +84,7 @@ impl<A: Archive> Sequencer<A> {
         if let Some(markers) = &step.markers
             && idempotency::lookup_key_use(ledger, &self.history, markers)? == KeyUse::Conflict
         {
-            return Ok(differs(
-                "not replayed, because another request has used its idempotency key",
-            ));
+            return Ok(differs(KEY_REUSED));
         }
         let apply = |body, verdict| Plan::Apply(command_of(step, body, verdict));
         let usage = |id| ledger.find_id_usage(&self.history, id);

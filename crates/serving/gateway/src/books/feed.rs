@@ -385,6 +385,7 @@ fn split_into_runs<T>(events: Vec<Option<T>>, to_body: impl Fn(Vec<T>) -> FeedBo
 pub(super) fn belongs_in_feed(entry: &Entry) -> bool {
     use state::Command::{Access, Controls, Documents, Shard};
     !node::is_marker_command(&entry.command)
+        && node::claim_in(&entry.command).is_none()
         && !matches!(entry.command, Access(_) | Documents(_) | Controls(_) | Shard(_))
 }
 

@@ -207,7 +207,7 @@ impl Gateway {
             key: key.key_marker(RequestKind::Transfers),
             request: TransferId(derive_id(key.client, &key_and_digest, 0)),
         };
-        self.claim_key(request, markers).await
+        self.claim_key(request, markers, None).await
     }
 
     /// Records markers ahead of a request that shard 0 cannot apply in one step with them. Fails if the key belongs to
@@ -216,9 +216,11 @@ impl Gateway {
         &self,
         request: Request<'_>,
         markers: IdempotencyMarkers,
+        first_id: Option<TransferId>,
     ) -> Result<(), AuthError> {
         let actor = request.caller.actor_id();
-        let CommandBody::CreateTransfers(events) = node::marker_command(actor, &markers).body else {
+        let claim = node::claim_command(actor, &markers, first_id, self.node.rules_version());
+        let CommandBody::CreateTransfers(events) = claim.body else {
             return Err(AuthError::Internal);
         };
         let preconditions = Preconditions {

@@ -398,7 +398,8 @@ impl Gateway {
             Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly)))
                 if key.allows_any_shard =>
             {
-                match Box::pin(self.claim_key(request, markers)).await {
+                let first_id = write.transfers().first().map(|it| it.id);
+                match Box::pin(self.claim_key(request, markers, first_id)).await {
                     Ok(()) => {
                         Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await
                     }

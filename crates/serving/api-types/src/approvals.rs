@@ -196,6 +196,9 @@ pub struct ProposedTransfer {
     /// When a scheduled transfer is due, or the time of an imported one, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Uint64>,
+    /// The payment's reference. A transaction has it on its first leg.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
     /// The metadata, as JSON text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<String>,

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 const PROPOSE_HEADER: &str = "Shanraq-Propose";
 
-/// A transfer and the JSON text of its metadata.
-type TransferWithMetadata = (Transfer, Option<Vec<u8>>);
+/// A transfer, the JSON text of its metadata, and its reference.
+type TransferWithText = (Transfer, Option<Vec<u8>>, Option<String>);
 
 /// A proposal as one caller may see it.
 pub struct VisibleProposal {
@@ -359,12 +359,12 @@ impl Gateway {
         )
     }
 
-    /// The proposal's transfers in this range, each with its decrypted metadata. Empty if they are hidden.
+    /// The proposal's transfers in this range, each with its decrypted text. Empty if they are hidden.
     pub fn proposed_transfers(
         &self,
         visible: &VisibleProposal,
         range: std::ops::Range<usize>,
-    ) -> Result<Vec<TransferWithMetadata>, AuthError> {
+    ) -> Result<Vec<TransferWithText>, AuthError> {
         let Some(events) = visible
             .proposal
             .request
@@ -379,12 +379,10 @@ impl Gateway {
                 .metadata
                 .binary_search_by_key(&index, |it| it.index as usize);
             let encrypted = position.ok().map(|position| &*events.metadata[position].sealed);
-            Ok((
-                *transfer,
-                self.node
-                    .read_text(crate::HasAccounts::accounts(transfer), encrypted)?
-                    .0,
-            ))
+            let accounts = crate::HasAccounts::accounts(transfer);
+            let (metadata, _) = self.node.read_text(accounts, encrypted)?;
+            let (_, reference) = self.node.read_annotations(accounts, encrypted)?;
+            Ok((*transfer, metadata, reference))
         };
         events
             .events

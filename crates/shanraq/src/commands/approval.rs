@@ -285,6 +285,7 @@ fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
         details.extend(transfer.pending_id.map(|id| format!("of hold {id}")));
         details.extend(transfer.refund_of.map(|id| format!("refund of {id}")));
         details.extend(transfer.timestamp.map(format_time));
+        details.extend(transfer.reference.as_ref().map(|it| format!("reference {it:?}")));
         details.extend(transfer.metadata.clone().filter(|it| !it.is_empty()));
         print_line(&format!(
             "transfer {}: {} from {} to {}  {}",

@@ -6,6 +6,7 @@ mod changes;
 mod checks;
 mod contracts;
 mod faults;
+mod keys;
 mod known_failures;
 mod model;
 mod money;

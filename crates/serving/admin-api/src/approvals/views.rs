@@ -109,7 +109,10 @@ fn readable(text: &str) -> String {
     format!("{value:#}")
 }
 
-fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>), is_refund: bool) -> ProposedTransfer {
+fn proposed_transfer(
+    (transfer, metadata, reference): (Transfer, Option<Vec<u8>>, Option<String>),
+    is_refund: bool,
+) -> ProposedTransfer {
     ProposedTransfer {
         id: Decimal(transfer.id.0),
         debit_account_id: Decimal(transfer.debit_account_id.0),
@@ -127,6 +130,7 @@ fn proposed_transfer((transfer, metadata): (Transfer, Option<Vec<u8>>), is_refun
             .filter(|id| id.0 != 0)
             .map(|id| Decimal(id.0)),
         timestamp: Some(transfer.timestamp.0).filter(|time| *time != 0).map(Uint64),
+        reference,
         metadata: metadata.map(|json| String::from_utf8_lossy(&wire::metadata::repaired(json)).into_owned()),
     }
 }

@@ -222,6 +222,7 @@ fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Markup {
             p { (t!(v, "hold")) " " a.id href={ "/console/transfers/" (id) } { (id) } }
         }
         @if let Some(time) = transfer.timestamp { p { (v.time(time)) } }
+        @if let Some(reference) = &transfer.reference { p { (t!(v, "files-reference")) ": " (reference) } }
         @if let Some(metadata) = transfer.metadata.as_deref() { pre { (metadata) } }
     }
 }

@@ -112,7 +112,9 @@ impl AccountCache {
             }
         }
         self.refuse_claimed(ledger, &mut missing)?;
-        self.create_accounts(ledger, &missing)
+        self.create_accounts(ledger, &missing)?;
+        // An assignment may have overtaken the creation. None can succeed after it.
+        self.refuse_claimed(ledger, &mut missing)
     }
 
     fn refuse(&mut self, account: &NewAccount, reason: &str) {

@@ -121,6 +121,8 @@ pub(crate) struct PaymentAttributes {
     pub(crate) execution_date: Option<Date>,
     /// For an undated payment, the creation date of its file, if stated.
     pub(crate) file_created: Option<Date>,
+    /// Identifies that file after a change of the time zone has moved its date.
+    file_created_at: Option<jiff::Timestamp>,
     /// The day on which the payment was imported or booked, or is due.
     pub(crate) recorded_on: Date,
     /// See [`hash_without_currency`].
@@ -166,6 +168,10 @@ impl PaymentAttributes {
             file_created: execution_date
                 .is_none()
                 .then(|| file.creation_date(calendar))
+                .flatten(),
+            file_created_at: execution_date
+                .is_none()
+                .then(|| file.creation_instant())
                 .flatten(),
             recorded_on: calendar.today(),
             creditor_and_amount: hash_without_currency(
@@ -221,6 +227,7 @@ impl PaymentAttributes {
             },
             execution_date: calendar::decode_date(transfer.user_data_32),
             file_created: text_field("file_created").and_then(|text| text.parse().ok()),
+            file_created_at: text_field("file_created_at").and_then(|text| text.parse().ok()),
             recorded_on: calendar.date_at(to_timestamp(transfer.timestamp)),
             creditor_and_amount: hash_without_currency(
                 account_field("creditor_account").as_ref(),
@@ -258,6 +265,9 @@ impl PaymentAttributes {
     /// Whether both are undated, and their files were created too far apart to belong to the same payment
     /// run.
     pub(crate) fn is_from_another_payment_run(&self, other: &Self, calendar: &Calendar) -> bool {
+        if self.file_created_at.is_some() && self.file_created_at == other.file_created_at {
+            return false;
+        }
         self.file_created
             .zip(other.file_created)
             .is_some_and(|(one, other)| {

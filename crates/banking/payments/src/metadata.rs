@@ -151,6 +151,12 @@ fn base_fields(
         ("debtor_name", name(&batch.debtor)),
         ("end_to_end_id", payment.end_to_end_id.clone()),
         ("file_created", file_created.map(|date| date.to_string())),
+        (
+            "file_created_at",
+            file_created
+                .and_then(|_| file.creation_instant())
+                .map(|at| at.to_string()),
+        ),
         ("instruction_id", payment.instruction_id.clone()),
         (
             "message_id",

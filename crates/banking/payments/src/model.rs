@@ -109,6 +109,15 @@ impl Initiation {
         )
     }
 
+    /// The file's creation time, if it has a UTC offset. Only then does its date depend on the bank's time zone.
+    pub(crate) fn creation_instant(&self) -> Option<jiff::Timestamp> {
+        let stated = StatedTime::parse(self.created.as_deref()?)?;
+        stated
+            .offset?
+            .to_timestamp(stated.date.to_datetime(stated.time?))
+            .ok()
+    }
+
     /// Clones everything except the batches.
     pub(crate) fn clone_without_batches(&self) -> Self {
         Self {

@@ -526,3 +526,26 @@ fn debtors_and_references_are_looked_up_in_batches() {
     });
     assert_eq!(few, many);
 }
+
+#[test]
+fn an_undated_file_is_not_paid_again_in_another_time_zone() {
+    for (window, is_from_release, expected) in [(0, false, "again"), (1, false, "again"), (0, true, "AM05")] {
+        let mut bank = TestBank::new("warn");
+        let text = format!(
+            "{}\n[payments]\nrepeated = \"warn\"\nundated_window_days = {window}\n",
+            support::MAPPING
+        );
+        bank.mapping = Mapping::parse(&text, "mapping.toml").unwrap();
+        let file = rent_message("M", "2026-11-20T10:30:00Z", "<Dt>1999-01-01</Dt>");
+        bank.mapping.set_time_zone("Pacific/Pago_Pago").unwrap();
+        assert_eq!(bank.import(&file), "ACSC");
+        if is_from_release {
+            let stored = bank.ledger.rows[0].1.as_mut().unwrap();
+            *stored = String::from_utf8_lossy(stored)
+                .replace("file_created_at", "unknown")
+                .into_bytes();
+        }
+        bank.mapping.set_time_zone("Pacific/Kiritimati").unwrap();
+        assert_eq!(bank.import(&file), expected);
+    }
+}

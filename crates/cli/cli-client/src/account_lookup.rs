@@ -2,7 +2,9 @@
 
 use crate::grpc::{GrpcClient, PermissionDenied, RemoteArgs};
 use anyhow::{Context, Result, bail};
-use api_types::accounts::StoredAccount;
+use api_types::accounts::{AccountPage, StoredAccount};
+use api_types::queries::Lookup;
+use api_types::values::Id;
 use ledger::AccountId;
 use payments::account_names::{
     Interpretation, identification, interpretations, not_found_message, parse_account_id,
@@ -133,7 +135,7 @@ pub fn find(
 
 /// The id that a name has in each currency.
 fn ids_of(
-    remote: &GrpcClient,
+    remote: &mut GrpcClient,
     name: &Interpretation,
     currencies: &BTreeSet<&str>,
 ) -> Result<BTreeMap<String, AccountId>> {
@@ -170,13 +172,16 @@ fn identification_of(remote: &mut GrpcClient, id: AccountId, currency: &str) -> 
     })?;
     let account = page.accounts.first();
     let derived = account.and_then(|account| identification(id, currency, account.metadata_json.as_bytes()));
-    Ok(derived.or_else(|| {
-        let stored = remote
-            .rest
-            .get_as::<StoredAccount>(&format!("/v1/accounts/{id}"))
-            .ok()?;
-        AccountRef::parse(&stored.body.account_number?).ok()
-    }))
+    Ok(derived.or_else(|| AccountRef::parse(&labeled_account(remote, id)?.account_number?).ok()))
+}
+
+/// The account with its name and number, which only REST provides. `None` if that cannot be read.
+pub fn labeled_account(remote: &GrpcClient, id: AccountId) -> Option<StoredAccount> {
+    let lookup = Lookup { ids: vec![Id(id.0)] };
+    let page = remote
+        .rest
+        .query_as::<AccountPage>("/v1/accounts/lookup", &lookup);
+    page.ok()?.body.accounts.pop()
 }
 
 /// Returns the accounts that exist, with their ledgers.

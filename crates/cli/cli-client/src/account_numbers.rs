@@ -9,10 +9,22 @@ use payments::{AccountNumber, NumberState};
 use std::time::{Duration, Instant};
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// REST counts as blocked after this many failures, each followed by an answer over gRPC.
+const UNANSWERED_MAX: u32 = 3;
 
 impl GrpcClient {
+    fn wait_for_grpc(&mut self) -> Result<()> {
+        let reply = self.call(wire::v1::ListLedgersRequest {}, async |client, request| {
+            client.list_ledgers(request).await
+        });
+        match reply {
+            Err(error) if !error.is::<PermissionDenied>() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns which account each number names. Like [`Self::call`], it retries while the node is unavailable.
-    pub(crate) fn number_states(&self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>> {
+    pub(crate) fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>> {
         let items = numbers.iter().map(|it| NumberInCurrency {
             account_number: it.account.to_string().as_str().into(),
             currency: it.currency.as_str().into(),
@@ -21,7 +33,12 @@ impl GrpcClient {
             numbers: items.collect(),
         };
         let deadline = Instant::now() + RETRY_TIMEOUT;
+        let mut unanswered = 0;
         let routes = loop {
+            if self.is_grpc_only {
+                // The node refuses to open a derived account for a number in its directory.
+                return Ok(vec![NumberState::Derived; numbers.len()]);
+            }
             let error = match self
                 .rest
                 .query_as::<NumberRoutes>("/v1/accounts/numbers/lookup", &body)
@@ -33,7 +50,16 @@ impl GrpcClient {
                 // A node without this operation cannot run a ledger that has a directory.
                 Some(404) => return Ok(vec![NumberState::Derived; numbers.len()]),
                 Some(403) => bail!(PermissionDenied(format!("{error:#}"))),
-                None | Some(429 | 502..=504) if Instant::now() < deadline => std::thread::sleep(RETRY_DELAY),
+                None => {
+                    self.wait_for_grpc()?;
+                    unanswered += 1;
+                    if unanswered == UNANSWERED_MAX {
+                        eprintln!("warning: assigned account numbers cannot be read: {error:#}");
+                        self.is_grpc_only = true;
+                    }
+                    std::thread::sleep(RETRY_DELAY);
+                }
+                Some(429 | 502..=504) if Instant::now() < deadline => std::thread::sleep(RETRY_DELAY),
                 _ => return Err(error),
             }
         };

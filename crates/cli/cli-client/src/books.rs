@@ -10,6 +10,7 @@ use api_types::accounts::{
     SearchAccounts, StoredAccount,
 };
 use api_types::ledgers::{Ledger, LedgerList};
+use api_types::payments::{PaymentPage, QueryPayments};
 use api_types::queries::Lookup;
 use api_types::transfers::{
     Booking, CreateRefund, CreateReversal, NewTransfer, Preview, StoredTransfer, TransferPage,
@@ -41,6 +42,8 @@ pub enum Refund {
     Transfer(u128),
     /// What remains of the transaction with this id.
     Transaction(u128),
+    /// What remains of all legs of the transaction that contains the transfer with this id.
+    AllLegs(u128),
 }
 
 /// Why the ledger refused a refund.
@@ -208,7 +211,8 @@ impl BooksClient {
         Ok(points)
     }
 
-    fn transfer(&self, id: u128) -> Result<Response<StoredTransfer>> {
+    /// One transfer, with the ids of its transaction's legs.
+    pub fn transfer(&self, id: u128) -> Result<Response<StoredTransfer>> {
         self.client.get_as(&format!("/v1/transfers/{id}"))
     }
 
@@ -216,6 +220,35 @@ impl BooksClient {
     pub fn transfer_details(&self, id: u128) -> Result<Value> {
         let transfer = self.transfer(id)?;
         Ok(self.currencies()?.annotate(&transfer.json, transfer.ledger))
+    }
+
+    /// The transfers of all payments with a reference, newest payment first. Each has its `payment_state`.
+    pub fn find_transfers(&self, reference: &str) -> Result<Vec<Value>> {
+        let mut query = QueryPayments {
+            reference: reference.to_owned(),
+            limit: Some(100),
+            page: None,
+        };
+        let currencies = self.currencies()?;
+        let (mut found, mut seen) = (Vec::new(), HashSet::new());
+        loop {
+            let page: PaymentPage<Value> = self.client.query_as("/v1/payments/query", &query)?.body;
+            for payment in page.payments {
+                for json in payment.legs.into_iter().chain(payment.follow_ups) {
+                    let transfer = Response::<StoredTransfer>::decode(json)?;
+                    // A payment can appear on several pages, and an expiry has no id of its own.
+                    if seen.insert((transfer.id, transfer.pending_id)) {
+                        let mut value = currencies.annotate(&transfer.json, transfer.ledger);
+                        value["payment_state"] = payment.state.as_str().into();
+                        found.push(value);
+                    }
+                }
+            }
+            query.page = page.next_page;
+            if query.page.is_none() {
+                return Ok(found);
+            }
+        }
     }
 
     /// What the ledger would answer to a transfer.
@@ -258,11 +291,11 @@ impl BooksClient {
                 let path = format!("/v1/transfers/{original}/refunds");
                 self.client.post_as(&path, &CreateRefund { id, amount, metadata })
             }
-            Refund::Transfer(original) => self.client.post_as(
+            Refund::Transfer(original) | Refund::AllLegs(original) => self.client.post_as(
                 &format!("/v1/transfers/{original}/reversal"),
                 &CreateReversal {
                     id,
-                    whole_transaction: None,
+                    whole_transaction: matches!(refund, Refund::AllLegs(_)).then_some(true),
                     metadata,
                 },
             ),

@@ -57,6 +57,8 @@ pub struct GrpcClient {
     client: LedgerClient<Channel>,
     /// For the same node's operations that only REST has.
     pub(crate) rest: AdminClient,
+    /// Set once the node has answered gRPC but not REST, as it does behind some proxies.
+    pub(crate) is_grpc_only: bool,
 }
 
 impl GrpcClient {
@@ -99,6 +101,7 @@ impl GrpcClient {
             runtime,
             client,
             rest,
+            is_grpc_only: false,
         })
     }
 

@@ -1,6 +1,7 @@
 //! The gRPC implementation of the ledger interfaces that imports and statements use.
 
 mod import_lock;
+mod payment_facts;
 
 use crate::grpc::{CallFailed, GrpcClient, PermissionDenied};
 use anyhow::Error;
@@ -25,6 +26,8 @@ pub struct GrpcPort {
     import_lock: Option<ImportLock>,
     /// Cleared when the node rejects a batch of queries, as earlier releases do.
     batches_queries: bool,
+    /// Cleared when the facts of a statement's payments cannot be read.
+    reads_facts: bool,
 }
 
 impl GrpcPort {
@@ -35,6 +38,7 @@ impl GrpcPort {
             page_tokens: Vec::new(),
             import_lock: None,
             batches_queries: true,
+            reads_facts: true,
         }
     }
 
@@ -444,11 +448,17 @@ impl StatementPort for GrpcPort {
             client.query_transfers(request).await
         });
         let page = page.map_err(port_error)?;
-        let rows = page
+        let mut rows: Vec<EntryRow> = page
             .transfers
             .into_iter()
             .map(entry_from_wire)
             .collect::<Result<_, _>>()?;
+        if self.reads_facts
+            && let Err(error) = payment_facts::add_to(&mut rows, id, &self.remote.rest)
+        {
+            eprintln!("warning: the statement may lack inherited texts and counterparties: {error:#}");
+            self.reads_facts = false;
+        }
         let next = (!page.next_page.is_empty()).then(|| {
             self.page_tokens.push(page.next_page);
             RowNumber(self.page_tokens.len() as u64 - 1)

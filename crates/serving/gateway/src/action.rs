@@ -133,6 +133,15 @@ impl Action {
         }
     }
 
+    /// The operation whose policies and key scopes decide this one. Imports look up account numbers, and must work for a
+    /// caller whose rights name only `lookupAccounts`.
+    pub(crate) fn decided_as(&self) -> &Self {
+        match self.name {
+            "lookupAccountNumbers" => &LOOKUP_ACCOUNTS,
+            _ => self,
+        }
+    }
+
     /// The operation as policies see it.
     #[must_use]
     pub fn to_policy_action(&self) -> policy::Action {

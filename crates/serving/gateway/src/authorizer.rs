@@ -156,6 +156,7 @@ fn evaluator_via(
     via: Option<&Action>,
     environment: Environment,
 ) -> Evaluator {
+    let action = action.decided_as();
     let [equivalent, via] = [action.equivalent, via].map(|other| other.map(Action::to_policy_action));
     let grant = policies.grant(
         user,
@@ -339,7 +340,11 @@ fn check_key_restrictions(key: &Key, owner: &Actor, action: &Action) -> Result<(
     let is_in_scope = |name| key.scope.as_ref().is_none_or(|scope| scope.contains(name));
     let is_permitted_by_key = match is_invitation(key) {
         true => action.open_to == Some(SpecialCredential::Invitation),
-        false => is_in_scope(action.permission.name()) || is_in_scope(action.name),
+        false => {
+            is_in_scope(action.permission.name())
+                || is_in_scope(action.name)
+                || is_in_scope(action.decided_as().name)
+        }
     };
     if !is_permitted_by_key {
         return Err(AuthError::NotAllowed(action.name));

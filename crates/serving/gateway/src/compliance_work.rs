@@ -162,6 +162,16 @@ impl Gateway {
         request: Request<'_>,
         body: RequestBody,
     ) -> Result<Reply, AuthError> {
+        self.submit_screened_unless_exists(request, body, None).await
+    }
+
+    /// With an `account`, which must not exist, the caller handles [`SubmitError::PreconditionFailed`].
+    pub(crate) async fn submit_screened_unless_exists(
+        &self,
+        request: Request<'_>,
+        body: RequestBody,
+        account: Option<AccountId>,
+    ) -> Result<Reply, AuthError> {
         loop {
             let screened = match &body {
                 RequestBody::PutDocuments(documents) => {
@@ -185,11 +195,12 @@ impl Gateway {
             };
             let preconditions = Preconditions {
                 screened,
+                missing_accounts: account.into_iter().collect(),
                 ..Preconditions::default()
             };
             let pending = self.enqueue(request, request.caller.actor_id(), body.clone(), preconditions)?;
             match self.await_reply(pending, request.deadline).await {
-                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) if account.is_none() => {}
                 reply => return reply,
             }
         }

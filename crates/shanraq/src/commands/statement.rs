@@ -110,7 +110,9 @@ pub fn run(args: &StatementArgs) -> Result<()> {
         identification: account.identification,
         currency: account.ledger.currency,
         scale: u8::try_from(account.ledger.scale).unwrap_or(0),
-        owner: None,
+        owner: account_lookup::labeled_account(&remote, account.id)
+            .and_then(|it| it.name)
+            .filter(|name| !name.is_empty()),
         servicer_bic: mapping.as_ref().and_then(Mapping::bank_bic).map(str::to_owned),
         from: period.from,
         to: period.to,

@@ -67,6 +67,14 @@ enum Action {
         /// The argument is the id of a multi-leg transaction. All its transfers are reversed atomically.
         #[arg(long)]
         transaction: bool,
+        /// Atomically reverse all legs of the transaction that contains the transfer.
+        #[arg(long, conflicts_with = "transaction")]
+        whole_transaction: bool,
+    },
+    /// Show the transfers of all payments with a reference. Exits with 2 if there are none.
+    Find {
+        /// The whole reference, such as an order number.
+        reference: String,
     },
     /// Show one transfer with its refunds, or what became of a hold.
     Details {
@@ -175,10 +183,13 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             transfer,
             id,
             transaction,
+            whole_transaction,
         } => match transaction {
             true => refund(&args.remote, id, Refund::Transaction(transfer)),
-            false => refund(&args.remote, id, Refund::Transfer(transfer)),
+            false if whole_transaction => refund(&args.remote, id, Refund::AllLegs(transfer)),
+            false => reverse_one(&args.remote, id, transfer),
         },
+        Action::Find { reference } => find(&args.remote, reference),
         Action::Details { id } => {
             output::print(&[BooksClient::new(&args.remote)?.transfer_details(*id)?], json).map(|()| true)
         }
@@ -281,6 +292,29 @@ fn refund(remote: &RemoteArgs, id: u128, refund: Refund) -> Result<bool> {
     let is_booked = result.is_ok();
     let value = result.map_or_else(|refusal| json!(refusal), |booking| booking.json);
     output::print(&[value], remote.json).map(|()| is_booked)
+}
+
+/// Reverses one transfer, and warns if it has other legs.
+fn reverse_one(remote: &RemoteArgs, id: u128, transfer: u128) -> Result<bool> {
+    let is_booked = refund(remote, id, Refund::Transfer(transfer))?;
+    if is_booked
+        && let Ok(stored) = BooksClient::new(remote).and_then(|books| books.transfer(transfer))
+        && stored.leg_ids.len() > 1
+    {
+        eprintln!(
+            "warning: this reversed only one of {} legs; --whole-transaction reverses all that remains",
+            stored.leg_ids.len()
+        );
+    }
+    Ok(is_booked)
+}
+
+fn find(remote: &RemoteArgs, reference: &str) -> Result<bool> {
+    let transfers = BooksClient::new(remote)?.find_transfers(reference)?;
+    if transfers.is_empty() {
+        eprintln!("shanraq: no payment has this reference");
+    }
+    output::print(&transfers, remote.json).map(|()| !transfers.is_empty())
 }
 
 fn amount_and_ledger(remote: &mut GrpcClient, transfer: &Transfer, is_booked: bool) -> Result<(Amount, u32)> {

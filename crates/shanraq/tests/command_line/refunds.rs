@@ -85,3 +85,35 @@ fn labels_and_refunds_survive_a_restore_and_a_replay_of_what_it_discarded() {
         [&json!("0"), &account["balance"]]
     );
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_transaction_is_found_by_reference_reversed_whole_and_described_in_a_statement() {
+    let node = Node::temporary();
+    node.run_ok("ledger describe --ledger 1 --name Main --currency EUR");
+    let accounts = [1, 2, 3].map(|id| json!({ "id": id, "ledger": 1, "code": 1 }));
+    node.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
+    node.run_ok("account describe 1 --name Anna");
+    node.run_ok("account describe 3 --name Boris");
+    let postings = [("1", "debit", "5"), ("2", "credit", "2"), ("3", "credit", "3")]
+        .map(|(id, side, amount)| json!({ "account_id": id, "ledger": 1, "side": side, "amount": amount }));
+    let transaction = json!({ "id": "7", "code": 1, "reference": "order-1", "postings": postings });
+    node.send("POST", "/v1/transactions", "", &transaction.to_string())
+        .expect("the node responds");
+
+    assert_eq!(node.run("transfer find order-2").code, 2);
+    let leg = first(&node, "transfer find order-1");
+    let leg = leg["id"].as_str().expect("an id is a string");
+    assert_eq!(
+        first(&node, &format!("transfer details {leg}"))["transaction_id"],
+        "7"
+    );
+    let statement = node.run_ok("statement 3").stdout;
+    for text in ["Anna", "Boris", "order-1"] {
+        assert!(statement.contains(text), "{text}: {statement}");
+    }
+    let partial = node.run_ok(&format!("transfer reverse {leg} --id 8"));
+    assert!(partial.stderr.contains("--whole-transaction"));
+    node.run_ok(&format!("transfer reverse {leg} --id 9 --whole-transaction"));
+    assert_eq!(first(&node, "transfer find order-1")["payment_state"], "refunded");
+}

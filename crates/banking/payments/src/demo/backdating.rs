@@ -1,7 +1,7 @@
 //! A ledger wrapper that creates accounts and transfers in the past.
 
-use crate::PortError;
-use crate::port::{HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use crate::port::{HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
+use crate::{AccountNumber, NumberState, PortError};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription,
     TimestampNs, TransferFlags, TransferId, TransferReply,
@@ -52,6 +52,10 @@ impl LedgerPort for Backdating<'_> {
         self.ledger.lookup_accounts(ids)
     }
 
+    fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
+        self.ledger.number_states(numbers)
+    }
+
     fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
         self.ledger.accounts_with_code(code, limit)
     }
@@ -70,6 +74,16 @@ impl LedgerPort for Backdating<'_> {
         visit: &mut dyn FnMut(StoredTransfer),
     ) -> Result<(), PortError> {
         self.ledger.visit_history(query, visit)
+    }
+
+    fn visit_histories(
+        &mut self,
+        query: &HistoryQuery,
+        key: HistoryKey,
+        values: &[u128],
+        visit: &mut dyn FnMut(StoredTransfer),
+    ) -> Result<(), PortError> {
+        self.ledger.visit_histories(query, key, values, visit)
     }
 
     fn visit_scheduled(

@@ -6,9 +6,9 @@ use super::{AccountLabel, Filtered};
 use crate::action::CREATE_ACCOUNTS;
 use crate::{AuthError, Gateway, Request};
 use evidence::record::SubjectKind;
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
+use ledger::{Account, AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::replay::StepResult;
-use node::{Node, ReadError, run_query};
+use node::{Node, ReadError, RequestBody, SubmitError, run_query};
 use payments::{AccountNumber, AccountRef, NumberState, account_names};
 use records::{ACCOUNT_NUMBERS_SINCE, Collection, NumberEntry};
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,24 +120,50 @@ impl Gateway {
         if let Some(outcome) = self.stored_number_outcome(id, hash) {
             return Ok(outcome);
         }
-        if derived != id {
-            if account_names::is_derived(id, currency, &view.metadata.unwrap_or_default()) {
-                return Ok(Err(NumberRefusal::HasOtherNumber));
-            }
-            if self.account_facts(request.deadline, &[derived]).await?[0].is_some() {
+        let twin = (derived != id).then_some(derived);
+        if twin.is_some() && account_names::is_derived(id, currency, &view.metadata.unwrap_or_default()) {
+            return Ok(Err(NumberRefusal::HasOtherNumber));
+        }
+        let entry = NumberEntry {
+            account: id,
+            hash,
+            number: self.node.encrypt_account_number(&text),
+        };
+        loop {
+            if twin.is_some() && self.account_facts(request.deadline, &[derived]).await?[0].is_some() {
                 return Ok(Err(NumberRefusal::Taken));
             }
+            match self.put_number(request, entry.clone(), twin).await {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
+                outcome => return outcome,
+            }
         }
-        let number = self.node.encrypt_account_number(&text);
-        self.put_number(
-            request,
-            NumberEntry {
-                account: id,
-                hash,
-                number,
-            },
-        )
-        .await
+    }
+
+    /// Refuses a new account whose id derives from another account's number. An existing one passes, so retries still work.
+    pub(super) async fn require_no_twins(
+        &self,
+        request: Request<'_>,
+        accounts: &[Account],
+    ) -> Result<(), AuthError> {
+        let records = self.node.records();
+        if records.numbers().next().is_none() {
+            return Ok(());
+        }
+        let hash = self.node.account_number_hasher();
+        for (index, account) in accounts.iter().enumerate() {
+            let id = account.id;
+            if records.number_holder(hash(id)).is_some_and(|holder| holder != id)
+                && self.account_facts(request.deadline, &[id]).await?[0].is_none()
+            {
+                return Err(AuthError::invalid_field(
+                    format!("/accounts/{index}/id"),
+                    "derives from the number of another account; upload the file, or import it again with a \
+                     current `shanraq import`",
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// `None` if the directory has neither the account nor the hash.
@@ -153,14 +179,17 @@ impl Gateway {
     }
 
     /// The sequencer keeps the first of concurrent entries. Entries never change, so a read tells which one that was.
+    /// The write fails its precondition if `twin` exists.
     async fn put_number(
         &self,
         request: Request<'_>,
         entry: NumberEntry,
+        twin: Option<AccountId>,
     ) -> Result<Result<(), NumberRefusal>, AuthError> {
         self.require_rules(ACCOUNT_NUMBERS_SINCE)?;
         let (account, hash) = (entry.account, entry.hash);
-        self.put_documents(request, vec![entry.into_document()]).await?;
+        let body = RequestBody::PutDocuments(vec![entry.into_document()]);
+        self.submit_screened_unless_exists(request, body, twin).await?;
         self.stored_number_outcome(account, hash)
             .ok_or(AuthError::OutcomeUnknown)
     }
@@ -175,7 +204,10 @@ impl Gateway {
         }
         let outcome = match self.stored_number_outcome(entry.account, entry.hash) {
             Some(outcome) => outcome.map(|()| StepResult::Exists),
-            None => self.put_number(request, entry).await?.map(|()| StepResult::Done),
+            None => self
+                .put_number(request, entry, None)
+                .await?
+                .map(|()| StepResult::Done),
         };
         Ok(outcome.unwrap_or_else(|refusal| StepResult::Refused(refusal.name().to_owned())))
     }

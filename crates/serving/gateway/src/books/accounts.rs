@@ -17,14 +17,17 @@ pub(crate) struct AccountFacts {
     pub ledger: u32,
     owner: u128,
     code: u16,
+    /// Spares readers the lookup of an account that has none. Policies do not see it.
+    pub has_metadata: bool,
 }
 
 impl AccountFacts {
-    fn from_account(account: &Account) -> Self {
+    fn from_account(account: &Account, has_metadata: bool) -> Self {
         Self {
             ledger: account.ledger.0,
             owner: account.user_data_128,
             code: account.code.0,
+            has_metadata,
         }
     }
 
@@ -83,11 +86,13 @@ impl Gateway {
             let views = self
                 .await_read(deadline, self.node.accounts(ids.to_vec()))
                 .await?;
-            found.extend(
-                views
-                    .iter()
-                    .map(|view| (view.account.id, AccountFacts::from_account(&view.account))),
-            );
+            found.extend(views.iter().map(|view| {
+                let has_metadata = view.metadata.is_some() || view.withheld.is_some();
+                (
+                    view.account.id,
+                    AccountFacts::from_account(&view.account, has_metadata),
+                )
+            }));
         }
         for (id, facts) in ids.iter().zip(&mut facts).filter(|(_, facts)| facts.is_none()) {
             *facts = found.get(id).copied();
@@ -129,7 +134,7 @@ fn policy_party(id: AccountId, facts: Option<AccountFacts>) -> Party {
 
 /// The policy event for reading this account.
 pub(crate) fn account_event(account: &Account) -> Event {
-    AccountFacts::from_account(account).read_event(account.id)
+    AccountFacts::from_account(account, false).read_event(account.id)
 }
 
 /// The policy event for creating this account.

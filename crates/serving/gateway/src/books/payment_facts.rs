@@ -5,11 +5,35 @@ use super::read_filter::ReadFilter;
 use super::{AccountLabel, Filtered, Page, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
 use foldhash::HashMap;
-use ledger::{AccountId, Transfer};
-use node::Withheld;
-use payment_view::{Ancestry, Completeness, Member, Party};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer};
+use node::{AccountView, ShardId, Withheld};
+use payment_view::{Ancestry, Completeness, Member, Party, PaymentFacts};
+use payments::account_names::identification;
 use records::Collection;
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// How long another shard waits for the holders that only shard 0 knows.
+const FIRST_SHARD_WAIT_MAX: Duration = Duration::from_millis(500);
+
+fn is_partial(party: &Party) -> bool {
+    party.name.is_none() || party.account_number.is_none()
+}
+
+/// `None` unless a file opened the account.
+fn holder_in_metadata(view: &AccountView) -> Option<Party> {
+    let metadata = view.metadata.as_deref()?;
+    let fields: serde_json::Value = serde_json::from_slice(metadata).ok()?;
+    let number = identification(view.account.id, fields["currency"].as_str()?, metadata)?;
+    Some(Party {
+        name: fields["name"]
+            .as_str()
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned),
+        account_number: Some(number.to_string()),
+        bank: None,
+    })
+}
 
 impl VisibleTransfer {
     pub(super) fn as_member(&self) -> Member {
@@ -56,19 +80,85 @@ impl Gateway {
         let ancestry = self
             .visible_ancestry(request, filters, rows, completeness)
             .await?;
-        let holders = self.visible_holders(request, filters, rows).await?;
+        let mut holders = self.visible_holders(request, filters, rows).await?;
+        let mut wanted = BTreeSet::new();
+        for row in rows.iter_mut() {
+            let facts = self.facts_of(row, &ancestry, &holders);
+            for (id, party) in account_ids(&row.transfer)
+                .into_iter()
+                .zip([&facts.debtor, &facts.creditor])
+            {
+                if is_partial(party) && holders.get(&id).is_some_and(is_partial) {
+                    wanted.insert(id);
+                }
+            }
+            row.facts = Some(Box::new(facts));
+        }
+        let opened = Box::pin(self.holders_from_files(request, wanted)).await?;
+        for (id, stored) in &opened {
+            let holder = holders.entry(*id).or_default();
+            holder.name = holder.name.take().or_else(|| stored.name.clone());
+            holder.account_number.clone_from(&stored.account_number);
+        }
         for row in rows {
-            let accounts = account_ids(&row.transfer);
-            let is_withheld = row.withheld.is_some() || accounts.iter().any(|id| self.node.is_erased(*id));
-            let holders = accounts.map(|id| holders.get(&id).cloned().unwrap_or_default());
-            row.facts = Some(Box::new(ancestry.facts(
-                row.as_member(),
-                row.metadata.as_deref(),
-                is_withheld,
-                holders,
-            )));
+            if account_ids(&row.transfer)
+                .iter()
+                .any(|id| opened.contains_key(id))
+            {
+                row.facts = Some(Box::new(self.facts_of(row, &ancestry, &holders)));
+            }
         }
         Ok(())
+    }
+
+    fn facts_of(
+        &self,
+        row: &VisibleTransfer,
+        ancestry: &Ancestry,
+        holders: &HashMap<AccountId, Party>,
+    ) -> PaymentFacts {
+        let accounts = account_ids(&row.transfer);
+        let is_withheld = row.withheld.is_some() || accounts.iter().any(|id| self.node.is_erased(*id));
+        let holders = accounts.map(|id| holders.get(&id).cloned().unwrap_or_default());
+        ancestry.facts(row.as_member(), row.metadata.as_deref(), is_withheld, holders)
+    }
+
+    /// The holders of those accounts that a file opened. These are all on shard 0, and are omitted while another shard cannot reach it.
+    async fn holders_from_files(
+        &self,
+        request: Request<'_>,
+        mut ids: BTreeSet<AccountId>,
+    ) -> Result<HashMap<AccountId, Party>, AuthError> {
+        if let Some(placement) = self.node.placement() {
+            ids.retain(|id| placement.owner(id.0) == ShardId::FIRST);
+        }
+        let ids = Vec::from_iter(ids);
+        if self.node.shard() == ShardId::FIRST {
+            return self.read_holders(request.deadline, ids).await;
+        }
+        let deadline = request.deadline.min(Instant::now() + FIRST_SHARD_WAIT_MAX);
+        Ok(self.read_holders(deadline, ids).await.unwrap_or_default())
+    }
+
+    async fn read_holders(
+        &self,
+        deadline: Instant,
+        mut ids: Vec<AccountId>,
+    ) -> Result<HashMap<AccountId, Party>, AuthError> {
+        let mut facts = self.account_facts(deadline, &ids).await?.into_iter();
+        ids.retain(|_| facts.next().flatten().is_some_and(|it| it.has_metadata));
+        let mut holders = HashMap::default();
+        for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
+            let views = self
+                .await_read(deadline, self.node.accounts(ids.to_vec()))
+                .await?;
+            holders.extend(
+                views
+                    .iter()
+                    .filter_map(|it| Some((it.account.id, holder_in_metadata(it)?))),
+            );
+        }
+        Ok(holders)
     }
 
     pub(super) async fn visible_ancestry(

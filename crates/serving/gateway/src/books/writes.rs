@@ -171,6 +171,9 @@ impl Gateway {
             if !is_allowed {
                 return Err(AuthError::NotAllowed(action.name));
             }
+            if !write.accounts().is_empty() {
+                Box::pin(self.require_no_twins(request, write.accounts())).await?;
+            }
             if write.has_metadata() {
                 Box::pin(self.require_readable_metadata(deadline, action, &write)).await?;
             }

@@ -3,6 +3,7 @@
 use super::bank::Bank;
 use super::payment_files::{MAPPING, outcomes, send_file, upload};
 use crate::support::HttpResponse;
+use payments::{AccountNumber, AccountRef};
 use serde_json::{Value, json};
 
 const IBAN: &str = "DE89370400440532013000";
@@ -157,4 +158,75 @@ async fn an_exact_search_finds_only_whole_identifiers_and_names() {
     ] {
         assert_eq!(find_exact(&bank, text).await.len(), count, "{text}");
     }
+}
+
+fn derived_id(number: &str) -> String {
+    AccountNumber::new(&AccountRef::parse(number).unwrap(), "EUR")
+        .derived_id()
+        .to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_twin_of_a_numbered_account_cannot_be_created() {
+    let bank = bank().await;
+    set_number(&bank, 1, IBAN).await.ok();
+    let body = json!({ "accounts": [{ "id": derived_id(IBAN), "ledger": 978, "code": 1 }] });
+    let response = bank.post(&bank.root_key, "/v1/accounts", body).await;
+    assert_eq!(response.problem(400)["pointer"], "/accounts/0/id");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_currency_or_debtor_is_recognized_for_numbered_accounts() {
+    let bank = bank().await;
+    for (id, number) in [(1, IBAN), (2, "C2"), (3, IBAN)] {
+        set_number(&bank, id, number).await.ok();
+    }
+    let header = "batch_id,payment_id,debtor_account,creditor_account,amount,currency";
+    for (debtor, currency) in [("C2", "EUR"), ("CFUND", "EUR"), ("CFUND", "USD")] {
+        let file = format!("{header}\nB,P,{debtor},{IBAN},9.00,{currency}\n");
+        send_file(&bank.server, &bank.root_key, "/v1/payment-files", file.as_bytes())
+            .await
+            .ok();
+        assert_eq!(
+            [bank.credits_posted(1).await, bank.credits_posted(3).await],
+            [900, 0]
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rights_that_name_only_the_lookup_of_accounts_cover_their_numbers() {
+    let bank = bank().await;
+    set_number(&bank, 1, IBAN).await.ok();
+    bank.create_service_account("importer", &[]).await;
+    let key = bank
+        .issue_key(json!({ "name": "importer", "scope": ["lookupAccounts"] }))
+        .await;
+    let path = "/v1/accounts/numbers/lookup";
+    let body = json!({ "numbers": [{ "account_number": IBAN, "currency": "EUR" }] });
+    bank.post(&key, path, body.clone()).await.problem(403);
+    bank.set_policies(r#"permit (principal, action == Action::"lookupAccounts", resource);"#)
+        .await;
+    assert_eq!(
+        bank.post(&key, path, body).await.ok()["routes"][0]["account_id"],
+        "1"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transfer_names_the_holders_of_accounts_that_a_file_opened() {
+    let bank = bank().await;
+    let key = &bank.root_key;
+    let file =
+        b"payment_id,debtor_account,debtor_name,creditor_account,amount,currency\nA,CFUND,Acme,C1,1.00,EUR\n";
+    send_file(&bank.server, key, "/v1/payment-files", file).await.ok();
+    let transfer = json!({ "id": "9", "debit_account_id": derived_id("CFUND"), "credit_account_id": derived_id("C1"),
+        "amount": "1", "ledger": 978, "code": 1 });
+    assert_eq!(bank.book(key, &[transfer]).await, "created");
+    let stored = bank.get(key, "/v1/transfers/9").await.ok();
+    assert_eq!(
+        stored["debtor"],
+        json!({ "name": "Acme", "account_number": "CFUND" })
+    );
+    assert_eq!(stored["creditor"], json!({ "account_number": "C1" }));
 }

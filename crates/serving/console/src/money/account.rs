@@ -2,7 +2,7 @@
 
 use super::accounts::{PAGE_SIZE, page_links};
 use super::directory::{Directory, account_name, metadata_text};
-use super::transfers::{self, Effect, description, metadata_details};
+use super::transfers::{self, Effect, metadata_details, party_link, text_lines};
 use super::{done_notice, parse_id};
 use crate::layout::PageResult;
 use crate::params::{Params, url};
@@ -260,9 +260,19 @@ impl AccountView<'_> {
             directory,
             account,
         } = *self;
-        let (side, counterparty, totals) = match row.debit_account_id == account.id {
-            true => (Side::Debit, row.credit_account_id, row.debit_account),
-            false => (Side::Credit, row.debit_account_id, row.credit_account),
+        let (side, counterparty, party, totals) = match row.debit_account_id == account.id {
+            true => (
+                Side::Debit,
+                row.credit_account_id,
+                &row.facts.creditor,
+                row.debit_account,
+            ),
+            false => (
+                Side::Credit,
+                row.debit_account_id,
+                &row.facts.debtor,
+                row.credit_account,
+            ),
         };
         let balance = totals.map(|totals| match account.normal_side {
             Side::Debit => difference(totals.debits_posted, totals.credits_posted),
@@ -278,8 +288,8 @@ impl AccountView<'_> {
             tr {
                 td.secondary { (transfers::time_link(v, row)) }
                 td {
-                    (directory.link(v, counterparty)) " " (effect.badge(v))
-                    div.muted { (description(v, &row.metadata, &row.metadata_withheld)) }
+                    (party_link(v, directory, counterparty, party)) " " (effect.badge(v))
+                    (text_lines(v, &row.facts, &row.metadata_withheld))
                     div.phone-only { (transfers::time_link(v, row)) }
                 }
                 td.number { span class=(class) { (sign) (self.amount(row.amount)) } }

@@ -1,6 +1,7 @@
 //! The list of accounts, and the search box's results.
 
 use super::directory::{Directory, account_link, account_number};
+use super::reference_search;
 use crate::layout::{PageResult, redirect};
 use crate::params::{Params, url};
 use crate::ui::{self, Tone};
@@ -70,7 +71,9 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
         )
         .await?;
     let (accounts, booking) = (&found.accounts, find_booking(&v, text).await);
-    if let Some(path) = booking.as_ref().filter(|_| accounts.is_empty()) {
+    let payments = reference_search::results(&v, &form).await;
+    let has_payments = matches!(payments, Ok(Some(_)));
+    if let Some(path) = booking.as_ref().filter(|_| accounts.is_empty() && !has_payments) {
         return Ok(redirect(path));
     }
     let directory = Directory::load(&v, &[]).await?;
@@ -86,7 +89,13 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
         @if let Some(path) = booking {
             (ui::notice(Tone::Neutral, html! { a href=(path) { (t!(v, "search-also-transfer")) } }))
         }
-        (ui::card_with(&t!(v, "accounts"), html! { q.muted { bdi { (text) } } }, body))
+        @if !accounts.is_empty() || !has_payments {
+            (ui::card_with(&t!(v, "accounts"), html! { q.muted { bdi { (text) } } }, body))
+        }
+        @match payments {
+            Ok(cards) => { (cards.unwrap_or_default()) }
+            Err(problem) => { (ui::card(&t!(v, "transfers"), ui::failed(&v, &problem))) }
+        }
     };
     Ok(v.page(&t!(v, "search-results"), content))
 }

@@ -2,9 +2,11 @@
 
 mod account;
 mod accounts;
+mod chain;
 pub(crate) mod directory;
 mod forms;
 mod label;
+mod reference_search;
 pub(crate) mod resolver;
 mod schedule;
 mod transfer;

@@ -1,10 +1,10 @@
 //! The details of one transfer or transaction.
 
-use super::directory::{Directory, metadata_text, short_id};
-use super::transfers::{self, Effect, Payment, description, metadata_details};
+use super::chain::{Chain, TransferInChain, WholeTransaction, is_open, refundable};
+use super::directory::{Directory, short_id};
+use super::transfers::{self, Effect, Payment, description, metadata_details, stated_party};
 use super::{done_notice, parse_id, schedule};
 use crate::controls::proof;
-use crate::json::parse;
 use crate::layout::PageResult;
 use crate::params::Params;
 use crate::problem::Problem;
@@ -12,38 +12,43 @@ use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::accounts::Side;
 use api_types::queries::Lookup;
-use api_types::transactions::{Posting, StoredTransaction};
+use api_types::transactions::Posting;
 use api_types::transfers::{StoredTransfer, TransferPage};
 use api_types::values::{Decimal, Id};
 use axum::extract::Path;
 use maud::{Markup, html};
+use std::collections::HashSet;
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
     let id = parse_id(&id)?;
-    let transfer: StoredTransfer = match v.get_as(&format!("/v1/transfers/{id}")).await {
+    let subject = match TransferInChain::read(&v, id).await {
         Err(problem) if problem.is_not_found() => {
             return schedule::show_unapplied(&v, id, &params, problem).await;
         }
         result => result?,
     };
-    let refunds = refunds(&v, &transfer).await?;
-    let directory = Directory::load(&v, &transfers::account_ids([&transfer])).await?;
+    let (transfer, legs) = (&subject.transfer, &subject.chain.legs);
+    let refunds = refunds(&v, transfer).await?;
+    let directory = Directory::load(&v, &transfers::account_ids(legs)).await?;
     let proof = proof::card(&v, id).await;
-    let title = match Effect::of(&transfer) {
+    let title = match Effect::of(transfer) {
         Effect::Held => t!(v, "hold"),
-        _ if transfer.refund_of.is_some() => t!(v, "refund"),
+        Effect::Refund => t!(v, "refund"),
         _ => t!(v, "transfer"),
     };
     let body = html! {
-        (figure(&v, &directory, &Payment::from(&transfer)))
-        (ui::facts(&facts(&v, &directory, &transfer)))
+        (figure(&v, &directory, &Payment::from(transfer)))
+        (ui::facts(&facts(&v, &directory, transfer)))
         (metadata_details(&v, &transfer.metadata, &transfer.metadata_withheld))
     };
     let content = html! {
         div.stack.narrow {
             (done_notice(&v, &params))
-            (actions(&v, &transfer))
-            (ui::card_with(&t!(v, "money-details"), status(&v, &transfer), body))
+            @if subject.has_hidden_legs { (ui::notice(Tone::Warn, t!(v, "refusal-hidden_legs"))) }
+            @if transfer.facts.incomplete { (ui::notice(Tone::Warn, t!(v, "transfer-incomplete"))) }
+            (actions(&v, &subject))
+            (ui::card_with(&t!(v, "money-details"), status(&v, transfer), body))
+            (transaction_card(&v, &directory, &subject))
             @if !refunds.is_empty() {
                 (ui::card(&t!(v, "refunds"), transfers::table(&v, &directory, &t!(v, "refunds"), &refunds)))
             }
@@ -86,27 +91,64 @@ fn status(v: &Visitor, transfer: &StoredTransfer) -> Markup {
         (Some("expired"), _) => Effect::Expired.badge(v),
         (_, Some(0)) => ui::badge(Tone::Neutral, &t!(v, "transfer-refunded")),
         (_, Some(_)) => ui::badge(Tone::Warn, &t!(v, "transfer-partly-refunded")),
-        _ if Effect::of(transfer) == Effect::Booked => ui::badge(Tone::Good, &t!(v, "transfer-booked")),
+        _ if matches!(Effect::of(transfer), Effect::Booked | Effect::Refund) => {
+            ui::badge(Tone::Good, &t!(v, "transfer-booked"))
+        }
         _ => Effect::of(transfer).badge(v),
     }
 }
 
-fn actions(v: &Visitor, transfer: &StoredTransfer) -> Markup {
-    let is_open = transfer.hold.as_ref().is_some_and(|hold| hold.state == "open") && v.can("putTransfer");
-    let is_refundable =
-        transfer.refunds.as_ref().is_some_and(|it| it.refundable.0 > 0) && transfer.refund_of.is_none();
+fn payment_state(v: &Visitor, chain: &Chain) -> Markup {
+    html! { @if let Some(payment) = &chain.payment { (transfers::state_badge(v, &payment.state)) } }
+}
+
+/// All legs of the transaction to which a transfer belongs.
+fn transaction_card(v: &Visitor, directory: &Directory, subject: &TransferInChain) -> Markup {
+    let (chain, title) = (&subject.chain, t!(v, "transaction"));
+    let id = subject
+        .transfer
+        .facts
+        .transaction_id
+        .filter(|_| !subject.has_hidden_legs && v.can("getTransaction"));
+    if id.is_none() && chain.legs.len() < 2 {
+        return html! {};
+    }
+    let body = html! {
+        (transfers::table(v, directory, &title, &chain.legs))
+        @if let Some(id) = id { p.actions { a.button href={ "/console/transactions/" (id) } { (t!(v, "transaction-show")) } } }
+    };
+    ui::card_with(&title, payment_state(v, chain), body)
+}
+
+fn held_transaction_actions(v: &Visitor, id: Decimal) -> Markup {
+    html! {
+        @if v.can("captureTransaction") { a.button href={ "/console/transactions/" (id) "/capture" } { (t!(v, "capture-transaction")) } }
+        @if v.can("voidTransaction") { a.button href={ "/console/transactions/" (id) "/void" } { (t!(v, "void-transaction")) } }
+    }
+}
+
+fn actions(v: &Visitor, subject: &TransferInChain) -> Markup {
+    let (transfer, chain, is_whole) = (&subject.transfer, &subject.chain, !subject.has_hidden_legs);
+    if let Some(id) = transfer.facts.transaction_id.filter(|_| chain.is_held()) {
+        return html! { @if is_whole { p.actions { (held_transaction_actions(v, id)) } } };
+    }
+    let may_resolve = is_open(transfer) && v.can("putTransfer");
+    let (refund, reverse) = match is_whole && chain.legs.len() == 1 {
+        true => (t!(v, "refund-part"), t!(v, "reverse")),
+        false => (t!(v, "refund-leg"), t!(v, "reverse-transaction")),
+    };
     let actions = [
-        (is_open, "capture", t!(v, "capture-hold")),
-        (is_open, "void", t!(v, "void-hold")),
+        (may_resolve, "capture", t!(v, "capture-hold")),
+        (may_resolve, "void", t!(v, "void-hold")),
         (
-            is_refundable && v.can("refundTransfer"),
+            refundable(transfer) > 0 && v.can("refundTransfer"),
             "refund",
-            t!(v, "refund-part"),
+            refund,
         ),
         (
-            is_refundable && v.can("reverseTransfer"),
+            is_whole && chain.is_reversible() && v.can("reverseTransfer"),
             "reversal",
-            t!(v, "reverse"),
+            reverse,
         ),
     ];
     html! {
@@ -131,12 +173,24 @@ pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment
             directory.link_with_number(v, transfer.debit_account_id),
         ),
         (
+            t!(v, "transfer-payer"),
+            stated_party(v, directory, transfer.debit_account_id, &transfer.facts.debtor),
+        ),
+        (
             t!(v, "transfer-to"),
             directory.link_with_number(v, transfer.credit_account_id),
         ),
         (
+            t!(v, "transfer-payee"),
+            stated_party(v, directory, transfer.credit_account_id, &transfer.facts.creditor),
+        ),
+        (
+            t!(v, "money-reference"),
+            ui::user_text(transfer.facts.reference.as_deref()),
+        ),
+        (
             t!(v, "money-description"),
-            description(v, &transfer.metadata, &transfer.metadata_withheld),
+            description(v, &transfer.facts, &transfer.metadata_withheld),
         ),
     ]
 }
@@ -148,11 +202,8 @@ fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(
         None | Some(Decimal(0)) => html! {},
         Some(amount) => directory.money(v, transfer.ledger, amount),
     };
-    let named = |field: &str| html! { @if let Some(text) = metadata_text(&transfer.metadata, field) { bdi { (text) } } };
     let mut facts = party_facts(v, directory, &transfer.into());
     facts.extend([
-        (t!(v, "transfer-payee"), named("creditor_name")),
-        (t!(v, "transfer-payee-account"), named("creditor_account")),
         (t!(v, "money-time"), v.time(transfer.timestamp)),
         (
             t!(v, "hold-expires"),
@@ -168,7 +219,7 @@ fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(
             related(hold.and_then(|it| it.resolved_by)),
         ),
         (t!(v, "hold"), related(Some(transfer.pending_id))),
-        (t!(v, "refund-of"), related(transfer.refund_of)),
+        (t!(v, "refund-of"), related(transfer.facts.refund_of)),
         (t!(v, "transfer-refunded"), money(refunds.map(|it| it.refunded))),
         (t!(v, "money-code"), html! { (transfer.code) }),
         (t!(v, "money-id"), html! { span.id { (transfer.id) } }),
@@ -195,24 +246,45 @@ pub(super) fn postings_table(v: &Visitor, directory: &Directory, postings: &[Pos
     ui::table(&t!(v, "postings"), head, rows)
 }
 
+/// The rest of the chain's payment: what it follows up on, and what has followed it.
+fn related_transfers(chain: &Chain) -> Vec<StoredTransfer> {
+    let own: HashSet<Decimal> = chain.legs.iter().map(|it| it.id).collect();
+    let rows = chain
+        .payment
+        .iter()
+        .flat_map(|it| it.legs.iter().chain(&it.follow_ups));
+    rows.filter(|it| Effect::of(it) == Effect::Expired || !own.contains(&it.id))
+        .cloned()
+        .collect()
+}
+
 pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
     let id = parse_id(&id)?;
-    let transaction: StoredTransaction = v.get_as(&format!("/v1/transactions/{id}")).await?;
-    let directory = Directory::load(&v, &transfers::account_ids(&transaction.transfers)).await?;
-    // A reversal refunds every transfer, so the first one shows whether the transaction was reversed.
-    let first = match transaction.transfers.first() {
-        Some(leg) => v.get(&format!("/v1/transfers/{}", leg.id)).await.ok(),
-        None => None,
-    };
-    let first: Option<StoredTransfer> = first.map(parse).transpose()?;
-    let refunds = first.as_ref().and_then(|it| it.refunds.as_ref());
-    let is_reversible = first.as_ref().is_none_or(|it| it.refund_of.is_none()) && v.can("reverseTransaction");
+    let WholeTransaction { transaction, chain } = WholeTransaction::read(&v, id).await?;
+    let related = related_transfers(&chain);
+    let accounts = transfers::account_ids(transaction.transfers.iter().chain(&related));
+    let directory = Directory::load(&v, &accounts).await?;
+    let text = transaction
+        .transfers
+        .first()
+        .map(|it| it.facts.clone())
+        .unwrap_or_default();
+    let expiry = chain
+        .legs
+        .iter()
+        .filter(|it| is_open(it))
+        .find_map(|it| it.hold.as_ref()?.expires_at);
     let facts = ui::facts(&[
         (
             t!(v, "money-description"),
-            description(&v, &transaction.metadata, &transaction.metadata_withheld),
+            description(&v, &text, &transaction.metadata_withheld),
         ),
+        (t!(v, "money-reference"), ui::user_text(text.reference.as_deref())),
         (t!(v, "money-time"), v.time(transaction.timestamp)),
+        (
+            t!(v, "hold-expires"),
+            expiry.map(|time| v.time(time)).unwrap_or_default(),
+        ),
         (t!(v, "money-code"), html! { (transaction.code) }),
         (t!(v, "money-id"), html! { span.id { (id) } }),
     ]);
@@ -220,13 +292,17 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
     let content = html! {
         div.stack.narrow {
             (done_notice(&v, &params))
-            @if refunds.is_some_and(|it| it.refunded.0 > 0) { (ui::notice(Tone::Neutral, t!(v, "transaction-has-refunds"))) }
-            @if is_reversible {
+            @if chain.is_held() { p.actions { (held_transaction_actions(&v, transaction.id)) } }
+            @if chain.is_reversible() && v.can("reverseTransaction") {
                 p.actions { a.button href={ "/console/transactions/" (id) "/reversal" } { (t!(v, "reverse")) } }
             }
-            (ui::card(&t!(v, "postings"), postings_table(&v, &directory, &transaction.postings)))
+            (ui::card_with(&t!(v, "postings"), payment_state(&v, &chain), postings_table(&v, &directory, &transaction.postings)))
             (ui::card(&t!(v, "money-details"), html! { (facts) (metadata_details(&v, &transaction.metadata, &transaction.metadata_withheld)) }))
             (ui::card(&t!(v, "transfers"), legs))
+            @if !related.is_empty() {
+                @let title = t!(v, "transaction-related");
+                (ui::card(&title, transfers::table(&v, &directory, &title, &related)))
+            }
         }
     };
     Ok(v.page(&t!(v, "transaction"), content))

@@ -1,17 +1,24 @@
 //! The list of recent transfers, and the parts of it that other pages reuse.
 
 use super::accounts::{page_links, page_query};
-use super::directory::Directory;
+use super::directory::{Directory, account_name, account_number};
 use crate::controls::label;
 use crate::layout::PageResult;
 use crate::params::Params;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::payments::{Party, PaymentFacts};
 use api_types::schedule::ScheduledTransfer;
 use api_types::transfers::{StoredTransfer, TransferPage};
 use api_types::values::Decimal;
 use maud::{Markup, html};
 use serde_json::Value;
+
+pub(super) const REFERENCE_CHARS_MAX: usize = 140;
+
+pub(super) fn is_valid_reference(text: &str) -> bool {
+    text.chars().count() <= REFERENCE_CHARS_MAX && !text.contains(char::is_control)
+}
 
 /// Who pays whom, how much and for what: the part that booked, scheduled and drafted transfers share.
 pub(super) struct Payment {
@@ -21,6 +28,7 @@ pub(super) struct Payment {
     pub(super) ledger: u32,
     pub(super) metadata: Option<Value>,
     pub(super) metadata_withheld: Option<String>,
+    pub(super) facts: PaymentFacts,
 }
 
 impl From<&StoredTransfer> for Payment {
@@ -32,6 +40,7 @@ impl From<&StoredTransfer> for Payment {
             ledger: row.ledger,
             metadata: row.metadata.clone(),
             metadata_withheld: row.metadata_withheld.clone(),
+            facts: row.facts.clone(),
         }
     }
 }
@@ -45,6 +54,7 @@ impl From<&ScheduledTransfer> for Payment {
             ledger: row.ledger,
             metadata: row.metadata.clone(),
             metadata_withheld: row.metadata_withheld.clone(),
+            facts: own_facts(&row.metadata, row.reference.clone()),
         }
     }
 }
@@ -60,6 +70,7 @@ pub(crate) fn account_ids<'a>(rows: impl IntoIterator<Item = &'a StoredTransfer>
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Booked,
+    Refund,
     Held,
     Captured,
     Released,
@@ -73,18 +84,20 @@ impl Effect {
             _ if row.has_flag("pending") => Self::Held,
             _ if row.has_flag("post_pending_transfer") => Self::Captured,
             _ if row.has_flag("void_pending_transfer") => Self::Released,
+            _ if row.facts.refund_of.is_some() => Self::Refund,
             _ => Self::Booked,
         }
     }
 
     pub(super) fn moves_money(self) -> bool {
-        matches!(self, Self::Booked | Self::Captured)
+        matches!(self, Self::Booked | Self::Refund | Self::Captured)
     }
 
     /// A badge for everything but an ordinary transfer.
     pub(super) fn badge(self, v: &Visitor) -> Markup {
         match self {
             Self::Booked => html! {},
+            Self::Refund => ui::badge(Tone::Neutral, &t!(v, "refund")),
             Self::Held => ui::badge(Tone::Warn, &t!(v, "hold")),
             Self::Captured => ui::badge(Tone::Good, &t!(v, "hold-posted")),
             Self::Released => ui::badge(Tone::Neutral, &t!(v, "hold-voided")),
@@ -93,11 +106,29 @@ impl Effect {
     }
 }
 
-/// The text of a transfer, from the metadata field that statements show.
-pub(super) fn description_text(metadata: &Option<Value>) -> String {
-    let Some(metadata) = metadata else {
-        return String::new();
-    };
+/// The badge for the `state` of a payment.
+pub(super) fn state_badge(v: &Visitor, state: &str) -> Markup {
+    match state {
+        "held" => ui::badge(Tone::Warn, &t!(v, "hold-open")),
+        "booked" => ui::badge(Tone::Good, &t!(v, "transfer-booked")),
+        "voided" => Effect::Released.badge(v),
+        "expired" => Effect::Expired.badge(v),
+        "partly_refunded" => ui::badge(Tone::Warn, &t!(v, "transfer-partly-refunded")),
+        "refunded" => ui::badge(Tone::Neutral, &t!(v, "transfer-refunded")),
+        _ => ui::badge(Tone::Neutral, state),
+    }
+}
+
+/// The facts of a drafted or scheduled transfer, for which the API reports none.
+pub(super) fn own_facts(metadata: &Option<Value>, reference: Option<String>) -> PaymentFacts {
+    PaymentFacts {
+        description: metadata.as_ref().map(own_description),
+        reference,
+        ..PaymentFacts::default()
+    }
+}
+
+fn own_description(metadata: &Value) -> String {
     let lines: Vec<&str> = metadata["remittance"]
         .as_array()
         .into_iter()
@@ -111,12 +142,46 @@ pub(super) fn description_text(metadata: &Option<Value>) -> String {
 }
 
 /// The text of a transfer, or why it is withheld.
-pub(super) fn description(v: &Visitor, metadata: &Option<Value>, withheld: &Option<String>) -> Markup {
-    let text = description_text(metadata);
+pub(super) fn description(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Markup {
     html! {
-        @if !text.is_empty() { bdi { (text) } }
+        (ui::user_text(facts.description.as_deref()))
         @if let Some(reason) = withheld { em { (label(v, "metadata", reason)) } }
     }
+}
+
+/// The description and the reference, below a row's accounts.
+pub(super) fn text_lines(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Markup {
+    html! {
+        div.muted { (description(v, facts, withheld)) }
+        @if let Some(reference) = &facts.reference { div.muted { (t!(v, "money-reference")) ": " bdi { (reference) } } }
+    }
+}
+
+/// What a payment says about a party beyond its account, such as the customer of another bank.
+pub(super) fn stated_party(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Markup {
+    let Some(party) = party else { return html! {} };
+    let account = directory.account(id);
+    let name = party
+        .name
+        .as_deref()
+        .filter(|name| account.is_none_or(|it| account_name(v, it) != *name));
+    let number = party
+        .account_number
+        .as_deref()
+        .filter(|number| account.is_none_or(|it| account_number(it) != *number));
+    let parts = [name, number, party.bank.as_deref()];
+    html! {
+        @for (index, part) in parts.into_iter().flatten().enumerate() {
+            @if index > 0 { ", " }
+            bdi { (part) }
+        }
+    }
+}
+
+/// A link to an account, followed by the party that the payment states for it.
+pub(crate) fn party_link(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Markup {
+    let stated = stated_party(v, directory, id, party);
+    html! { (directory.link(v, id)) @if !stated.0.is_empty() { " (" (stated) ")" } }
 }
 
 pub(super) fn metadata_details(v: &Visitor, metadata: &Option<Value>, withheld: &Option<String>) -> Markup {
@@ -142,9 +207,9 @@ pub(super) fn time_link(v: &Visitor, row: &StoredTransfer) -> Markup {
 /// The cell that names both accounts and the description.
 pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect: Effect) -> Markup {
     html! {
-        (directory.link(v, row.debit_account_id)) span.muted { " → " }
-        (directory.link(v, row.credit_account_id)) " " (effect.badge(v))
-        div.muted { (description(v, &row.metadata, &row.metadata_withheld)) }
+        (party_link(v, directory, row.debit_account_id, &row.facts.debtor)) span.muted { " → " }
+        (party_link(v, directory, row.credit_account_id, &row.facts.creditor)) " " (effect.badge(v))
+        (text_lines(v, &row.facts, &row.metadata_withheld))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The panels on the books: each ledger's totals, and the latest transfers.
 
 use crate::money::directory::{Directory, is_probe};
-use crate::money::transfers::account_ids;
+use crate::money::transfers::{account_ids, party_link};
 use crate::operations::promptly;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
@@ -124,13 +124,15 @@ async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
             @let id = if is_expiry { transfer.pending_id } else { transfer.id };
             tr {
                 td { a href={ "/console/transfers/" (id) } { (v.time(transfer.timestamp)) } }
-                td.secondary { (directory.link(v, transfer.debit_account_id)) }
-                td { (directory.link(v, transfer.credit_account_id)) }
+                td.secondary { (party_link(v, &directory, transfer.debit_account_id, &transfer.facts.debtor)) }
+                td { (party_link(v, &directory, transfer.credit_account_id, &transfer.facts.creditor)) }
                 td.number {
                     @if is_expiry || transfer.has_flag("void_pending_transfer") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-released"))) " "
                     } @else if transfer.has_flag("pending") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-hold"))) " "
+                    } @else if transfer.facts.refund_of.is_some() {
+                        (ui::badge(Tone::Neutral, &t!(v, "refund"))) " "
                     }
                     (directory.money(v, transfer.ledger, transfer.amount))
                 }

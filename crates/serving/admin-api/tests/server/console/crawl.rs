@@ -86,6 +86,7 @@ impl Crawl {
 #[ignore = "needs Chromium"]
 async fn every_linked_page_is_accessible_and_free_of_errors_for_every_role() {
     let console = Console::with_bank().await;
+    let held = super::payments::hold_transaction(&console, 700).await;
     let mut keys = Vec::new();
     for role in ROLES {
         keys.push((role, console.key_of(role).await));
@@ -106,9 +107,10 @@ async fn every_linked_page_is_accessible_and_free_of_errors_for_every_role() {
         for (role, key) in keys {
             let mut entrances = vec!["/console/".to_owned()];
             if role == "administrator" {
-                // Only the search box leads to a transaction, and a hold shares its pattern with other transfers.
+                // Legs and holds share their pattern with other transfers.
                 entrances.push(format!("/console/transactions/{TRANSACTION}"));
                 entrances.push(format!("/console/transfers/{HOLD}"));
+                entrances.push(held.clone());
             }
             if role == "approver in person" {
                 entrances.extend(proposals.clone());

@@ -8,14 +8,14 @@ const NEW_TRANSFER: &str = "/console/transfers/new";
 const CONFIRM: [(&str, &str); 1] = [("step", "confirm")];
 
 /// Fills in a form and returns its preview.
-async fn preview(console: &Console, key: &str, path: &str, fields: &[(&str, &str)]) -> HttpResponse {
+pub async fn preview(console: &Console, key: &str, path: &str, fields: &[(&str, &str)]) -> HttpResponse {
     let form = console.get(key, path).await;
     assert_eq!(form.status, 200, "{path}: {}", form.text());
     console.submit(key, path, &form, fields).await
 }
 
 /// Previews a form, confirms it twice, and checks that both lead to the same page.
-async fn book_twice(console: &Console, path: &str, fields: &[(&str, &str)]) {
+pub async fn book_twice(console: &Console, path: &str, fields: &[(&str, &str)]) {
     let key = &console.root_key;
     let preview = preview(console, key, path, fields).await;
     assert_eq!(preview.status, 200, "{path}: {}", preview.text());

@@ -11,6 +11,7 @@ mod flows;
 mod forms;
 mod fuzz;
 mod payment_files;
+mod payments;
 mod privacy;
 mod support;
 mod time_zone;

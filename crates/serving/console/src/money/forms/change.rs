@@ -9,7 +9,7 @@ use api_types::accounts::{AccountResults, AccountsDescribed, CreateAccounts, Des
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult};
 use api_types::queries::Lookup;
 use api_types::schedule::CancelResults;
-use api_types::transactions::{CreateTransaction, TransactionResult};
+use api_types::transactions::{CaptureTransaction, CreateTransaction, TransactionResult, VoidTransaction};
 use api_types::transfers::{Booking, CreateRefund, CreateReversal, NewTransfer};
 use serde_json::Value;
 
@@ -17,9 +17,12 @@ use serde_json::Value;
 pub(super) enum Change {
     Transfer(u128, NewTransfer),
     Refund(u128, CreateRefund),
+    /// Always includes the transfers that are linked with it.
     ReverseTransfer(u128, CreateReversal),
     Transaction(CreateTransaction),
     ReverseTransaction(u128, CreateReversal),
+    CaptureTransaction(u128, CaptureTransaction),
+    VoidTransaction(u128, VoidTransaction),
     Cancel(Lookup),
     DescribeLedger(u32, DescribeLedger),
     CreateAccount(CreateAccounts),
@@ -33,11 +36,25 @@ impl Change {
         let response = match self {
             Self::Transfer(id, body) => v.put(&format!("/v1/transfers/{id}"), body).await,
             Self::Refund(id, body) => v.post(&format!("/v1/transfers/{id}/refunds"), body).await,
-            Self::ReverseTransfer(id, body) => v.post(&format!("/v1/transfers/{id}/reversal"), body).await,
+            Self::ReverseTransfer(id, body) => {
+                let body = CreateReversal {
+                    whole_transaction: Some(true),
+                    ..body.clone()
+                };
+                match v.post(&format!("/v1/transfers/{id}/reversal"), &body).await {
+                    // The form has just read the transfer, so what is missing is another leg.
+                    Err(problem) if problem.is_not_found() => Err(refused("hidden_legs", false)),
+                    response => response,
+                }
+            }
             Self::Transaction(body) => v.post("/v1/transactions", body).await,
             Self::ReverseTransaction(id, body) => {
                 v.post(&format!("/v1/transactions/{id}/reversal"), body).await
             }
+            Self::CaptureTransaction(id, body) => {
+                v.post(&format!("/v1/transactions/{id}/capture"), body).await
+            }
+            Self::VoidTransaction(id, body) => v.post(&format!("/v1/transactions/{id}/void"), body).await,
             Self::Cancel(body) => v.post("/v1/transfers/cancel", body).await,
             Self::DescribeLedger(ledger, body) => v.put(&format!("/v1/ledgers/{ledger}"), body).await,
             Self::CreateAccount(body) => v.post("/v1/accounts", body).await,
@@ -52,6 +69,8 @@ impl Change {
         let result = match self {
             Self::Transfer(..)
             | Self::Refund(..)
+            | Self::CaptureTransaction(..)
+            | Self::VoidTransaction(..)
             | Self::ReverseTransfer(..)
             | Self::ReverseTransaction(..) => return parse_outcome::<Booking>(response).map(drop),
             Self::SetAccountNumber(..) => return parse_outcome::<AccountNumberSet>(response).map(drop),

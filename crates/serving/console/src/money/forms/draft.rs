@@ -3,6 +3,7 @@
 use crate::amount::{self, AmountError};
 use crate::money::directory::{Directory, account_name, account_number, short_id};
 use crate::money::resolver::{Resolution, resolve};
+use crate::money::transfers::{REFERENCE_CHARS_MAX, is_valid_reference};
 use crate::params::Params;
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
@@ -189,6 +190,20 @@ impl Draft {
     pub(super) fn description_field(&self) -> Field {
         self.field("description", t!(self.v, "money-description"))
             .hint(t!(self.v, "money-description-hint"))
+    }
+
+    pub(super) fn reference_field(&self) -> Field {
+        self.field("reference", t!(self.v, "money-reference"))
+            .hint(t!(self.v, "money-reference-hint"))
+    }
+
+    pub(super) fn reference(&mut self) -> Option<String> {
+        let text = self.params.given("reference")?.to_owned();
+        if is_valid_reference(&text) {
+            return Some(text);
+        }
+        let message = t!(self.v, "money-error-too-long", max = REFERENCE_CHARS_MAX);
+        self.reject("reference", message)
     }
 
     /// Sets the initial description, shortened to what the field accepts.

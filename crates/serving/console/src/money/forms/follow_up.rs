@@ -1,12 +1,16 @@
 //! The forms that act on an earlier transfer: capture, void, refund, reversal and cancellation.
 
+use super::draft::WHOLE_FORM;
 use super::payment::{new_transfer, put_transfer, summary};
 use super::subject::Scheduled;
+use super::whole_transaction::{reversal_fields, reversal_plan};
 use super::{Change, Check, Draft, MoneyForm, Plan};
+use crate::money::chain::{TransferInChain, refundable};
 use crate::money::transfer::party_facts;
-use crate::money::transfers::{Payment, description_text};
-use crate::ui;
+use crate::money::transfers::{Payment, own_facts};
+use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::payments::PaymentFacts;
 use api_types::queries::Lookup;
 use api_types::transfers::{CreateRefund, CreateReversal, NewTransfer, StoredTransfer};
 use api_types::values::{Decimal, Id, Metadata, MinorUnits};
@@ -20,6 +24,20 @@ fn subject_facts(draft: &Draft, subject: &StoredTransfer, label: String, amount:
     ui::facts(&facts)
 }
 
+/// Warns that the form leaves the other legs of the subject's transaction as they are.
+fn one_leg_notice(draft: &Draft, subject: &StoredTransfer) -> Markup {
+    let is_leg =
+        !subject.leg_ids.is_empty() || subject.facts.transaction_id.is_some() || subject.has_flag("linked");
+    html! { @if is_leg { (ui::notice(Tone::Warn, t!(draft.v, "transaction-one-leg"))) } }
+}
+
+/// The facts of the subject, with the description that was entered, if any.
+fn follow_up_facts(subject: &StoredTransfer, metadata: &Option<Value>) -> PaymentFacts {
+    let mut facts = subject.facts.clone();
+    facts.description = own_facts(metadata, None).description.or(facts.description);
+    facts
+}
+
 fn amount_field(draft: &Draft, hint: String) -> ui::Field {
     draft
         .field("amount", t!(draft.v, "amount"))
@@ -29,10 +47,10 @@ fn amount_field(draft: &Draft, hint: String) -> ui::Field {
 }
 
 /// Suggests a description such as "Refund: Invoice 17".
-pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str, metadata: &Option<Value>) {
-    match description_text(metadata).as_str() {
-        "" => draft.suggest_description(prefix),
-        original => draft.suggest_description(&format!("{prefix}: {original}")),
+pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str, original: &StoredTransfer) {
+    match &original.facts.description {
+        None => draft.suggest_description(prefix),
+        Some(text) => draft.suggest_description(&format!("{prefix}: {}", text.replace('\n', " "))),
     }
 }
 
@@ -59,10 +77,12 @@ fn resolve_hold(
     };
     let shown = Payment {
         amount,
+        facts: follow_up_facts(hold, &metadata),
         metadata,
         ..hold.into()
     };
-    put_transfer(draft, transfer, summary(draft, &shown, None), done)
+    let summary = html! { (one_leg_notice(draft, hold)) (summary(draft, &shown, None)) };
+    put_transfer(draft, transfer, summary, done)
 }
 
 pub(super) struct Capture;
@@ -87,7 +107,6 @@ impl MoneyForm for Capture {
             scale => draft.v.amount(hold.amount.0, scale),
         };
         draft.params.set("amount", held);
-        draft.suggest_description(&description_text(&hold.metadata));
     }
 
     fn fields(draft: &Draft, hold: &StoredTransfer) -> Markup {
@@ -144,25 +163,27 @@ fn is_fully_refunded(transfer: &StoredTransfer) -> bool {
     transfer.refunds.as_ref().is_some_and(|it| it.refundable.0 == 0)
 }
 
-/// A transfer that cannot be refunded, such as a hold, has no `refunds`.
-fn refundable(transfer: &StoredTransfer) -> u128 {
-    transfer.refunds.as_ref().map_or(0, |it| it.refundable.0)
-}
-
 /// The plan that refunds `amount` of the subject, or all that remains.
 fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) -> Plan {
     let remaining = refundable(original);
+    let metadata = draft.metadata();
+    let mut facts = follow_up_facts(original, &metadata);
+    std::mem::swap(&mut facts.debtor, &mut facts.creditor);
     // The API previews only ordinary transfers, so the preview is of the transfer that the refund will book.
     let opposite = Payment {
         debit_account_id: original.credit_account_id,
         credit_account_id: original.debit_account_id,
         amount: amount.unwrap_or(remaining),
         ledger: original.ledger,
-        metadata: draft.metadata(),
+        metadata,
+        facts,
         metadata_withheld: None,
     };
-    let summary = summary(draft, &opposite, None);
-    let check = if original.refund_of.is_some() {
+    let summary = html! {
+        @if amount.is_some() { (one_leg_notice(draft, original)) }
+        (summary(draft, &opposite, None))
+    };
+    let check = if original.facts.refund_of.is_some() {
         Check::Refused("transfer_is_a_refund")
     } else if original.refunds.is_none() {
         Check::Refused("transfer_not_refundable")
@@ -209,11 +230,12 @@ impl MoneyForm for Refund {
     }
 
     fn prefill(draft: &mut Draft, original: &StoredTransfer) {
-        suggest_prefixed(draft, &t!(draft.v, "refund"), &original.metadata);
+        suggest_prefixed(draft, &t!(draft.v, "refund"), original);
     }
 
     fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
         html! {
+            (one_leg_notice(draft, original))
             (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
             (amount_field(draft, t!(draft.v, "amount-hint")))
             (draft.description_field())
@@ -226,10 +248,11 @@ impl MoneyForm for Refund {
     }
 }
 
+/// Reverses a transfer together with all other legs of its transaction.
 pub(super) struct Reversal;
 
 impl MoneyForm for Reversal {
-    type Subject = StoredTransfer;
+    type Subject = TransferInChain;
 
     const OPERATION: &'static str = "reverseTransfer";
 
@@ -237,15 +260,19 @@ impl MoneyForm for Reversal {
         t!(v, "reversal")
     }
 
-    fn is_finished(transfer: &StoredTransfer) -> bool {
-        is_fully_refunded(transfer)
+    fn is_finished(subject: &TransferInChain) -> bool {
+        subject.chain.settled.iter().all(is_fully_refunded)
     }
 
-    fn prefill(draft: &mut Draft, original: &StoredTransfer) {
-        suggest_prefixed(draft, &t!(draft.v, "reversal"), &original.metadata);
+    fn prefill(draft: &mut Draft, subject: &TransferInChain) {
+        suggest_prefixed(draft, &t!(draft.v, "reversal"), &subject.transfer);
     }
 
-    fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
+    fn fields(draft: &Draft, subject: &TransferInChain) -> Markup {
+        let original = &subject.transfer;
+        if subject.chain.legs.len() > 1 {
+            return reversal_fields(draft, &subject.chain);
+        }
         html! {
             p { (t!(draft.v, "reversal-hint")) }
             (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
@@ -253,7 +280,19 @@ impl MoneyForm for Reversal {
         }
     }
 
-    async fn plan(draft: &mut Draft, original: &StoredTransfer) -> Option<Plan> {
+    async fn plan(draft: &mut Draft, subject: &TransferInChain) -> Option<Plan> {
+        let original = &subject.transfer;
+        if original.facts.incomplete {
+            return draft.reject(WHOLE_FORM, t!(draft.v, "transfer-incomplete"));
+        }
+        if subject.has_hidden_legs {
+            return draft.reject(WHOLE_FORM, t!(draft.v, "refusal-hidden_legs"));
+        }
+        if subject.chain.legs.len() > 1 {
+            return Some(reversal_plan(draft, &subject.chain, |body| {
+                Change::ReverseTransfer(original.id.0, body)
+            }));
+        }
         let is_repeat = original
             .refunds
             .as_ref()

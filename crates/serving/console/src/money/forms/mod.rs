@@ -11,6 +11,7 @@ mod open_account;
 mod payment;
 mod subject;
 mod transaction;
+mod whole_transaction;
 
 use super::{directory::Directory, parse_id};
 use crate::layout::{PageResult, redirect};
@@ -46,7 +47,15 @@ pub(super) fn routes() -> Router {
         .route("/console/transfers/{id}/reversal", form::<follow_up::Reversal>())
         .route(
             "/console/transactions/{id}/reversal",
-            form::<transaction::Reversal>(),
+            form::<whole_transaction::Reversal>(),
+        )
+        .route(
+            "/console/transactions/{id}/capture",
+            form::<whole_transaction::Capture>(),
+        )
+        .route(
+            "/console/transactions/{id}/void",
+            form::<whole_transaction::Void>(),
         )
         .route("/console/schedule/{id}/cancel", form::<follow_up::Cancellation>())
 }
@@ -114,7 +123,8 @@ async fn handle<F: MoneyForm>(
     let subject_id = subject_id.map_or(Ok(0), |Path(id)| parse_id(&id))?;
     let subject = &F::Subject::load(&v, subject_id).await?;
     if method.is_safe() && F::is_finished(subject) {
-        return Ok(redirect(&format!("/console/transfers/{subject_id}")));
+        let (subject_page, _) = uri.path().rsplit_once('/').unwrap_or_default();
+        return Ok(redirect(subject_page));
     }
     let directory = Directory::load(&v, &subject.accounts()).await?;
     let mut draft = Draft::new(v, uri.path(), directory);

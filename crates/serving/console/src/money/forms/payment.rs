@@ -2,7 +2,7 @@
 
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::transfer::{figure, party_facts};
-use crate::money::transfers::Payment;
+use crate::money::transfers::{Payment, own_facts};
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::transfers::NewTransfer;
@@ -27,6 +27,7 @@ fn common_fields(draft: &Draft) -> Markup {
         (account("to", t!(v, "transfer-to")))
         (draft.field("amount", t!(v, "amount")).amount().hint(t!(v, "amount-hint")).required())
         (draft.description_field())
+        (draft.reference_field())
     }
 }
 
@@ -36,17 +37,21 @@ async fn common_body(draft: &mut Draft) -> Option<(Payment, NewTransfer)> {
     let to = draft
         .account("to", from.as_ref().map(|account| account.ledger))
         .await;
-    let (code, metadata, from) = (draft.code(), draft.metadata(), from?);
+    let (code, metadata, reference, from) = (draft.code(), draft.metadata(), draft.reference(), from?);
     let amount = draft.amount("amount", from.ledger)?;
     let payment = Payment {
         debit_account_id: from.id,
         credit_account_id: to?.id,
         amount,
         ledger: from.ledger,
+        facts: own_facts(&metadata, reference),
         metadata,
         metadata_withheld: None,
     };
-    let transfer = new_transfer(&payment, code?);
+    let transfer = NewTransfer {
+        reference: payment.facts.reference.clone(),
+        ..new_transfer(&payment, code?)
+    };
     Some((payment, transfer))
 }
 

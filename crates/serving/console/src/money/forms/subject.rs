@@ -1,11 +1,11 @@
 //! What a form acts on, as named by the id in its path.
 
+use crate::money::chain::{TransferInChain, WholeTransaction};
 use crate::money::schedule;
 use crate::money::transfers::account_ids;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
 use api_types::schedule::ScheduledTransfer;
-use api_types::transactions::StoredTransaction;
 use api_types::transfers::StoredTransfer;
 use api_types::values::Decimal;
 
@@ -37,13 +37,23 @@ impl Subject for StoredTransfer {
     }
 }
 
-impl Subject for StoredTransaction {
+impl Subject for TransferInChain {
     async fn load(v: &Visitor, id: u128) -> Result<Self, Problem> {
-        v.get_as(&format!("/v1/transactions/{id}")).await
+        Self::read(v, id).await
     }
 
     fn accounts(&self) -> Vec<Decimal> {
-        account_ids(&self.transfers)
+        account_ids(&self.chain.legs)
+    }
+}
+
+impl Subject for WholeTransaction {
+    async fn load(v: &Visitor, id: u128) -> Result<Self, Problem> {
+        Self::read(v, id).await
+    }
+
+    fn accounts(&self) -> Vec<Decimal> {
+        account_ids(&self.chain.legs)
     }
 }
 

@@ -1,18 +1,16 @@
-//! The forms for a transaction with several postings, and for its reversal.
+//! The form for a transaction with several postings.
 
 use super::draft::WHOLE_FORM;
-use super::follow_up::suggest_prefixed;
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::transfer::postings_table;
-use crate::money::transfers::description;
+use crate::money::transfers::{own_facts, text_lines};
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::accounts::Side;
-use api_types::transactions::{CreateTransaction, Posting, StoredTransaction};
-use api_types::transfers::{CreateReversal, StoredTransfer};
-use api_types::values::{Decimal, Id, Metadata};
+use api_types::payments::PaymentFacts;
+use api_types::transactions::{CreateTransaction, Posting};
+use api_types::values::{Decimal, Id};
 use maud::{Markup, html};
-use serde_json::Value;
 
 const ROWS_MIN: usize = 3;
 const ROWS_MAX: usize = 40;
@@ -57,15 +55,10 @@ fn is_balanced(postings: &[Posting]) -> bool {
     !postings.is_empty() && ledgers.all(|ledger| total(ledger, Side::Debit) == total(ledger, Side::Credit))
 }
 
-fn summary(
-    draft: &Draft,
-    postings: &[Posting],
-    metadata: &Option<Value>,
-    withheld: &Option<String>,
-) -> Markup {
+pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts) -> Markup {
     html! {
         (postings_table(&draft.v, &draft.directory, postings))
-        p { (description(&draft.v, metadata, withheld)) }
+        (text_lines(&draft.v, facts, &None))
     }
 }
 
@@ -99,6 +92,7 @@ impl MoneyForm for Transaction {
                 }
             }
             (draft.description_field())
+            (draft.reference_field())
             (draft.code_field())
         }
     }
@@ -111,113 +105,20 @@ impl MoneyForm for Transaction {
         if draft.is_valid() && !is_balanced(&postings) {
             return draft.reject(WHOLE_FORM, t!(draft.v, "transaction-error-unbalanced"));
         }
-        let metadata = draft.metadata();
+        let (metadata, reference) = (draft.metadata(), draft.reference());
+        let facts = own_facts(&metadata, reference.clone());
         let transaction = CreateTransaction {
             id: Some(Id(draft.id())),
             code: draft.code()?,
             postings,
             metadata,
+            reference,
             ..CreateTransaction::default()
         };
         Some(Plan {
-            summary: summary(draft, &transaction.postings, &transaction.metadata, &None),
+            summary: summary(draft, &transaction.postings, &facts),
             check: Check::Transaction(transaction.clone()),
             requests: vec![Change::Transaction(transaction)],
-            result: format!("transactions/{}", draft.get("id")),
-            done: "booked",
-        })
-    }
-}
-
-pub(super) struct Reversal;
-
-/// The postings that would refund what remains of each of the subject's transfers.
-async fn opposite_postings(draft: &mut Draft, original: &StoredTransaction) -> Option<Vec<Posting>> {
-    let mut postings = Vec::new();
-    for StoredTransfer { id, .. } in original.transfers.iter().rev() {
-        let leg: StoredTransfer = match draft.v.get_as(&format!("/v1/transfers/{id}")).await {
-            Ok(leg) => leg,
-            Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
-        };
-        if let Some(refunds) = leg.refunds.filter(|it| it.refundable.0 > 0) {
-            for (side, account_id) in [
-                (Side::Debit, leg.credit_account_id),
-                (Side::Credit, leg.debit_account_id),
-            ] {
-                postings.push(Posting {
-                    account_id,
-                    ledger: leg.ledger,
-                    side,
-                    amount: refunds.refundable,
-                });
-            }
-        }
-    }
-    Some(merge(postings))
-}
-
-/// Adds up the postings to the same side of the same account.
-fn merge(postings: Vec<Posting>) -> Vec<Posting> {
-    let mut merged: Vec<Posting> = Vec::new();
-    for posting in postings {
-        let is_same =
-            |other: &&mut Posting| other.account_id == posting.account_id && other.side == posting.side;
-        match merged.iter_mut().find(is_same) {
-            Some(other) => other.amount.0 = other.amount.0.saturating_add(posting.amount.0),
-            None => merged.push(posting),
-        }
-    }
-    merged
-}
-
-impl MoneyForm for Reversal {
-    type Subject = StoredTransaction;
-
-    const OPERATION: &'static str = "reverseTransaction";
-
-    fn title(v: &Visitor) -> String {
-        t!(v, "reversal")
-    }
-
-    fn prefill(draft: &mut Draft, original: &StoredTransaction) {
-        suggest_prefixed(draft, &t!(draft.v, "reversal"), &original.metadata);
-    }
-
-    fn fields(draft: &Draft, original: &StoredTransaction) -> Markup {
-        html! {
-            p { (t!(draft.v, "reversal-hint")) }
-            (summary(draft, &original.postings, &original.metadata, &original.metadata_withheld))
-            (draft.description_field())
-        }
-    }
-
-    async fn plan(draft: &mut Draft, original: &StoredTransaction) -> Option<Plan> {
-        let (postings, metadata) = (opposite_postings(draft, original).await?, draft.metadata());
-        // Without postings, this is a repeat or will be refused. Otherwise the amounts must be the previewed ones.
-        if !postings.is_empty() {
-            let amounts: Vec<_> = postings
-                .iter()
-                .map(|posting| posting.amount.to_string())
-                .collect();
-            draft.preview_again_if_changed(amounts.join(" "));
-        }
-        let reversal = CreateReversal {
-            id: Id(draft.id()),
-            whole_transaction: None,
-            metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
-        };
-        Some(Plan {
-            summary: summary(draft, &postings, &metadata, &None),
-            check: match postings.is_empty() {
-                true => Check::Refused("exceeds_refundable_amount"),
-                false => Check::Transaction(CreateTransaction {
-                    code: original.code,
-                    postings,
-                    metadata,
-                    ..CreateTransaction::default()
-                }),
-            },
-            requests: vec![Change::ReverseTransaction(original.id.0, reversal)],
             result: format!("transactions/{}", draft.get("id")),
             done: "booked",
         })

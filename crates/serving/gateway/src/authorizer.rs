@@ -156,8 +156,12 @@ fn evaluator_via(
     via: Option<&Action>,
     environment: Environment,
 ) -> Evaluator {
-    let action = action.decided_as();
-    let [equivalent, via] = [action.equivalent, via].map(|other| other.map(Action::to_policy_action));
+    // An operation that is decided as another one still has its own prohibitions.
+    let (action, equivalent) = match action.decided_as() {
+        other if other.name != action.name => (other, Some(action)),
+        _ => (action, action.equivalent),
+    };
+    let [equivalent, via] = [equivalent, via].map(|other| other.map(Action::to_policy_action));
     let grant = policies.grant(
         user,
         &action.to_policy_action(),

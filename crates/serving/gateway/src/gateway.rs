@@ -54,6 +54,8 @@ pub struct Gateway {
     pub(crate) privacy: Arc<privacy::Service>,
     /// The card numbers that were stored, and those that were refused.
     pub(crate) card_numbers_found: [AtomicU64; 2],
+    /// Whether this process has encrypted metadata that cannot be decoded. Until then, no write needs to be decrypted to find some.
+    pub(crate) has_seen_unreadable_metadata: std::sync::atomic::AtomicBool,
     /// Serializes changes to webhooks, each of which reads a document and replaces it.
     pub(crate) webhook_changes: tokio::sync::Mutex<()>,
     pub(crate) is_in_cluster: bool,
@@ -86,6 +88,7 @@ impl Gateway {
             compliance: Arc::new(compliance::Service::new(node.clone(), crate::PROBE_LEDGER)),
             privacy: Arc::new(privacy::Service::new(node.clone())),
             card_numbers_found: Default::default(),
+            has_seen_unreadable_metadata: false.into(),
             webhook_changes: Default::default(),
             node,
             is_in_cluster: member_name.is_some(),

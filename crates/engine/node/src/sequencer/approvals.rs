@@ -189,7 +189,7 @@ impl<A: Archive> Sequencer<A> {
     ) -> Result<(), NodeError> {
         let approved = match &command.action {
             Action::Notarize { .. } => {
-                return self.request_dedicated_block(now, DedicatedEntry::Notarize(command), reply);
+                return self.request_dedicated_block(now, DedicatedEntry::Notarize(Box::new(command)), reply);
             }
             Action::Approve { proposal, .. } => {
                 let controls = self.state.controls();

@@ -11,7 +11,7 @@ pub(super) enum DedicatedEntry {
     /// Activates a rules version. The block must stay readable by binaries that lack that version.
     ActivateRules(u32),
     /// Commits to a statement. The customer receives the whole block, so it may hold nothing else.
-    Notarize(controls::Command),
+    Notarize(Box<controls::Command>),
 }
 
 impl<A: Archive> Sequencer<A> {
@@ -62,7 +62,7 @@ impl<A: Archive> Sequencer<A> {
                 (Command::BeginEpoch, Reply::RulesActivated(version))
             }
             DedicatedEntry::Notarize(command) => (
-                Command::Controls(command),
+                Command::Controls(*command),
                 Reply::Controls(self.open_block.height),
             ),
         };

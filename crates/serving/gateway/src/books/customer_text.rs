@@ -115,7 +115,7 @@ impl Gateway {
         Ok(Events { events, metadata })
     }
 
-    /// Checks for card numbers. `index` is the event's position in a batch.
+    /// Checks for card numbers, and notes unreadable metadata. `index` is the event's position in a batch.
     fn checked_text(&self, text: PaymentText, index: Option<u32>) -> Result<PlainText, AuthError> {
         let field = |name: &str| match index {
             Some(index) => format!("the {name} at index {index}"),
@@ -131,6 +131,12 @@ impl Gateway {
             && card_numbers::contains(reference)
         {
             self.found_card_number(field("reference"))?;
+        }
+        if metadata
+            .as_ref()
+            .is_some_and(|json| wire::metadata::check_readable(json).is_err())
+        {
+            self.has_seen_unreadable_metadata.store(true, Relaxed);
         }
         Ok(PlainText { metadata, reference })
     }

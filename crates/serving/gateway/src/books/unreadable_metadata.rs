@@ -85,6 +85,12 @@ impl Gateway {
 
     fn unreadable_events<E>(&self, events: &Events<E>) -> Result<Vec<Unreadable>, AuthError> {
         let mut unreadable = Vec::new();
+        if !self
+            .has_seen_unreadable_metadata
+            .load(std::sync::atomic::Ordering::Relaxed)
+        {
+            return Ok(unreadable);
+        }
         for entry in &events.metadata {
             if let Err(problem) = wire::metadata::check_readable(&super::decrypt(&self.node, &entry.sealed)?)
             {

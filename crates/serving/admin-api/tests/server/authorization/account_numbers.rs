@@ -208,9 +208,12 @@ async fn rights_that_name_only_the_lookup_of_accounts_cover_their_numbers() {
     bank.set_policies(r#"permit (principal, action == Action::"lookupAccounts", resource);"#)
         .await;
     assert_eq!(
-        bank.post(&key, path, body).await.ok()["routes"][0]["account_id"],
+        bank.post(&key, path, body.clone()).await.ok()["routes"][0]["account_id"],
         "1"
     );
+    bank.set_policies(r#"forbid (principal, action == Action::"lookupAccountNumbers", resource);"#)
+        .await;
+    bank.post(&bank.root_key, path, body).await.problem(403);
 }
 
 #[tokio::test(flavor = "multi_thread")]

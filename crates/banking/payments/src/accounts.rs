@@ -85,7 +85,8 @@ impl AccountCache {
                 }
                 // The mapping does not describe an account that was opened in another way.
                 existing if account.number_state != NumberState::Derived => {
-                    if existing.is_none_or(|it| it.ledger != account.definition.account.ledger) {
+                    let is_usable = existing.is_some_and(|it| it.ledger == account.definition.account.ledger);
+                    if !is_usable {
                         self.refuse(
                             &account.definition,
                             "it is not in the mapping's ledger for this currency",

@@ -13,20 +13,18 @@ use crate::rest::{params, requests};
 use crate::service::call::Call;
 use crate::service::idempotency::idempotency_key;
 use crate::service::state::ApiState;
-use crate::views::{self, decimal64, net_balance};
+use crate::views::{decimal64, net_balance};
 use api_types::transactions::CreateTransaction;
 use api_types::transfers::{
-    Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, RefundStatus,
-    StoredTransfer,
+    Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, StoredTransfer,
 };
 use api_types::values::{Decimal, Id, Metadata};
 use auth::action::{self, PUT_TRANSFER};
-use auth::{FollowUp, HoldState, PaymentText, Permission, RequestKey, TransactionResult, TransferDetails};
+use auth::{FollowUp, HoldState, PaymentText, Permission, RequestKey, TransactionResult};
 use axum::http::{HeaderMap, StatusCode};
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
-use serde::Serialize;
 use std::collections::BTreeSet;
 use wire::keys::RequestKind;
 

@@ -86,12 +86,20 @@ fn describe_transfer(transfer: MatchedTransfer) -> String {
 
 /// Returns the reason why an operator should review a row before it is paid.
 fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
+    // A cancelled or reversed payment may have been replaced since, and the operator must know before confirming.
+    let advice = || match findings.corrected_from.or(findings.duplicate_of) {
+        Some(transfer) => format!(
+            "it may have been replaced by {}; to pay both, confirm this one",
+            describe_transfer(transfer)
+        ),
+        None => "unless it was paid in another way, confirm it to pay it".to_owned(),
+    };
     Some(match (findings.unused_id.conflict, findings.duplicate_of, findings.changed_from) {
         (Some(IdConflict::Cancelled), ..) => {
-            (SuspicionKind::Cancelled, "the payment was scheduled and then cancelled; to pay it anyway, confirm it".to_owned())
+            (SuspicionKind::Cancelled, format!("the payment was scheduled and then cancelled; {}", advice()))
         }
         (Some(IdConflict::Reversed), ..) => {
-            (SuspicionKind::Cancelled, "the payment was booked and then reversed; to pay it again, confirm it".to_owned())
+            (SuspicionKind::Cancelled, format!("the payment was booked and then reversed; {}", advice()))
         }
         (Some(IdConflict::DifferentEndToEndId), ..) => {
             (SuspicionKind::Duplicate, "a payment with the same id, debtor, creditor, amount and day was booked with a different end-to-end id".to_owned())

@@ -549,3 +549,33 @@ fn an_undated_file_is_not_paid_again_in_another_time_zone() {
         assert_eq!(bank.import(&file), expected);
     }
 }
+
+#[test]
+fn the_refusal_of_a_reversed_payment_names_its_replacement() {
+    let mut bank = TestBank::new("warn");
+    let text = rent_message("M", "2026-11-22T08:00:00", "<Dt>2026-11-22</Dt>");
+    assert_eq!(bank.import(&text), "ACSC");
+    let paid = bank.ledger.rows[0].0.transfer;
+    bank.ledger.refund(paid, paid.amount.0);
+    bank.ledger.book_transfer(Transfer {
+        id: TransferId(77),
+        user_data_32: 20_261_123,
+        timestamp: TimestampNs(0),
+        ..paid
+    });
+    let metadata = bank.ledger.rows[0].1.clone();
+    bank.ledger.rows.last_mut().unwrap().1 = metadata;
+
+    let mut file = open_payments_from_bytes(text.as_str().into(), &bank.mapping).unwrap();
+    let options = support::import_options(&bank.ledger);
+    let report = import_collecting(
+        &bank.mapping,
+        &options,
+        file.as_mut(),
+        &mut bank.ledger,
+        &mut no_progress(),
+    )
+    .unwrap();
+    let outcome = format!("{:?}", report.batches[0].payments[0].outcome);
+    assert!(outcome.contains("replaced by transfer 77,"), "{outcome}");
+}

@@ -24,7 +24,7 @@ use std::collections::{HashMap, HashSet};
 const ACCOUNT_SAMPLE_SIZE: usize = 500;
 
 const RESERVED: &str = "its number is only an alias of an account, or that account is hidden from you; give the \
-                        account its number with `shanraq account set-number`, or remove the alias";
+                        account its number with `shanraq account set-number`, or remove the alias. After a restore, replay first";
 
 /// The kind of import that needs a missing account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -236,7 +236,7 @@ impl Content {
             }
             Self::Setting(setting @ Setting::WaiveReplay) => {
                 let count = controls.recovery().waiting().len();
-                let before = format!("{count} holds and scheduled transfers wait");
+                let before = format!("{count} holds, scheduled transfers and account numbers wait");
                 vec![difference(
                     setting.item(),
                     before,

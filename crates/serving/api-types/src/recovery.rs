@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct RecoveryStatus {
     /// Oldest first.
     pub gaps: Vec<HistoryGap>,
-    /// The number of holds and scheduled transfers that wait until a replay ends or is waived.
+    /// The number of holds, scheduled transfers and account numbers that wait until a replay ends or is waived.
     pub waiting: Uint64,
     /// Whether a replay has begun and not ended.
     pub replaying: bool,

@@ -237,7 +237,7 @@ pub enum ApiError {
     )]
     ProposalRejected { proposal: u64, reason: String },
     #[error(
-        "a hold or scheduled transfer of this request waits for the replay of lost history; nothing was done. Retry with \
+        "a hold, scheduled transfer or account number of this request waits for the replay of lost history; nothing was done. Retry with \
          the same ids"
     )]
     AwaitsReplay,

@@ -165,7 +165,7 @@ impl Gateway {
         exposition
             .gauge(
                 "shanraq_transfers_awaiting_replay",
-                "Holds and scheduled transfers that wait until a replay ends or is waived.",
+                "Holds, scheduled transfers and account numbers that wait until a replay ends or is waived.",
             )
             .value(self.node.controls().recovery().waiting().len());
         let mut found = exposition.counter(

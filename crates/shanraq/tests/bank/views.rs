@@ -206,3 +206,25 @@ fn every_route_gives_the_same_payment_in_every_view() {
         bank.check_views(&parties);
     }
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_file_opens_no_twin_of_a_number_that_waits_for_the_replay() {
+    let mut bank = Bank::start(1);
+    bank.upload_payment_file();
+    bank.mark();
+    let payee = bank.open_parties().payee;
+    bank.restore(1, "");
+    let file = format!(
+        "payment_id,debtor_account,creditor_account,amount,currency\nS1,KZ719980000000009001,{},9.00,EUR\n",
+        IBANS[1]
+    );
+    let upload = format!("payment-file upload {}", bank.write("salary.csv", &file));
+    assert_eq!(bank.admin.run(&upload).code, 2);
+    assert_eq!(bank.replay().code, 0);
+    bank.admin.run_ok(&upload);
+    assert_eq!(
+        bank.get(&format!("/v1/accounts/{payee}"))["credits_posted"],
+        "900"
+    );
+}

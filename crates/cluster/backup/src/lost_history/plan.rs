@@ -429,7 +429,7 @@ impl Plan {
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         if self.waiting > 0 {
             lines.push(format!(
-                "note: {} holds and scheduled transfers wait for `shanraq transfer replay`",
+                "note: {} holds, scheduled transfers and account numbers wait for `shanraq transfer replay`",
                 self.waiting
             ));
         }

@@ -309,7 +309,7 @@ impl Sender<'_> {
                 let waiting = status.waiting.0;
                 if waiting > 0 {
                     self.replay.notify(Notice::Note(format!(
-                        "{waiting} holds and scheduled transfers wait for another list, or for --waive"
+                        "{waiting} holds, scheduled transfers and account numbers wait for another list, or for --waive"
                     )));
                 }
             }

@@ -62,7 +62,7 @@ impl Recovery {
         !self.waiting.is_empty() || !self.stopped.is_empty()
     }
 
-    /// The ids of the holds and scheduled transfers that a replay decides.
+    /// The ids of the holds and scheduled transfers that a replay decides, and the hashes of the account numbers that it assigns.
     pub fn waiting(&self) -> impl ExactSizeIterator<Item = &u128> {
         self.waiting.keys()
     }

@@ -120,6 +120,9 @@ impl Gateway {
         if let Some(outcome) = self.stored_number_outcome(id, hash) {
             return Ok(outcome);
         }
+        if self.node.controls().recovery().is_waiting(hash) {
+            return Err(SubmitError::AwaitsReplay.into());
+        }
         let twin = (derived != id).then_some(derived);
         if twin.is_some() && account_names::is_derived(id, currency, &view.metadata.unwrap_or_default()) {
             return Ok(Err(NumberRefusal::HasOtherNumber));
@@ -146,14 +149,16 @@ impl Gateway {
         request: Request<'_>,
         accounts: &[Account],
     ) -> Result<(), AuthError> {
-        let records = self.node.records();
-        if records.numbers().next().is_none() {
+        let (records, controls) = (self.node.records(), self.node.controls());
+        if records.numbers().next().is_none() && controls.recovery().waiting().len() == 0 {
             return Ok(());
         }
         let hash = self.node.account_number_hasher();
         for (index, account) in accounts.iter().enumerate() {
             let id = account.id;
-            if records.number_holder(hash(id)).is_some_and(|holder| holder != id)
+            let hash = hash(id);
+            if (records.number_holder(hash).is_some_and(|holder| holder != id)
+                || controls.recovery().is_waiting(hash))
                 && self.account_facts(request.deadline, &[id]).await?[0].is_none()
             {
                 return Err(AuthError::invalid_field(
@@ -225,7 +230,15 @@ impl Gateway {
             .permissions(&self.node.access(), request.caller, &CREATE_ACCOUNTS, None)
             .is_ok();
         let currencies = self.currency_by_ledger(request).await?;
-        let mut states = vec![NumberState::Derived; numbers.len()];
+        let (controls, hash) = (self.node.controls(), self.node.account_number_hasher());
+        let may_wait = may_open && controls.recovery().waiting().len() > 0;
+        let unclaimed_state = |number: &AccountNumber| match may_wait
+            && controls.recovery().is_waiting(hash(number.derived_id()))
+        {
+            true => NumberState::Reserved,
+            false => NumberState::Derived,
+        };
+        let mut states: Vec<NumberState> = numbers.iter().map(unclaimed_state).collect();
         let claims = self.claims_to(request, numbers).await?;
         let ids: Vec<AccountId> = claims.iter().flat_map(|it| [it.account, it.derived]).collect();
         let facts = self.account_facts(request.deadline, &ids).await?;

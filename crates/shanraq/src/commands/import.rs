@@ -121,10 +121,10 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
     };
     let stops_at_suspects = is_interactive && !args.skip_duplicates;
     if args.dry_run || stops_at_suspects || !args.confirm.is_empty() {
-        let mut plans = importer.import_all(&mut ImportTarget::DryRun(DryRun::new(
+        let mut plans = importer.import_all(&mut ImportTarget::DryRun(Box::new(DryRun::new(
             &mut ledger,
             Timestamp::now(),
-        )));
+        ))));
         check_confirmations(&args.confirm, &plans)?;
         if args.dry_run || stops_at_suspects && plans.iter().any(|plan| plan.suspected_duplicates > 0) {
             match args.remote.json {
@@ -194,7 +194,7 @@ fn check_confirmations(confirmations: &[Confirmation], plans: &[Summary]) -> Res
 /// Where an import writes.
 enum ImportTarget<'p> {
     Real(&'p mut dyn LedgerPort),
-    DryRun(DryRun<'p>),
+    DryRun(Box<DryRun<'p>>),
 }
 
 impl ImportTarget<'_> {
@@ -209,7 +209,7 @@ impl ImportTarget<'_> {
     fn ledger(&mut self) -> &mut dyn LedgerPort {
         match self {
             Self::Real(ledger) => *ledger,
-            Self::DryRun(ledger) => ledger,
+            Self::DryRun(ledger) => ledger.as_mut(),
         }
     }
 }

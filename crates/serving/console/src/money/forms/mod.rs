@@ -102,7 +102,7 @@ struct Plan {
 enum Check {
     Nothing,
     Transfer(Box<NewTransfer>),
-    Transaction(CreateTransaction),
+    Transaction(Box<CreateTransaction>),
     /// The result code of a refusal that is already certain.
     Refused(&'static str),
 }

@@ -117,7 +117,7 @@ impl MoneyForm for Transaction {
         };
         Some(Plan {
             summary: summary(draft, &transaction.postings, &facts),
-            check: Check::Transaction(transaction.clone()),
+            check: Check::Transaction(Box::new(transaction.clone())),
             requests: vec![Change::Transaction(transaction)],
             result: format!("transactions/{}", draft.get("id")),
             done: "booked",

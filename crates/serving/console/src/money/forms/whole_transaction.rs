@@ -97,12 +97,12 @@ pub(super) fn reversal_plan(
         _ if chain.legs.iter().any(is_open) => Check::Refused("transfer_not_refundable"),
         _ if postings.is_empty() => Check::Refused("exceeds_refundable_amount"),
         _ if net.is_empty() => Check::Nothing,
-        Some(leg) => Check::Transaction(CreateTransaction {
+        Some(leg) => Check::Transaction(Box::new(CreateTransaction {
             code: leg.code,
             postings: net,
             metadata,
             ..CreateTransaction::default()
-        }),
+        })),
     };
     Plan {
         summary,

@@ -504,7 +504,10 @@ type Booking struct {
 	// Amount For a refund or the reversal of a transfer: the amount refunded, in minor units.
 	Amount Uint128 `json:"amount,omitempty,omitzero"`
 
-	// ID The id of the transfer, or of the transaction that reverses another.
+	// HoldState For a repeat of a hold: `open` if the money is still held. Otherwise `posted`, `voided`, `expired`, or `resolved` if you may not read which.
+	HoldState string `json:"hold_state,omitempty,omitzero"`
+
+	// ID The id of the transfer, or of the transaction that captures, voids or refunds another.
 	ID Uint128 `json:"id"`
 
 	// Repeated Whether an earlier request had already done this.
@@ -543,8 +546,17 @@ type CreateTransaction struct {
 	// Metadata Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
 
+	// Pending Whether to hold the amounts until the transaction is captured or voided.
+	Pending bool `json:"pending,omitempty,omitzero"`
+
 	// Postings The debits and credits.
 	Postings []Posting `json:"postings"`
+
+	// Reference Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+	Reference string `json:"reference,omitempty,omitzero"`
+
+	// Timeout With `pending`: seconds until the hold expires, or 0 for never.
+	Timeout uint32 `json:"timeout,omitempty,omitzero"`
 
 	// UserData128 For your own reference, such as an order.
 	UserData128 Uint128 `json:"user_data_128,omitempty,omitzero"`
@@ -579,8 +591,17 @@ type Event struct {
 
 // EventData The subject of an event. Its type determines the fields.
 type EventData struct {
+	// Amount Its amount, in minor units.
+	Amount Uint128 `json:"amount,omitempty,omitzero"`
+
 	// Counts The number of its payments with each outcome, such as `paid` or `refused`.
 	Counts map[string]int64 `json:"counts,omitempty,omitzero"`
+
+	// CreditAccountID The account that it would have credited.
+	CreditAccountID Uint128 `json:"credit_account_id,omitempty,omitzero"`
+
+	// DebitAccountID The account that the failed transfer would have debited.
+	DebitAccountID Uint128 `json:"debit_account_id,omitempty,omitzero"`
 
 	// Gap The period whose history is lost.
 	Gap *HistoryGap `json:"gap,omitempty"`
@@ -588,8 +609,14 @@ type EventData struct {
 	// ImportID The id of the upload's receipt.
 	ImportID Uint128 `json:"import_id,omitempty,omitzero"`
 
+	// Ledger Its ledger.
+	Ledger uint32 `json:"ledger,omitempty,omitzero"`
+
 	// ProposalID The proposal's number. In `proposal.created`, it is absent once 1,000 later proposals have finished.
 	ProposalID Uint128 `json:"proposal_id,omitempty,omitzero"`
+
+	// Reference Its reference.
+	Reference string `json:"reference,omitempty,omitzero"`
 
 	// Result Why it failed, such as `exceeds_credits`.
 	Result string `json:"result,omitempty,omitzero"`
@@ -729,6 +756,9 @@ type NewTransfer struct {
 	// PendingID The `pending` transfer (hold) to post or void.
 	PendingID Uint128 `json:"pending_id,omitempty,omitzero"`
 
+	// Reference Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+	Reference string `json:"reference,omitempty,omitzero"`
+
 	// Timeout With the `pending` flag: seconds until the hold expires, or 0 for never.
 	Timeout uint32 `json:"timeout,omitempty,omitzero"`
 
@@ -747,6 +777,18 @@ type NewTransfer struct {
 
 // Order defines model for Order.
 type Order string
+
+// Party Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+type Party struct {
+	// AccountNumber An IBAN or another account number.
+	AccountNumber string `json:"account_number,omitempty,omitzero"`
+
+	// Bank The BIC or clearing system member id that the payment states.
+	Bank string `json:"bank,omitempty,omitzero"`
+
+	// Name The name of the person or company.
+	Name string `json:"name,omitempty,omitzero"`
+}
 
 // Placement Which shard owns which ids.
 type Placement struct {
@@ -969,6 +1011,9 @@ type Side string
 
 // StoredAccount The current state of an account.
 type StoredAccount struct {
+	// AccountNumber The number that it was given, if any.
+	AccountNumber string `json:"account_number,omitempty,omitzero"`
+
 	// Aliases Further search terms, if it has any.
 	Aliases []string `json:"aliases,omitempty,omitzero"`
 
@@ -1030,7 +1075,7 @@ type StoredAccount struct {
 	UserData64 Uint64 `json:"user_data_64"`
 }
 
-// StoredTransfer An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`.
+// StoredTransfer An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`.
 type StoredTransfer struct {
 	// Amount The amount moved or held, in minor units.
 	Amount Uint128 `json:"amount"`
@@ -1044,11 +1089,20 @@ type StoredTransfer struct {
 	// CreditAccountID The credited account.
 	CreditAccountID Uint128 `json:"credit_account_id"`
 
+	// Creditor Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
 	// DebitAccount An account's four running totals.
 	DebitAccount *Totals `json:"debit_account,omitempty"`
 
 	// DebitAccountID The debited account.
 	DebitAccountID Uint128 `json:"debit_account_id"`
+
+	// Debtor Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// Description The `remittance` or `description` of its own or its inherited metadata.
+	Description string `json:"description,omitempty,omitzero"`
 
 	// Flags Flags that select the kind of transfer.
 	Flags []TransferFlag `json:"flags"`
@@ -1059,11 +1113,20 @@ type StoredTransfer struct {
 	// ID The transfer's id.
 	ID Uint128 `json:"id"`
 
+	// Incomplete True if what it inherits is missing, because another shard could not be reached.
+	Incomplete bool `json:"incomplete,omitempty,omitzero"`
+
+	// InheritedMetadata What the metadata of its transaction, hold and refunded original adds to its own.
+	InheritedMetadata map[string]any `json:"inherited_metadata,omitempty,omitzero"`
+
 	// Kind `expiry` means that the hold `pending_id` timed out and was released; `id` is then 0.
 	Kind StoredTransferKind `json:"kind"`
 
 	// Ledger The ledger of both accounts.
 	Ledger uint32 `json:"ledger"`
+
+	// LegIds Only from `getTransfer`: the transfers of its linked chain, if you may read several.
+	LegIds []string `json:"leg_ids,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
@@ -1077,6 +1140,9 @@ type StoredTransfer struct {
 	// Raw The JSON as it was received, including fields that this library does not know.
 	Raw json.RawMessage `json:"-"`
 
+	// Reference Its own reference, or that of its transaction, hold or refunded original.
+	Reference string `json:"reference,omitempty,omitzero"`
+
 	// RefundOf The transfer that this one refunds.
 	RefundOf Uint128 `json:"refund_of,omitempty,omitzero"`
 
@@ -1088,6 +1154,9 @@ type StoredTransfer struct {
 
 	// Timestamp When the event was applied, in nanoseconds since 1970.
 	Timestamp Uint64 `json:"timestamp"`
+
+	// TransactionID The transaction of which it is a leg. Absent if that was booked before rules version 9.
+	TransactionID Uint128 `json:"transaction_id,omitempty,omitzero"`
 
 	// UserData128 For your own reference, such as an order.
 	UserData128 Uint128 `json:"user_data_128"`
@@ -1121,6 +1190,9 @@ type Totals struct {
 type TransactionResult struct {
 	// FailedTransfer The zero-based index of the transfer that made the transaction fail.
 	FailedTransfer int `json:"failed_transfer,omitempty,omitzero"`
+
+	// HoldState For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which.
+	HoldState string `json:"hold_state,omitempty,omitzero"`
 
 	// ID The transaction's id.
 	ID Uint128 `json:"id"`

@@ -93,6 +93,8 @@ export interface components {
       timestamp?: bigint;
       /** @description The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339. */
       not_before?: bigint | Date;
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
       /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
       metadata?: Metadata;
       /** @description For your own reference, such as an order. */
@@ -261,6 +263,8 @@ export interface components {
       name?: string;
       /** @description Further search terms, if it has any. */
       aliases?: string[];
+      /** @description The number that it was given, if any. */
+      account_number?: string;
     };
     /** @description A page of accounts. */
     AccountPage: {
@@ -340,7 +344,7 @@ export interface components {
        */
       normal_side: "credit" | "debit" | (string & {});
     };
-    /** @description An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`. */
+    /** @description An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`. */
     StoredTransfer: {
       /**
        * @description `expiry` means that the hold `pending_id` timed out and was released; `id` is then 0.
@@ -406,6 +410,20 @@ export interface components {
       refunds?: components["schemas"]["RefundStatus"];
       /** @description The transfer that this one refunds. */
       refund_of?: bigint;
+      /** @description The transaction of which it is a leg. Absent if that was booked before rules version 9. */
+      transaction_id?: bigint;
+      /** @description Only from `getTransfer`: the transfers of its linked chain, if you may read several. */
+      leg_ids?: string[];
+      /** @description Its own reference, or that of its transaction, hold or refunded original. */
+      reference?: string;
+      /** @description The `remittance` or `description` of its own or its inherited metadata. */
+      description?: string;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description What the metadata of its transaction, hold and refunded original adds to its own. */
+      inherited_metadata?: Metadata;
+      /** @description True if what it inherits is missing, because another shard could not be reached. */
+      incomplete?: boolean;
     };
     /** @description A page of transfers. */
     TransferPage: {
@@ -620,6 +638,15 @@ export interface components {
       id?: bigint;
       /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
       metadata?: Metadata;
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
+      /** @description Whether to hold the amounts until the transaction is captured or voided. */
+      pending?: boolean;
+      /**
+       * Format: int64
+       * @description With `pending`: seconds until the hold expires, or 0 for never.
+       */
+      timeout?: number;
       /** @description For your own reference, such as an order. */
       user_data_128?: bigint;
       /** @description For your own reference, such as a time. */
@@ -722,6 +749,8 @@ export interface components {
        * @description The zero-based index of the transfer that made the transaction fail.
        */
       failed_transfer?: number;
+      /** @description For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which. */
+      hold_state?: string;
     };
     /** @description An error response (RFC 9457). */
     Problem: {
@@ -791,7 +820,7 @@ export interface components {
     };
     /** @description A transfer that the ledger has accepted. */
     Booking: {
-      /** @description The id of the transfer, or of the transaction that reverses another. */
+      /** @description The id of the transfer, or of the transaction that captures, voids or refunds another. */
       id: bigint;
       /**
        * @description What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided hold.
@@ -804,6 +833,8 @@ export interface components {
       repeated: boolean;
       /** @description For a refund or the reversal of a transfer: the amount refunded, in minor units. */
       amount?: bigint;
+      /** @description For a repeat of a hold: `open` if the money is still held. Otherwise `posted`, `voided`, `expired`, or `resolved` if you may not read which. */
+      hold_state?: string;
     };
     /** @description A page of events. */
     EventPage: {
@@ -833,6 +864,19 @@ export interface components {
       transfer?: components["schemas"]["StoredTransfer"];
       /** @description The scheduled transfer that failed. */
       transfer_id?: bigint;
+      /** @description The account that the failed transfer would have debited. */
+      debit_account_id?: bigint;
+      /** @description The account that it would have credited. */
+      credit_account_id?: bigint;
+      /** @description Its amount, in minor units. */
+      amount?: bigint;
+      /**
+       * Format: int64
+       * @description Its ledger.
+       */
+      ledger?: number;
+      /** @description Its reference. */
+      reference?: string;
       /** @description Why it failed, such as `exceeds_credits`. */
       result?: string;
       /** @description The proposal's number. In `proposal.created`, it is absent once 1,000 later proposals have finished. */
@@ -900,6 +944,15 @@ export interface components {
       refundable: bigint;
       /** @description The ids of up to 1,000 refunds, oldest first. */
       ids: bigint[];
+    };
+    /** @description Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that. */
+    Party: {
+      /** @description The name of the person or company. */
+      name?: string;
+      /** @description An IBAN or another account number. */
+      account_number?: string;
+      /** @description The BIC or clearing system member id that the payment states. */
+      bank?: string;
     };
   };
   responses: never;
@@ -1075,6 +1128,10 @@ export const shapes = {
       hold: "HoldStatus",
       refunds: "RefundStatus",
       refund_of: "u128",
+      transaction_id: "u128",
+      debtor: "Party",
+      creditor: "Party",
+      inherited_metadata: "metadata",
     },
   },
   TransferPage: { required: ["transfers"], fields: { transfers: ["StoredTransfer"] } },
@@ -1094,6 +1151,7 @@ export const shapes = {
       code: 65535,
       id: "u128",
       metadata: "metadata",
+      timeout: 4294967295,
       user_data_128: "u128",
       user_data_64: "u64",
       user_data_32: 4294967295,
@@ -1113,6 +1171,10 @@ export const shapes = {
     fields: {
       transfer: "StoredTransfer",
       transfer_id: "u128",
+      debit_account_id: "u128",
+      credit_account_id: "u128",
+      amount: "u128",
+      ledger: 4294967295,
       proposal_id: "u128",
       import_id: "u128",
       gap: "HistoryGap",
@@ -1132,4 +1194,5 @@ export const shapes = {
     required: ["refunded", "refundable", "ids"],
     fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
   },
+  Party: { required: [], fields: {} },
 };

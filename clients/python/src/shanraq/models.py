@@ -151,6 +151,10 @@ class NewTransfer(RequestModel):
     """
     The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
     """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
@@ -401,6 +405,10 @@ class StoredAccount(ResponseModel):
     """
     Further search terms, if it has any.
     """
+    account_number: str | None = None
+    """
+    The number that it was given, if any.
+    """
 
 
 class AccountPage(ResponseModel):
@@ -572,6 +580,18 @@ class CreateTransaction(RequestModel):
     """
     Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
     """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    pending: bool | None = None
+    """
+    Whether to hold the amounts until the transaction is captured or voided.
+    """
+    timeout: U32 | None = None
+    """
+    With `pending`: seconds until the hold expires, or 0 for never.
+    """
     user_data_128: U128 | None = None
     """
     For your own reference, such as an order.
@@ -609,6 +629,10 @@ class TransactionResult(ResponseModel):
     failed_transfer: int | None = None
     """
     The zero-based index of the transfer that made the transaction fail.
+    """
+    hold_state: str | None = None
+    """
+    For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which.
     """
 
 
@@ -723,7 +747,7 @@ class Booking(ResponseModel):
     )
     id: U128
     """
-    The id of the transfer, or of the transaction that reverses another.
+    The id of the transfer, or of the transaction that captures, voids or refunds another.
     """
     status: str
     """
@@ -740,6 +764,10 @@ class Booking(ResponseModel):
     amount: U128 | None = None
     """
     For a refund or the reversal of a transfer: the amount refunded, in minor units.
+    """
+    hold_state: str | None = None
+    """
+    For a repeat of a hold: `open` if the money is still held. Otherwise `posted`, `voided`, `expired`, or `resolved` if you may not read which.
     """
 
 
@@ -840,6 +868,25 @@ class RefundStatus(ResponseModel):
     """
 
 
+class Party(ResponseModel):
+    """
+    Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+    """
+
+    name: str | None = None
+    """
+    The name of the person or company.
+    """
+    account_number: str | None = None
+    """
+    An IBAN or another account number.
+    """
+    bank: str | None = None
+    """
+    The BIC or clearing system member id that the payment states.
+    """
+
+
 class AccountResults(ResponseModel):
     """
     The results of creating accounts.
@@ -853,7 +900,7 @@ class AccountResults(ResponseModel):
 
 class StoredTransfer(ResponseModel):
     """
-    An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` adds `hold`, `refunds` and `refund_of`.
+    An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`.
     """
 
     model_config = ConfigDict(
@@ -931,6 +978,32 @@ class StoredTransfer(ResponseModel):
     """
     The transfer that this one refunds.
     """
+    transaction_id: U128 | None = None
+    """
+    The transaction of which it is a leg. Absent if that was booked before rules version 9.
+    """
+    leg_ids: list[str] | None = None
+    """
+    Only from `getTransfer`: the transfers of its linked chain, if you may read several.
+    """
+    reference: str | None = None
+    """
+    Its own reference, or that of its transaction, hold or refunded original.
+    """
+    description: str | None = None
+    """
+    The `remittance` or `description` of its own or its inherited metadata.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    inherited_metadata: dict[str, Any] | None = None
+    """
+    What the metadata of its transaction, hold and refunded original adds to its own.
+    """
+    incomplete: bool | None = None
+    """
+    True if what it inherits is missing, because another shard could not be reached.
+    """
 
 
 class TransferPage(ResponseModel):
@@ -978,6 +1051,26 @@ class EventData(ResponseModel):
     transfer_id: U128 | None = None
     """
     The scheduled transfer that failed.
+    """
+    debit_account_id: U128 | None = None
+    """
+    The account that the failed transfer would have debited.
+    """
+    credit_account_id: U128 | None = None
+    """
+    The account that it would have credited.
+    """
+    amount: U128 | None = None
+    """
+    Its amount, in minor units.
+    """
+    ledger: int | None = None
+    """
+    Its ledger.
+    """
+    reference: str | None = None
+    """
+    Its reference.
     """
     result: str | None = None
     """

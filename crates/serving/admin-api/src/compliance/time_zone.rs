@@ -14,7 +14,7 @@ use auth::{BankZone, Permission};
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Writer, Permission::CloseBooks, "getTimeZone", "Get the time zone setting. Every user finds it in `/v1/access/me` too.")
+        Operation::new(Writer, Permission::ReadControls, "getTimeZone", "Get the time zone setting. Every user finds it in `/v1/access/me` too.")
             .rest(RestBinding::new("GET", "/v1/time-zone"))
             .handler(get),
         Operation::new(Writer, Permission::CloseBooks, "setTimeZone", "Set the time zone of pages, statements, due dates, period closes and new daily limits.")

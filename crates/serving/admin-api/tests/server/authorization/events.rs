@@ -85,7 +85,7 @@ async fn every_effect_is_one_event_and_a_refused_request_is_none() {
     assert_eq!(data("hold.expired")["transfer"]["pending_id"], "9");
     assert_eq!(
         *data("scheduled_transfer.failed"),
-        json!({ "transfer_id": "8", "result": "exceeds_credits" })
+        json!({ "transfer_id": "8", "debit_account_id": "4", "credit_account_id": "2", "amount": "10", "ledger": 978, "result": "exceeds_credits" })
     );
 }
 

@@ -57,6 +57,7 @@ struct Example {
 /// Runs the examples of every page and reports each mismatch.
 pub fn run() -> Result<()> {
     let shanraq = binary::build_debug("shanraq", BuildScope::Workspace)?;
+    let mut failures = Vec::new();
     for page in PAGES {
         check_excerpts(page)?;
         let text = read_page(page)?;
@@ -72,13 +73,12 @@ pub fn run() -> Result<()> {
             }
         };
         let mismatches = mismatches.with_context(|| (*page).to_owned())?;
-        ensure!(
-            mismatches.is_empty(),
-            "{page}:{}",
-            mismatches.join(&format!("\n{page}:"))
-        );
-        println!("{page}: {} examples passed", examples.len());
+        if mismatches.is_empty() {
+            println!("{page}: {} examples passed", examples.len());
+        }
+        failures.extend(mismatches.iter().map(|it| format!("{page}:{it}")));
     }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 

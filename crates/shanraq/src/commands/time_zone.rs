@@ -1,7 +1,7 @@
 //! `shanraq time-zone`: shows and sets the bank's time zone, and finds it for other commands.
 
 use crate::output::print_line;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use api_types::time_zone::{BankTimeZone, SetTimeZone};
 use clap::{Args, Subcommand};
 use payments::Mapping;
@@ -32,18 +32,22 @@ enum Action {
 
 /// Runs the command.
 pub fn run(args: &TimeZoneArgs) -> Result<()> {
-    let client = AdminClient::new(&args.remote)?;
-    let bank = match &args.action {
-        Action::Show => client.get_as::<BankTimeZone>(PATH)?,
-        Action::Set { zone } => client.put_as(
-            PATH,
-            &SetTimeZone {
-                time_zone: zone.clone(),
-            },
-        )?,
-    };
+    if let Action::Set { zone } = &args.action {
+        let body = SetTimeZone {
+            time_zone: zone.clone(),
+        };
+        let bank = AdminClient::new(&args.remote)?.put_as::<BankTimeZone>(PATH, &body)?;
+        return print(args, &bank);
+    }
+    print(
+        args,
+        &fetch(&args.remote)?.context("the node did not tell its time zone; log in, or update the node")?,
+    )
+}
+
+fn print(args: &TimeZoneArgs, bank: &BankTimeZone) -> Result<()> {
     match (args.remote.json, bank.is_set) {
-        (true, _) => println!("{:#}", bank.json),
+        (true, _) => println!("{}", serde_json::to_string_pretty(bank)?),
         (false, true) => print_line(&bank.time_zone),
         (false, false) => print_line(&format!("{} (default)", bank.time_zone)),
     }

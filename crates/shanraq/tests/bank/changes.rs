@@ -71,7 +71,7 @@ impl Bank {
     pub fn keep_the_books(&mut self) {
         // This zone has the days of UTC, by which the other steps date their files.
         self.change("PUT", "/v1/time-zone", &json!({ "time_zone": "Africa/Abidjan" }));
-        assert_eq!(self.get("/v1/time-zone")["time_zone"], "Africa/Abidjan");
+        assert_eq!(self.get("/v1/access/me")["bank"]["time_zone"], "Africa/Abidjan");
         let account = self.id_beside(1);
         self.create_account(account, &[]);
         let day = jiff::Timestamp::now().strftime("%y%m%d");

@@ -4,7 +4,6 @@ use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
 use api::rest::endpoint::Endpoint;
 use api::rest::input::Input;
-use api::rest::params;
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
@@ -14,9 +13,6 @@ use auth::{BankZone, Permission};
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Writer, Permission::ReadControls, "getTimeZone", "Get the time zone setting. Every user finds it in `/v1/access/me` too.")
-            .rest(RestBinding::new("GET", "/v1/time-zone"))
-            .handler(get),
         Operation::new(Writer, Permission::CloseBooks, "setTimeZone", "Set the time zone of pages, statements, due dates, period closes and new daily limits.")
             .changes_state()
             .rest(RestBinding::new("PUT", "/v1/time-zone").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
@@ -29,12 +25,6 @@ pub(crate) fn view(bank: BankZone) -> BankTimeZone {
         time_zone: bank.name.unwrap_or_else(|| "UTC".to_owned()),
         is_set: bank.is_set,
     }
-}
-
-async fn get(state: ApiState, call: Call, input: Input) -> RestResult<BankTimeZone> {
-    params::parse_query(input.uri.query(), &[])?;
-    state.gateway.controls(call.auth_request())?;
-    json_response(&view(state.gateway.time_zone()?))
 }
 
 async fn set(state: ApiState, call: Call, mut input: Input<SetTimeZone>) -> RestResult<BankTimeZone> {

@@ -226,7 +226,6 @@ const OPERATION_IDS: &[&str] = &[
     "getSettingsHistory",
     "getStatement",
     "getTile",
-    "getTimeZone",
     "getTransaction",
     "getTransfer",
     "getWebhook",

@@ -133,3 +133,16 @@ async fn a_refund_shows_the_outside_party_and_text_of_its_original() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reversal_inherits_the_description_and_stores_no_copy() {
+    let console = Console::with_bank().await;
+    let bonus = json!({ "debit_account_id": "2", "credit_account_id": "3", "amount": "30", "ledger": 1, "code": 1, "metadata": { "remittance": "Bonus" } });
+    console.rest("PUT", "/v1/transfers/801", bonus).await;
+    book_twice(&console, "/console/transfers/801/reversal", &[]).await;
+    let payment = console
+        .rest("GET", "/v1/transfers/801/payment", Value::Null)
+        .await;
+    assert_eq!(payment["follow_ups"][0]["description"], "Bonus");
+    assert_eq!(payment["follow_ups"][0]["metadata"], Value::Null);
+}

@@ -206,14 +206,6 @@ impl Draft {
         self.reject("reference", message)
     }
 
-    /// Sets the initial description, shortened to what the field accepts.
-    pub(super) fn suggest_description(&mut self, text: &str) {
-        self.params.set(
-            "description",
-            text.chars().take(DESCRIPTION_CHARS_MAX).collect::<String>(),
-        );
-    }
-
     /// The metadata that makes statements show the description.
     pub(super) fn metadata(&mut self) -> Option<Value> {
         match self.get("description") {

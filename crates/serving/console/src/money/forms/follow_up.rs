@@ -1,4 +1,6 @@
 //! The forms that act on an earlier transfer: capture, void, refund, reversal and cancellation.
+//!
+//! No form copies the earlier description. It is inherited when read, so that policies and erasure still apply to it.
 
 use super::draft::WHOLE_FORM;
 use super::payment::{new_transfer, put_transfer, summary};
@@ -44,14 +46,6 @@ fn amount_field(draft: &Draft, hint: String) -> ui::Field {
         .amount()
         .hint(hint)
         .required()
-}
-
-/// Suggests a description such as "Refund: Invoice 17".
-pub(super) fn suggest_prefixed(draft: &mut Draft, prefix: &str, original: &StoredTransfer) {
-    match &original.facts.description {
-        None => draft.suggest_description(prefix),
-        Some(text) => draft.suggest_description(&format!("{prefix}: {}", text.replace('\n', " "))),
-    }
 }
 
 /// Whether a hold was captured, released or has expired.
@@ -229,10 +223,6 @@ impl MoneyForm for Refund {
         is_fully_refunded(transfer)
     }
 
-    fn prefill(draft: &mut Draft, original: &StoredTransfer) {
-        suggest_prefixed(draft, &t!(draft.v, "refund"), original);
-    }
-
     fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
         html! {
             (one_leg_notice(draft, original))
@@ -262,10 +252,6 @@ impl MoneyForm for Reversal {
 
     fn is_finished(subject: &TransferInChain) -> bool {
         subject.chain.settled.iter().all(is_fully_refunded)
-    }
-
-    fn prefill(draft: &mut Draft, subject: &TransferInChain) {
-        suggest_prefixed(draft, &t!(draft.v, "reversal"), &subject.transfer);
     }
 
     fn fields(draft: &Draft, subject: &TransferInChain) -> Markup {

@@ -1,6 +1,5 @@
 //! The forms that act on all legs of a transaction at once: reversal, capture and void.
 
-use super::follow_up::suggest_prefixed;
 use super::transaction::summary;
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::chain::{Chain, WholeTransaction, is_open, refundable};
@@ -122,12 +121,6 @@ impl MoneyForm for Reversal {
 
     fn title(v: &Visitor) -> String {
         t!(v, "reversal")
-    }
-
-    fn prefill(draft: &mut Draft, original: &WholeTransaction) {
-        if let Some(first) = original.chain.legs.first() {
-            suggest_prefixed(draft, &t!(draft.v, "reversal"), first);
-        }
     }
 
     fn fields(draft: &Draft, original: &WholeTransaction) -> Markup {

@@ -51,6 +51,7 @@ pub(crate) struct AccountCache {
     noted_ids: HashSet<AccountId>,
     /// Notes about existing accounts that differ from the mapping.
     pub(crate) notes: Vec<String>,
+    pub(crate) opened_count: u64,
 }
 
 impl AccountCache {
@@ -185,7 +186,8 @@ impl AccountCache {
         use CreateAccountResult as R;
         let name = display_name(new_account);
         match result {
-            R::Created | R::Exists => {}
+            R::Created => self.opened_count += 1,
+            R::Exists => {}
             // The ledger enforces the existing account's rules, and the money still reaches the same account.
             R::ExistsWithDifferentFlags
             | R::ExistsWithDifferentCode

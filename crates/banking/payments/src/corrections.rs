@@ -9,22 +9,15 @@ use crate::calendar::{Calendar, Day};
 use crate::findings::{Findings, Relation};
 use crate::fingerprint::MatchedTransfer;
 use crate::identity::{PaymentAttributes, hash};
-use crate::ids::payment_reference;
 use crate::import::ImportContext;
 use crate::port::{HISTORY_VALUES_MAX, HistoryKey, HistoryQuery, LedgerPort, StoredTransfer};
 use crate::rows::BookableRow;
 use crate::sorter::{SortedRecords, Sorter};
+use crate::uetr::{spelling_references, uetr_reference};
 use ledger::{Transfer, TransferFlags};
 
-/// The `user_data_128` of a UETR in lower case. `None` for a placeholder, such as `N/A` or the nil UUID.
-pub(crate) fn uetr_reference(uetr: &str) -> Option<u128> {
-    let digits = uetr.replace('-', "");
-    let is_uuid = digits.len() == 32 && u128::from_str_radix(&digits, 16).is_ok_and(|value| value != 0);
-    is_uuid.then(|| payment_reference(&uetr.to_ascii_lowercase()))
-}
-
 /// The key of the message id, payment id, creditor and amount. The message id of a CSV row is its `batch_id`.
-fn message_key(facts: &PaymentAttributes) -> Option<u64> {
+pub(crate) fn message_key(facts: &PaymentAttributes) -> Option<u64> {
     let references = &facts.references;
     let message = references.message.as_ref().unwrap_or(&references.batch);
     (!message.is_empty()).then(|| hash(&(message, references.payment_id(), facts.creditor_and_amount)))
@@ -92,9 +85,9 @@ impl Corrections {
     /// Adds a row that is not stored under any of its own ids.
     pub(crate) fn add_row(&mut self, number: u64, row: &BookableRow, calendar: &Calendar) {
         let (facts, transfer) = (&row.identity.attributes, &row.plan.transfer);
-        if let Some(reference) = uetr_reference(&facts.references.uetr) {
-            self.rows.push([hash(&reference), number]);
-            for value in [reference, transfer.user_data_128] {
+        if let Some(references) = spelling_references(&facts.references.uetr) {
+            for value in references.chain([transfer.user_data_128]) {
+                self.rows.push([hash(&value), number]);
                 self.payment_references.push([(value >> 64) as u64, value as u64]);
             }
         }

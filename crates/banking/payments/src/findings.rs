@@ -21,6 +21,7 @@ pub(crate) enum Relation {
 }
 
 const KIND_UNUSED_ID: u64 = 5;
+const KIND_ORIGINAL_ROW: u64 = 6;
 
 /// The findings for one row. A row without findings is new and uses its primary id.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,6 +30,8 @@ pub(crate) struct RowFindings {
     pub(crate) duplicate_of: Option<MatchedTransfer>,
     pub(crate) changed_from: Option<MatchedTransfer>,
     pub(crate) corrected_from: Option<MatchedTransfer>,
+    /// The number of the row of the same file that this row seems to correct.
+    pub(crate) original_row: Option<u64>,
     reversed: Option<MatchedTransfer>,
     pub(crate) unused_id: UnusedId,
 }
@@ -75,6 +78,10 @@ impl Findings {
         }
     }
 
+    pub(crate) fn record_original_row(&mut self, row: u64, original_row: u64) {
+        self.records.push([row, KIND_ORIGINAL_ROW, original_row, 0, 0]);
+    }
+
     pub(crate) fn finish(self) -> io::Result<SortedRecords<5>> {
         self.records.finish()
     }
@@ -91,12 +98,15 @@ impl RowFindings {
                     IdConflict::LegacyRejection,
                     IdConflict::DifferentEndToEndId,
                     IdConflict::Reversed,
+                    IdConflict::Unreadable,
                 ];
                 findings.unused_id = UnusedId {
                     attempt: a as u32,
                     conflict: obstacles.get(b as usize).copied(),
                     is_primary_id_taken: c != 0,
                 };
+            } else if kind == KIND_ORIGINAL_ROW {
+                findings.original_row = Some(a);
             } else {
                 let relations = [
                     &mut findings.already_stored,

@@ -12,6 +12,7 @@ use crate::mapping::{Currency, Mapping};
 use crate::model::{SourceFormat, StatedAccount};
 use crate::plan::{self, PaymentView};
 use crate::port::StoredTransfer;
+use crate::uetr::normalize_uetr;
 use jiff::civil::Date;
 use ledger::{AccountId, Amount, LedgerId, TransferId};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -113,6 +114,11 @@ fn reference_or_empty(text: Option<&str>) -> String {
     plan::provided_id(text).unwrap_or("").to_owned()
 }
 
+fn uetr_or_empty(text: Option<&str>) -> String {
+    text.and_then(normalize_uetr)
+        .unwrap_or_else(|| reference_or_empty(text))
+}
+
 /// The attributes by which a payment in a file or in the ledger is compared.
 #[derive(Clone, Debug)]
 pub(crate) struct PaymentAttributes {
@@ -190,7 +196,7 @@ impl PaymentAttributes {
                 batch: batch.id.clone(),
                 instruction: reference_or_empty(payment.instruction_id.as_deref()),
                 end_to_end: reference_or_empty(payment.end_to_end_id.as_deref()),
-                uetr: reference_or_empty(payment.uetr.as_deref()),
+                uetr: uetr_or_empty(payment.uetr.as_deref()),
             },
             remittance: payment.remittance.join("\n"),
             is_remittance_truncated: false,
@@ -245,7 +251,7 @@ impl PaymentAttributes {
                 batch: text_field("payment_information_id").unwrap_or("").to_owned(),
                 instruction: reference_or_empty(text_field("instruction_id")),
                 end_to_end: reference_or_empty(text_field("end_to_end_id")),
-                uetr: reference_or_empty(text_field("uetr")),
+                uetr: uetr_or_empty(text_field("uetr")),
             },
             remittance: text_field("remittance").unwrap_or("").to_owned(),
             is_remittance_truncated: !fields["whole_sha256"].is_null(),
@@ -318,6 +324,8 @@ impl PaymentAttributes {
 
 /// The attempt that stands for a row's [schedule id](crate::schedule_ids).
 pub(crate) const SCHEDULE_ATTEMPT: u32 = u32::MAX;
+/// The attempt that stands for the schedule id without the execution date.
+pub(crate) const DATELESS_SCHEDULE_ATTEMPT: u32 = u32::MAX - 1;
 
 /// A row of a file, and the ids that it may be booked under.
 #[derive(Clone, Debug)]
@@ -371,7 +379,8 @@ impl RowIdentity {
     pub(crate) fn id_for_attempt(&self, attempt: u32) -> TransferId {
         match (attempt, self.attributes.execution_date) {
             (0, _) => self.primary_id,
-            (SCHEDULE_ATTEMPT, _) => self.schedule_id(),
+            (SCHEDULE_ATTEMPT, _) => self.schedule_id(self.stated_day),
+            (DATELESS_SCHEDULE_ATTEMPT, _) => self.schedule_id(0),
             (_, Some(_)) => self.derive_id(self.stated_day, "", attempt),
             (_, None) => self.derive_id(0, &self.attributes.remittance, attempt),
         }
@@ -382,20 +391,20 @@ impl RowIdentity {
         (self.stated_day == encode_date(IMMEDIATE_DATE)).then(|| self.derive_id(self.stated_day, "", 1))
     }
 
-    fn schedule_id(&self) -> TransferId {
+    fn schedule_id(&self, day: u32) -> TransferId {
         let PaymentContent { amount, ledger, .. } = self.attributes.content;
         let [_batch, instruction, end_to_end, uetr, position] = &self.payment_key;
         ids::transfer_id(&[
             "scheduled",
             instruction,
             end_to_end,
-            uetr,
+            &uetr_or_empty(Some(uetr.as_str())),
             position,
             &self.account_keys[0],
             &self.account_keys[1],
             &amount.0.to_string(),
             &ledger.0.to_string(),
-            &self.stated_day.to_string(),
+            &day.to_string(),
             &self.repeat_rank.to_string(),
         ])
     }

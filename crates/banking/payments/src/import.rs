@@ -13,6 +13,7 @@
 
 use crate::calendar::Calendar;
 use crate::confirmation::Confirmation;
+use crate::corrected_rows::CorrectedRows;
 use crate::directory::{DirectoryReader, ResolvingFile};
 use crate::findings::Findings;
 use crate::fingerprint::Fingerprint;
@@ -210,6 +211,7 @@ fn find_existing_payments(
                 .to_owned(),
         );
     }
+    let mut corrected_rows = CorrectedRows::default();
     rows::for_each_chunk(context, outline, file, &mut |chunk| {
         let bookable_rows = || {
             chunk
@@ -226,6 +228,8 @@ fn find_existing_payments(
             .schedule_ids
             .resolve(context, &bookables, &mut resolutions, port)?;
         for ((row_number, bookable), resolution) in bookable_rows().zip(resolutions) {
+            let is_stored = matches!(resolution, Resolution::AlreadyStored(_));
+            corrected_rows.add_row(row_number, &bookable.identity.attributes, is_stored);
             let mut own_transfer = Default::default();
             match resolution {
                 Resolution::Unused(unused_id) => {
@@ -259,6 +263,7 @@ fn find_existing_payments(
     })?;
     history.comparison.finish(&context.calendar, &mut findings)?;
     let claimed = findings.take_claimed()?;
+    corrected_rows.finish(&claimed, &mut findings)?;
     reversals::check_claimed(port, &claimed, &mut findings)?;
     history
         .corrections

@@ -4,13 +4,13 @@
 use crate::PaymentsError;
 use crate::branches::BranchOwners;
 use crate::calendar::{Calendar, Day};
-use crate::corrections::uetr_reference;
 use crate::identity::hash;
 use crate::mapping::{BankMatch, Mapping};
 use crate::model::{Batch, Initiation, Issue, Reason, SourceFormat};
 use crate::plan;
 use crate::sorter::{SortedRecords, Sorter};
 use crate::sums::ControlTotals;
+use crate::uetr::uetr_reference;
 use crate::walk::{PaymentFile, VisitedPayment, WalkEvent};
 use ledger::{AccountId, LedgerId};
 use std::collections::{BTreeMap, BTreeSet, HashSet};

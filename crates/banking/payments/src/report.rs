@@ -117,6 +117,8 @@ pub struct ImportReport {
     /// Notes about skipped rows, accounts that differ from the mapping, and suspected duplicates that were
     /// paid.
     pub notes: Vec<String>,
+    /// The number of accounts that the import opened.
+    pub accounts_opened: u64,
 }
 
 /// The number of payments per outcome.
@@ -180,6 +182,7 @@ impl ImportReport {
             totals: OutcomeCounts::default(),
             batches: Vec::new(),
             notes: file.notes.clone(),
+            accounts_opened: 0,
         }
     }
 

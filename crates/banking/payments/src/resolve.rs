@@ -25,6 +25,8 @@ pub(crate) enum IdConflict {
     DifferentEndToEndId,
     /// It was paid, and then refunded in full.
     Reversed,
+    /// Its dateless schedule id holds a transfer whose date cannot be read.
+    Unreadable,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -15,6 +15,7 @@ use crate::iso20022::{format_date_time, to_timestamp};
 use crate::mapping::DuplicatePolicy;
 use crate::model::Reason;
 use crate::outline::FileOutline;
+use crate::plan::provided_id;
 use crate::port::LedgerPort;
 use crate::progress::{Progress, Stage};
 use crate::report::{
@@ -23,6 +24,7 @@ use crate::report::{
 use crate::resolve::IdConflict;
 use crate::rows::{self, PaymentRow};
 use crate::sorter::SortedRecords;
+use crate::uetr::normalize_uetr;
 use crate::walk::PaymentFile;
 use jiff::tz::TimeZone;
 use ledger::LedgerId;
@@ -48,6 +50,7 @@ pub(crate) struct BookingPass<'a> {
     /// Undated rows that were already paid more than `undated_window_days` ago. They are not paid again, but
     /// may belong to a new payment run that reuses the same ids.
     undated_already_paid: RowCounter,
+    invalid_uetrs: RowCounter,
 }
 
 /// Counts the rows that meet a condition, and remembers the line of the first.
@@ -94,6 +97,15 @@ fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
         ),
         None => "unless it was paid in another way, confirm it to pay it".to_owned(),
     };
+    if let (Some(row), None | Some(IdConflict::LegacyRejection)) =
+        (findings.original_row, findings.unused_id.conflict)
+    {
+        let text = format!(
+            "payment {row} of this file has the same UETR, or the same message or batch id, payment id, \
+             creditor and amount; to pay both, confirm this one"
+        );
+        return Some((SuspicionKind::Changed, text));
+    }
     Some(match (findings.unused_id.conflict, findings.duplicate_of, findings.changed_from) {
         (Some(IdConflict::Cancelled), ..) => {
             (SuspicionKind::Cancelled, format!("the payment was scheduled and then cancelled; {}", advice()))
@@ -103,6 +115,9 @@ fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
         }
         (Some(IdConflict::DifferentEndToEndId), ..) => {
             (SuspicionKind::Duplicate, "a payment with the same id, debtor, creditor, amount and day was booked with a different end-to-end id".to_owned())
+        }
+        (Some(IdConflict::Unreadable), ..) => {
+            (SuspicionKind::Changed, format!("an equal payment with the same id was scheduled before; {}", advice()))
         }
         (_, Some(transfer), _) => {
             (SuspicionKind::Duplicate, format!("the debtor, creditor, amount and day match {}", describe_transfer(transfer)))
@@ -158,6 +173,7 @@ impl<'a> BookingPass<'a> {
             reused_reference_rows: RowCounter::default(),
             suspected_duplicates: RowCounter::default(),
             undated_already_paid: RowCounter::default(),
+            invalid_uetrs: RowCounter::default(),
         }
     }
 
@@ -207,7 +223,9 @@ impl<'a> BookingPass<'a> {
                 "payments have the same debtor, creditor, amount and day as booked ones, and were paid again \
                  (set payments.repeated = \"refuse\" in the mapping to reject them)",
             ),
+            self.invalid_uetrs.to_note("payments have a uetr that is not a valid UUID, so it cannot reveal a correction"),
         ];
+        self.report.accounts_opened = self.accounts.opened_count;
         self.report
             .notes
             .extend(self.accounts.notes.into_iter().chain(notes.into_iter().flatten()));
@@ -357,6 +375,9 @@ impl<'a> BookingPass<'a> {
 
     fn report_row(&mut self, row: PaymentRow, sink: &mut dyn ReportSink) -> Result<(), PaymentsError> {
         let PaymentRow { payment, batch, .. } = row;
+        let has_invalid_uetr =
+            provided_id(payment.uetr.as_deref()).is_some_and(|text| normalize_uetr(text).is_none());
+        self.invalid_uetrs.count_if(has_invalid_uetr, payment.line);
         let outcome = row.outcome.unwrap_or(Outcome::Pending);
         self.batch_counts.record(&outcome);
         self.report.totals.record(&outcome);

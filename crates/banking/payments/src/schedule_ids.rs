@@ -1,24 +1,29 @@
-//! Recognizes a cancelled payment in another batch or message.
+//! Recognizes a cancelled payment in another batch or message, or with another date.
 //!
 //! Of a cancelled transfer, the ledger keeps only the id. A payment is therefore scheduled under its schedule id,
-//! which depends on neither its batch nor its message. If an equal payment of another batch has taken that id,
-//! the row uses its ordinary ids.
+//! which depends on neither its batch nor its message. A row with a UETR or a message id prefers the id that
+//! omits the date too. If equal payments have taken these ids, the row uses its ordinary ids.
 
 use crate::PaymentsError;
+use crate::calendar::to_ledger_time;
+use crate::corrections::message_key;
 use crate::fingerprint::MatchedTransfer;
-use crate::identity::{PaymentAttributes, SCHEDULE_ATTEMPT, hash};
+use crate::identity::{DATELESS_SCHEDULE_ATTEMPT, PaymentAttributes, SCHEDULE_ATTEMPT, hash};
 use crate::import::{ImportContext, check_result_count};
 use crate::port::{IdState, LedgerPort};
 use crate::resolve::{IdConflict, Resolution, look_up_transfers};
 use crate::reversals::find_reversed;
 use crate::rows::BookableRow;
+use crate::uetr::normalize_uetr;
+use jiff::civil::Date;
 use ledger::{CreateTransferResult, Transfer, TransferId};
 use std::collections::{HashMap, HashSet};
 
-/// The message and batch that a transfer came from.
+/// The message and batch that a transfer came from, and its date.
 #[derive(Clone, Copy)]
 struct Origin {
     file_reference: u64,
+    execution_date: Option<Date>,
     /// `None` if the metadata was erased.
     batch_hash: Option<u64>,
 }
@@ -27,16 +32,23 @@ impl Origin {
     fn new(transfer: &Transfer, facts: &PaymentAttributes) -> Self {
         Self {
             file_reference: transfer.user_data_64,
+            execution_date: facts.execution_date,
             batch_hash: facts.is_imported.then(|| hash(&facts.references.batch)),
         }
     }
 
     fn matches(self, row: &BookableRow) -> bool {
         self.file_reference == row.plan.transfer.user_data_64
+            && self.execution_date == row.identity.attributes.execution_date
             && self
                 .batch_hash
                 .is_none_or(|batch| batch == hash(&row.identity.attributes.references.batch))
     }
+}
+
+/// Without a UETR or a message id, a row with another date is next month's payment.
+fn is_identified_without_date(facts: &PaymentAttributes) -> bool {
+    message_key(facts).is_some() || normalize_uetr(&facts.references.uetr).is_some()
 }
 
 #[derive(Default)]
@@ -52,7 +64,7 @@ impl ScheduleIds {
         self.origins.insert(transfer.id, Origin::new(transfer, facts));
     }
 
-    /// Revises the resolutions of one chunk's dated rows by what the ledger has under their schedule ids.
+    /// Revises the resolutions of one chunk's rows by what the ledger has under their schedule ids.
     pub(crate) fn resolve(
         &mut self,
         context: &ImportContext<'_>,
@@ -60,15 +72,29 @@ impl ScheduleIds {
         resolutions: &mut [Resolution],
         port: &mut dyn LedgerPort,
     ) -> Result<(), PaymentsError> {
+        self.resolve_attempt(DATELESS_SCHEDULE_ATTEMPT, context, rows, resolutions, port)?;
+        self.resolve_attempt(SCHEDULE_ATTEMPT, context, rows, resolutions, port)
+    }
+
+    fn resolve_attempt(
+        &mut self,
+        attempt: u32,
+        context: &ImportContext<'_>,
+        rows: &[&BookableRow],
+        resolutions: &mut [Resolution],
+        port: &mut dyn LedgerPort,
+    ) -> Result<(), PaymentsError> {
+        let is_dateless = attempt == DATELESS_SCHEDULE_ATTEMPT;
         let is_open = |index: &usize| {
-            rows[*index].identity.attributes.execution_date.is_some()
+            let facts = &rows[*index].identity.attributes;
+            (facts.execution_date.is_some() || (is_dateless && is_identified_without_date(facts)))
                 && matches!(resolutions[*index], Resolution::Unused(_))
         };
         let indexes: Vec<usize> = (0..rows.len()).filter(is_open).collect();
         if indexes.is_empty() {
             return Ok(());
         }
-        let id_of = |index: &usize| rows[*index].identity.id_for_attempt(SCHEDULE_ATTEMPT);
+        let id_of = |index: &usize| rows[*index].identity.id_for_attempt(attempt);
         let ids: Vec<TransferId> = indexes.iter().map(id_of).collect();
         let states = port.transfer_states(&ids)?;
         check_result_count("ids", ids.len(), states.len())?;
@@ -89,9 +115,15 @@ impl ScheduleIds {
                 Some((stored, facts)) => Some(Origin::new(&stored.transfer, facts)),
                 None => self.origins.get(&id).copied(),
             };
+            let may_assign = row.min_attempt(context) > 0
+                && unused_id.attempt != DATELESS_SCHEDULE_ATTEMPT
+                && (!is_dateless || is_identified_without_date(&row.identity.attributes));
+            let has_same_due_time = row
+                .future_due
+                .is_some_and(|due| state == IdState::Scheduled(to_ledger_time(due.at)));
             match state {
-                IdState::Unused if row.min_attempt(context) > 0 && self.assigned.insert(id) => {
-                    unused_id.attempt = SCHEDULE_ATTEMPT;
+                IdState::Unused if may_assign && self.assigned.insert(id) => {
+                    unused_id.attempt = attempt;
                 }
                 IdState::Failed(Some(CreateTransferResult::ScheduledTransferCancelled)) => {
                     unused_id.conflict = Some(IdConflict::Cancelled);
@@ -99,6 +131,9 @@ impl ScheduleIds {
                 IdState::Failed(None) => unused_id.conflict = Some(IdConflict::LegacyRejection),
                 IdState::Unused | IdState::Failed(_) => {}
                 _ if origin.is_some_and(|origin| !origin.matches(row)) => {}
+                _ if is_dateless && origin.is_none() && !has_same_due_time => {
+                    unused_id.conflict = Some(IdConflict::Unreadable);
+                }
                 _ if reversed.contains(&id) => unused_id.conflict = Some(IdConflict::Reversed),
                 _ if facts
                     .as_ref()

@@ -71,7 +71,8 @@ impl AccountArg {
     }
 }
 
-/// Looks up an account. A number is tried as a ledger id first.
+/// Looks up an account. Digits are an id or a number, and are refused if they name two accounts. `id=2` is
+/// an id, and `:2` is a number.
 pub fn find(
     remote: &mut GrpcClient,
     name: &str,
@@ -87,12 +88,19 @@ pub fn find(
         let known = ledgers.iter().find(|ledger| ledger.ledger == number);
         known.cloned().unwrap_or_default()
     };
+    // The ledger may have no description, so the given currency is always tried.
+    let known_currencies = ledgers.iter().map(|ledger| ledger.currency.as_str());
+    let currencies: BTreeSet<&str> = known_currencies.chain(currency).collect();
     let mut account_currencies = BTreeSet::new();
-    if let Some(id) = parse_account_id(name)
+    if let Some(id) = parse_account_id(name.strip_prefix("id=").unwrap_or(name))
         && let Some((id, ledger)) = lookup(remote, &[id])?.into_iter().next()
     {
         let ledger = ledger_of(ledger);
         if ledger.currency.is_empty() || currency.is_none_or(|currency| currency == ledger.currency) {
+            if parse_account_id(name).is_some() {
+                let selected = currency.map_or(currencies, |it| BTreeSet::from([it]));
+                check_unambiguous(name, id, &accounts_with_number(remote, name, &selected)?)?;
+            }
             return Ok(ResolvedAccount {
                 id,
                 identification: identification_of(remote, id, &ledger.currency)?,
@@ -101,9 +109,6 @@ pub fn find(
         }
         account_currencies.insert(ledger.currency);
     }
-    // The ledger may have no description, so the given currency is always tried.
-    let known_currencies = ledgers.iter().map(|ledger| ledger.currency.as_str());
-    let currencies: BTreeSet<&str> = known_currencies.chain(currency).collect();
     for candidate in interpretations(name, mapping) {
         let id_by_currency = ids_of(remote, &candidate, &currencies)?;
         let ids: Vec<AccountId> = id_by_currency.values().copied().collect();
@@ -131,6 +136,32 @@ pub fn find(
         "--currency: {name} is held in {}; specify one of them",
         account_currencies.join(", ")
     )
+}
+
+/// The accounts that have this number and that the caller may read.
+fn accounts_with_number(
+    remote: &mut GrpcClient,
+    number: &str,
+    currencies: &BTreeSet<&str>,
+) -> Result<Vec<AccountId>> {
+    let mut ids = Vec::new();
+    for candidate in interpretations(number, None) {
+        ids.extend(ids_of(remote, &candidate, currencies)?.into_values());
+    }
+    match lookup(remote, &ids) {
+        Err(error) if error.is::<PermissionDenied>() => Ok(Vec::new()),
+        found => Ok(found?.into_iter().map(|(id, _)| id).collect()),
+    }
+}
+
+fn check_unambiguous(name: &str, id: AccountId, numbered: &[AccountId]) -> Result<()> {
+    if let Some(other) = numbered.iter().find(|other| **other != id) {
+        bail!(
+            "{name} is both an account id and the number of account {other}; write id={name} for the id, \
+             or :{name} for the number"
+        );
+    }
+    Ok(())
 }
 
 /// The id that a name has in each currency.
@@ -200,4 +231,19 @@ fn lookup(remote: &mut GrpcClient, ids: &[AccountId]) -> Result<Vec<(AccountId, 
         Ok((account.id, account.ledger.0))
     });
     accounts.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digits_that_name_two_accounts_are_refused() {
+        assert!(check_unambiguous("2", AccountId(2), &[AccountId(2)]).is_ok());
+        let text = check_unambiguous("2", AccountId(2), &[AccountId(3)])
+            .unwrap_err()
+            .to_string();
+        assert!(text.contains("id=2") && text.contains(":2"), "{text}");
+        assert!(matches!("2".parse::<AccountArg>(), Ok(AccountArg::Id(2))));
+    }
 }

@@ -92,6 +92,7 @@ mod tests {
 
     fn report(message_id: &str) -> ImportReport {
         ImportReport {
+            accounts_opened: 0,
             source: SourceFormat::Csv,
             message_id: message_id.to_owned(),
             created: None,

@@ -54,6 +54,7 @@ enum Action {
     #[command(group = clap::ArgGroup::new("label").required(true).multiple(true))]
     Describe {
         /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
         id: AccountArg,
         /// The new name. An empty name removes it.
         #[arg(long, group = "label")]
@@ -88,11 +89,13 @@ enum Action {
     /// Show an account's open holds, newest first.
     Holds {
         /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
         id: AccountArg,
     },
     /// Show an account's balance at evenly spaced times.
     Balances {
         /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
         id: AccountArg,
         /// The first time, as RFC 3339 or nanoseconds since 1970. Default: 30 days before the last.
         #[arg(long, value_parser = parse_timestamp)]
@@ -119,12 +122,14 @@ enum Action {
     /// Show accounts. Exits with 2 if any is not found.
     Get {
         /// Account ids or IBANs.
+        /// Digits alone are always an id; write :2 for the account number 2.
         #[arg(required = true)]
         ids: Vec<AccountArg>,
     },
     /// Show an account's newest transfers.
     Transfers {
         /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
         id: AccountArg,
         /// Maximum number of transfers, up to 8,190.
         #[arg(long, default_value_t = 20)]
@@ -133,6 +138,7 @@ enum Action {
     /// Show an account's balance and totals, now or at a point in time.
     Balance {
         /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
         id: AccountArg,
         /// Point in time, as RFC 3339 or nanoseconds since 1970. Default: now.
         #[arg(long)]
@@ -143,6 +149,7 @@ enum Action {
 #[derive(Debug, Args)]
 struct FreezeArgs {
     /// Account id or IBAN.
+    /// Digits alone are always an id; write :2 for the account number 2.
     id: AccountArg,
     /// Why. It stays in the journal, so leave out personal data.
     #[arg(long)]

@@ -198,10 +198,14 @@ enum ImportTarget<'p> {
 }
 
 impl ImportTarget<'_> {
-    /// Adds the accounts that a dry run would have opened for this file.
+    /// Adds the accounts that were opened for this file, or that a dry run would have opened.
     fn announce(&mut self, mut summary: Summary) -> Summary {
         if let Self::DryRun(ledger) = self {
             summary.notes.extend(ledger.take_announcements());
+        } else if summary.accounts_opened > 0 {
+            summary
+                .notes
+                .push(format!("new accounts opened: {}", summary.accounts_opened));
         }
         summary
     }
@@ -379,6 +383,7 @@ pub fn import_payment_file(
         }
     };
     summary.add_report(&report);
+    summary.accounts_opened = report.accounts_opened;
     if attempts > 1 {
         summary.notes.push(
             "the import lost its locks and restarted; payments booked until then count as settled before"

@@ -24,7 +24,8 @@ pub struct StatementArgs {
     #[command(flatten)]
     tls: TlsArgs,
     /// The account: its account id, or a name as used in imports (an IBAN, SCHEME:ID, another identification,
-    /// clearing:NAME, or opening for the contra account of opening balances).
+    /// clearing:NAME, or opening for the contra account of opening balances). If 2 is both an id and
+    /// the number of another account, write id=2 for the id or :2 for the number.
     account: String,
     /// The currency, if the account is held in several.
     #[arg(long)]

@@ -124,9 +124,11 @@ struct CreateTransferArgs {
     #[arg(long, value_parser = id::parse)]
     id: u128,
     /// The id or IBAN of the account to debit. Omit when posting or voiding.
+    /// Digits alone are always an id; write :2 for the account number 2.
     #[arg(long, default_value = "0")]
     debit: AccountArg,
     /// The id or IBAN of the account to credit. Omit when posting or voiding.
+    /// Digits alone are always an id; write :2 for the account number 2.
     #[arg(long, default_value = "0")]
     credit: AccountArg,
     /// The amount, as an integer in minor units (1250 for 12.50 EUR), or with all of the currency's decimals

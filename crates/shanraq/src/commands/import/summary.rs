@@ -35,6 +35,8 @@ pub struct Summary {
     /// The account names in a file of opening balances.
     pub(super) labels: Vec<InitialLabel>,
     pub(super) notes: Vec<String>,
+    /// The number of accounts that the payments opened.
+    pub(super) accounts_opened: u64,
     pub(super) report_path: Option<PathBuf>,
     /// Why the file could not be imported completely.
     pub(super) error: Option<Error>,
@@ -74,6 +76,7 @@ impl Summary {
             opening_refusals: None,
             labels: Vec::new(),
             notes: Vec::new(),
+            accounts_opened: 0,
             report_path: None,
             error: None,
         }

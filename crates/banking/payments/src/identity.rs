@@ -394,6 +394,12 @@ impl RowIdentity {
     fn schedule_id(&self, day: u32) -> TransferId {
         let PaymentContent { amount, ledger, .. } = self.attributes.content;
         let [_batch, instruction, end_to_end, uetr, position] = &self.payment_key;
+        // The key of a CSV row lacks its UETR, which alone tells a dateless id from next month's.
+        let uetr = if day == 0 {
+            &self.attributes.references.uetr
+        } else {
+            uetr
+        };
         ids::transfer_id(&[
             "scheduled",
             instruction,

@@ -1,12 +1,11 @@
 //! Recognizes a cancelled payment in another batch or message, or with another date.
 //!
 //! Of a cancelled transfer, the ledger keeps only the id. A payment is therefore scheduled under its schedule id,
-//! which depends on neither its batch nor its message. A row with a UETR or a message id prefers the id that
+//! which depends on neither its batch nor its message. A row with a UETR prefers the id that
 //! omits the date too. If equal payments have taken these ids, the row uses its ordinary ids.
 
 use crate::PaymentsError;
 use crate::calendar::to_ledger_time;
-use crate::corrections::message_key;
 use crate::fingerprint::MatchedTransfer;
 use crate::identity::{DATELESS_SCHEDULE_ATTEMPT, PaymentAttributes, SCHEDULE_ATTEMPT, hash};
 use crate::import::{ImportContext, check_result_count};
@@ -46,9 +45,9 @@ impl Origin {
     }
 }
 
-/// Without a UETR or a message id, a row with another date is next month's payment.
+/// Without a UETR, a row with another date is next month's payment.
 fn is_identified_without_date(facts: &PaymentAttributes) -> bool {
-    message_key(facts).is_some() || normalize_uetr(&facts.references.uetr).is_some()
+    normalize_uetr(&facts.references.uetr).is_some()
 }
 
 #[derive(Default)]

@@ -78,17 +78,19 @@ fn a_uetr_is_recognized_in_every_spelling() {
 
 #[test]
 fn a_cancelled_payment_is_recognized_with_another_date() {
-    for (batch, uetr, expected) in [("A", "", "NARR"), ("", UETR, "NARR"), ("", "", "ACSC")] {
+    let next_uetr = UETR.replace('c', "d");
+    for (first, second, expected) in [
+        (("", UETR, 30), ("", UETR, 21), "NARR"),
+        (("A", UETR, 30), ("B", next_uetr.as_str(), 21), "ACSC"),
+        (("A", "", 30), ("B", "", 21), "ACSC"),
+    ] {
         let mut books = new_books();
-        import(&mut books, &[(batch, uetr, 30)], None);
+        import(&mut books, &[first], None);
         let id = books.scheduled_transfers()[0].transfer.id;
         books
             .apply(ledger::CommandBody::CancelScheduled(vec![id]))
             .unwrap();
-        assert_eq!(
-            statuses(&import(&mut books, &[(batch, uetr, 21)], None)),
-            [expected]
-        );
+        assert_eq!(statuses(&import(&mut books, &[second], None)), [expected]);
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("POST", "/v1/accounts/numbers/lookup"))
             .handler(lookup_numbers),
         Operation::new(Reader, Permission::ReadBooks, "listTwinAccounts", "List the accounts that carry the number of another account.")
-            .with_targets(action::ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS)
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS).long_running()
             .rest(RestBinding::new("GET", "/v1/accounts/twins"))
             .handler(list_twins),
     ]

@@ -6,7 +6,7 @@
 
 mod decoding;
 
-pub use decoding::{check_readable, normalized, repaired, try_repair};
+pub use decoding::{check_readable, is_readable_compact, normalized, repaired, try_repair};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
@@ -34,29 +34,44 @@ pub fn compact_valid(json: &str) -> Result<String, &'static str> {
         return Err("must be a JSON object");
     }
     let mut compacted = String::with_capacity(json.len().min(METADATA_BYTES_MAX));
-    let (mut depth, mut in_string, mut escaped) = (0usize, false, false);
-    for character in json.chars() {
-        if in_string {
-            in_string = escaped || character != '"';
-            escaped = !escaped && character == '\\';
-        } else {
-            match character {
-                '"' => in_string = true,
-                '{' | '[' => depth += 1,
-                '}' | ']' => depth -= 1,
-                ' ' | '\t' | '\n' | '\r' => continue,
-                _ => {}
+    let (bytes, mut depth, mut copied, mut position) = (json.as_bytes(), 0usize, 0, 0);
+    while let Some(byte) = bytes.get(position) {
+        position += 1;
+        match byte {
+            b'"' => position = string_end(bytes, position),
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth -= 1,
+            b' ' | b'\t' | b'\n' | b'\r' => {
+                compacted.push_str(&json[copied..position - 1]);
+                copied = position;
             }
-            if depth > METADATA_DEPTH_MAX {
-                return Err("must be nested at most 32 deep");
-            }
+            _ => {}
         }
-        if compacted.len() + character.len_utf8() > METADATA_BYTES_MAX {
+        if depth > METADATA_DEPTH_MAX {
+            return Err("must be nested at most 32 deep");
+        }
+        if compacted.len() + position - copied > METADATA_BYTES_MAX {
             return Err("must be at most 4096 bytes of JSON");
         }
-        compacted.push(character);
     }
+    compacted.push_str(&json[copied..]);
     Ok(compacted)
+}
+
+/// The position after the closing quote of a string whose content starts at `position`.
+fn string_end(json: &[u8], mut position: usize) -> usize {
+    let is_special = |byte: &u8| matches!(byte, b'"' | b'\\');
+    while let Some(offset) = json
+        .get(position..)
+        .and_then(|rest| rest.iter().position(is_special))
+    {
+        position += offset + 1;
+        if json[position - 1] == b'"' {
+            return position;
+        }
+        position += 1;
+    }
+    json.len()
 }
 
 /// Sorts the members of every object in compact metadata by name. Numbers and strings stay as written.

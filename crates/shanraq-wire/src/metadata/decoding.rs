@@ -32,6 +32,18 @@ pub fn check_readable(json: &[u8]) -> Result<(), &'static str> {
     defects.first().map_or(Ok(()), |defect| Err(defect.problem))
 }
 
+/// Like [`check_readable`], for the result of [`compact`](super::compact). Most text needs no second parse.
+#[must_use]
+pub fn is_readable_compact(json: &str) -> bool {
+    let json = json.as_bytes();
+    // This has no branches, so the compiler vectorizes it.
+    let pairs = json.iter().zip(json.get(1..).unwrap_or_default());
+    let is_doubtful = pairs.fold(json.len() > SAFE_NUMBER_BYTES, |found, (&byte, &next)| {
+        found | (byte == b'\\') | (byte == b'$') | (byte.is_ascii_digit() & (next | 0x20 == b'e'))
+    });
+    !is_doubtful || check_readable(json).is_ok()
+}
+
 /// Makes stored metadata readable as a [`Value`]. Text that passes [`check_readable`] is returned unchanged.
 ///
 /// An unpaired surrogate becomes U+FFFD, a number that is out of range becomes a string, and a reserved key gets the prefix
@@ -80,10 +92,7 @@ fn defects(json: &[u8]) -> Option<Vec<Defect>> {
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth -= 1,
             b'"' => {
-                while json[end] != b'"' {
-                    end += 1 + usize::from(json[end] == b'\\');
-                }
-                end += 1;
+                end = super::string_end(json, end);
                 found.extend(string_defect(text, start..end));
             }
             b'-' | b'0'..=b'9' => {
@@ -236,6 +245,9 @@ mod tests {
                 json == expected,
                 "{json}"
             );
+            if let Ok(compact) = crate::metadata::compact(json) {
+                assert_eq!(is_readable_compact(&compact), json == expected, "{json}");
+            }
             let text = String::from_utf8(repaired(json.into())).unwrap();
             assert_eq!(text, expected.replace('?', "\u{fffd}"));
         }

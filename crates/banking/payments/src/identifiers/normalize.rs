@@ -4,9 +4,23 @@
 
 use super::IdentError;
 
+const ELECTRONIC_CHARS_MAX: usize = 70;
+
+/// Whether normalization would change nothing, as for most identifiers that programs write.
+fn is_electronic(text: &str) -> bool {
+    text.len() <= ELECTRONIC_CHARS_MAX
+        && !text.starts_with("IBAN")
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase())
+}
+
 /// Strips spreadsheet text quoting and invisible characters, and maps full-width characters and all
 /// whitespace to ASCII.
 pub(super) fn normalize_text(text: &str) -> String {
+    if is_electronic(text) {
+        return text.to_owned();
+    }
     let visible = crate::csv_reader::strip_text_quoting(text)
         .chars()
         .filter(|c| !is_invisible(*c));
@@ -17,9 +31,15 @@ pub(super) fn normalize_text(text: &str) -> String {
 /// Converts to the electronic IBAN format: normalized, upper case, without separators or an "IBAN" prefix.
 /// The result is truncated well above the longest IBAN.
 pub(super) fn to_electronic_format(text: &str) -> String {
+    if is_electronic(text) {
+        return text.to_owned();
+    }
     let text = normalize_text(text);
     let letters = text.chars().filter(|c| !matches!(c, ' ' | '-' | '\n'));
-    let uppercase: String = letters.flat_map(char::to_uppercase).take(70).collect();
+    let uppercase: String = letters
+        .flat_map(char::to_uppercase)
+        .take(ELECTRONIC_CHARS_MAX)
+        .collect();
     let without_prefix = uppercase.strip_prefix("IBAN").unwrap_or(&uppercase);
     without_prefix
         .strip_prefix(':')

@@ -121,6 +121,13 @@ impl Gateway {
             Some(index) => format!("the {name} at index {index}"),
             None => name.to_owned(),
         };
+        if !text
+            .metadata
+            .as_deref()
+            .is_none_or(wire::metadata::is_readable_compact)
+        {
+            self.has_seen_unreadable_metadata.store(true, Relaxed);
+        }
         let (metadata, reference) = (text.metadata.map(String::into_bytes), text.reference);
         if let Some(json) = &metadata
             && card_numbers::contains_in_json(json)
@@ -132,12 +139,7 @@ impl Gateway {
         {
             self.found_card_number(field("reference"))?;
         }
-        if metadata
-            .as_ref()
-            .is_some_and(|json| wire::metadata::check_readable(json).is_err())
-        {
-            self.has_seen_unreadable_metadata.store(true, Relaxed);
-        }
+
         Ok(PlainText { metadata, reference })
     }
 

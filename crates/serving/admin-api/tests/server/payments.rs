@@ -193,3 +193,21 @@ async fn no_later_leg_pays_a_party_that_was_listed_since() {
         assert_eq!(response.problem(422)["refused_by"], "compliance");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_sees_holders_only_if_it_may_look_up_accounts() {
+    let bank = bank_with_names().await;
+    bank.book(&bank.root_key, &[transfer(10, 1, 2, 1, Value::Null)])
+        .await;
+    bank.create_service_account("reports", &["viewer"]).await;
+    for (operation, name) in [
+        ("lookupTransfers", Value::Null),
+        ("lookupAccounts", json!("Employer")),
+    ] {
+        let key = bank
+            .issue_key(json!({ "name": "reports", "scope": ["getAccountTransfers", operation] }))
+            .await;
+        let page = bank.get(&key, "/v1/accounts/2/transfers").await.ok();
+        assert_eq!(page["transfers"][0]["debtor"]["name"], name);
+    }
+}

@@ -204,6 +204,9 @@ impl Gateway {
         filters: &[&ReadFilter],
         rows: &[VisibleTransfer],
     ) -> Result<HashMap<AccountId, Party>, AuthError> {
+        // The right to list an account's transfers covers its totals, but not its name.
+        let lookup_filter = self.write_result_filter(request.caller);
+        let filters = [filters, &[&lookup_filter]].concat();
         let ids: BTreeSet<AccountId> = rows.iter().flat_map(|it| account_ids(&it.transfer)).collect();
         let ids = Vec::from_iter(ids);
         let facts = match filters

@@ -14,6 +14,7 @@ mod notices;
 mod parts;
 mod proof;
 mod record;
+mod settlement_table;
 mod settlements;
 mod types;
 
@@ -57,10 +58,8 @@ pub struct Book {
     open: BTreeMap<u64, OpenBreak>,
     last_break_id: u64,
     /// The matches and closed breaks, numbered from 1 in the order of the records.
-    settlements: BTreeMap<u64, Settlement>,
+    settlements: settlement_table::SettlementTable,
     last_settlement_id: u64,
-    /// The settlements that people made.
-    decisions: BTreeSet<u64>,
     /// The sum of the differences of all matched entries at each place.
     matched_totals: BTreeMap<proof::Place, i128>,
     /// The explained amount, and the note.
@@ -329,8 +328,8 @@ impl Book {
             closing_balance: latest
                 .and_then(|header| header.closing)
                 .map(|balance| balance.0.to_string()),
-            automatic_matches: self.settlements.len() - self.decisions.len(),
-            manual_matches: self.decisions.len() - resolved_breaks,
+            automatic_matches: self.settlements.automatic_count(),
+            manual_matches: self.decided().count() - resolved_breaks,
             resolved_breaks,
             open_breaks: self.open.len(),
             open_debits: open_amount(Side::Debit),

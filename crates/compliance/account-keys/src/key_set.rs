@@ -1,21 +1,19 @@
 //! The keys of all accounts, and their objects in the key store.
 //!
-//! A salted hash of an account's id selects one of 256 trees and a leaf in it. Each tree is one object:
-//! `magic (8) · salt (32) · tree · SHA-256 of the name and all that`. Every version of an object yields the same key
-//! for each account that is not destroyed, so no crash and no lost update can cost anybody else their key.
+//! A salted hash of an account's id selects one of 256 trees and a leaf in it.
+//! Every version of a tree yields the same key for each account that is not destroyed, so no crash and no lost update
+//! can cost anybody else their key.
 
+use crate::objects::{Object, Salt};
 use crate::tree::{HEIGHT, Seed, Tree};
 use crate::{KeyStore, StoreError};
-use aws_lc_rs::{digest, hmac};
+use aws_lc_rs::hmac;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{PoisonError, RwLock};
 
-const MAGIC: &[u8; 8] = b"SHQAKEY1";
 const TREES: usize = 1 << (64 - HEIGHT);
 /// A key that is not cached costs 56 hashes.
 const CACHED_KEYS_MAX: usize = 1 << 20;
-
-type Salt = [u8; 32];
 
 /// The keys of all accounts, except the destroyed ones.
 pub struct KeySet {
@@ -36,23 +34,6 @@ fn object_name(id: u32, tree: usize) -> String {
     format!("{id:08x}-{tree:02x}")
 }
 
-fn checksum(name: &str, bytes: &[u8]) -> digest::Digest {
-    let mut context = digest::Context::new(&digest::SHA256);
-    context.update(name.as_bytes());
-    context.update(bytes);
-    context.finish()
-}
-
-fn read_tree(store: &dyn KeyStore, name: &str) -> Result<(Salt, Tree), String> {
-    let bytes = store.read(name)?.ok_or(format!("object {name} is missing"))?;
-    let decode = || {
-        let (content, stored_checksum) = bytes.split_last_chunk::<32>()?;
-        let (salt, tree) = content.strip_prefix(MAGIC)?.split_first_chunk()?;
-        (checksum(name, content).as_ref() == stored_checksum).then(|| Some((*salt, Tree::decode(tree)?)))?
-    };
-    decode().ok_or(format!("object {name} is damaged"))
-}
-
 impl KeySet {
     fn new(id: u32, salt: Salt, trees: Vec<Tree>) -> Self {
         Self {
@@ -69,7 +50,9 @@ impl KeySet {
         let trees = (0..TREES).map(|_| Tree::new(random())).collect();
         let set = Self::new(u32::from_le_bytes(random()).max(1), random(), trees);
         let written = match store.read(&object_name(set.id, 0)) {
-            Ok(None) => (0..TREES).try_for_each(|index| set.write_tree(store, index)),
+            Ok(None) => (0..TREES).try_for_each(|index| {
+                Object::root(store, object_name(set.id, index)).create(&set.salt, &set.trees[index])
+            }),
             Ok(Some(_)) => Err("the new key set's id is taken; try again".to_owned()),
             Err(reason) => Err(reason),
         };
@@ -80,10 +63,7 @@ impl KeySet {
 
     /// Reads the first tree, and those of the accounts.
     pub(crate) fn stores_any(store: &dyn KeyStore, id: u32, accounts: &[u128]) -> Result<bool, String> {
-        let read = |index: usize| {
-            let name = object_name(id, index);
-            read_tree(store, &name).or_else(|_| read_tree(store, &name))
-        };
+        let read = |index: usize| Object::root(store, object_name(id, index)).read();
         let locator = Self::new(id, read(0)?.0, Vec::new());
         let mut leaves = BTreeMap::<usize, Vec<u64>>::new();
         for account in accounts {
@@ -102,25 +82,12 @@ impl KeySet {
     pub(crate) fn load(store: &dyn KeyStore, id: u32) -> Result<Self, StoreError> {
         let (mut salt, mut trees) = (Salt::default(), Vec::new());
         for name in (0..TREES).map(|index| object_name(id, index)) {
-            // A read can overlap with the zeroing of the object's previous file.
-            let read = read_tree(store, &name).or_else(|_| read_tree(store, &name));
+            let read = Object::root(store, name).read();
             let (object_salt, tree) = read.map_err(|reason| StoreError::new(store, reason))?;
             salt = object_salt;
             trees.push(tree);
         }
         Ok(Self::new(id, salt, trees))
-    }
-
-    /// Writes a tree, and reads it back.
-    fn write_tree(&self, store: &dyn KeyStore, index: usize) -> Result<(), String> {
-        let (name, mut bytes) = (object_name(self.id, index), [&MAGIC[..], &self.salt].concat());
-        self.trees[index].encode(&mut bytes);
-        bytes.extend(checksum(&name, &bytes).as_ref());
-        store.write(&name, &bytes)?;
-        match store.read(&name)? == Some(bytes) {
-            true => Ok(()),
-            false => Err(format!("object {name} differs from what was written")),
-        }
     }
 
     /// Destroys keys in memory, and in the store if one is given. The store purges the trees of `unconfirmed` even
@@ -130,6 +97,7 @@ impl KeySet {
         accounts: &[u128],
         unconfirmed: &[u128],
         store: Option<&dyn KeyStore>,
+        object_bytes_max: usize,
     ) -> Result<(), StoreError> {
         let mut changed: BTreeSet<usize> = unconfirmed.iter().map(|id| self.locate(*id).0).collect();
         for account in accounts.iter().chain(unconfirmed) {
@@ -141,8 +109,11 @@ impl KeySet {
             return Ok(());
         };
         let written = changed.into_iter().try_for_each(|index| {
-            self.write_tree(store, index)?;
-            store.purge(&object_name(self.id, index))
+            Object::root(store, object_name(self.id, index)).replace(
+                &self.salt,
+                &self.trees[index],
+                object_bytes_max,
+            )
         });
         written.map_err(|reason| StoreError::new(store, reason))
     }

@@ -12,6 +12,7 @@
 mod cipher;
 mod key_set;
 mod loaded;
+mod objects;
 mod store;
 mod tree;
 

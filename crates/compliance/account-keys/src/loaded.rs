@@ -4,8 +4,11 @@ use crate::{KeySet, KeyStore, StoreError};
 use arc_swap::ArcSwapOption;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// In Base64, this stays below Vault's default limit of 1 MiB per entry.
+const OBJECT_BYTES_MAX: usize = 512 << 10;
 
 /// The key set in memory. Once it is loaded, an outage of the store affects no request. Every method that takes the
 /// store's time blocks.
@@ -15,6 +18,7 @@ pub struct AccountKeys {
     pointer_name: String,
     loaded: ArcSwapOption<KeySet>,
     generation: AtomicU64,
+    object_bytes_max: AtomicUsize,
     /// The sets that [`Self::get`] has tried to load.
     attempted: Mutex<BTreeSet<u32>>,
 }
@@ -34,8 +38,14 @@ impl AccountKeys {
             pointer_name: format!("ledger-{ledger}"),
             loaded: ArcSwapOption::empty(),
             generation: AtomicU64::new(0),
+            object_bytes_max: AtomicUsize::new(usize::MAX),
             attempted: Mutex::default(),
         }
+    }
+
+    /// Lets destructions split the objects that grow too large. Earlier releases cannot read a split object.
+    pub fn allow_splitting(&self) {
+        self.object_bytes_max.store(OBJECT_BYTES_MAX, Relaxed);
     }
 
     /// The key store.
@@ -139,7 +149,12 @@ impl AccountKeys {
     ) -> Result<(), StoreError> {
         let store = self.store()?;
         let mut set = KeySet::load(store, id)?;
-        let written = set.destroy(destroyed, unconfirmed, may_write.then_some(store));
+        let written = set.destroy(
+            destroyed,
+            unconfirmed,
+            may_write.then_some(store),
+            self.object_bytes_max.load(Relaxed),
+        );
         self.install(set);
         if may_write && self.published_id().ok() != Some(Some(id)) {
             let published = store.write(&self.pointer_name, format!("{id:08x}\n").as_bytes());

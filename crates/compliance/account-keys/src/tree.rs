@@ -5,9 +5,11 @@
 //! leaf can still be derived.
 
 use aws_lc_rs::digest::{SHA256, digest};
+use std::ops::Range;
 
 /// A tree has 2^56 leaves.
 pub(crate) const HEIGHT: u8 = 56;
+pub(crate) const ALL_LEAVES: Range<u64> = 0..1 << HEIGHT;
 /// Stands for a punctured leaf in the encoding.
 const HOLE: u8 = u8::MAX;
 
@@ -85,28 +87,40 @@ impl Tree {
         true
     }
 
-    /// Appends each subtree as its height and seed, and each punctured leaf as [`HOLE`].
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        let mut next_leaf = 0;
-        for subtree in &self.0 {
+    /// Whether no subtree spans both this leaf and the one before it.
+    pub(crate) fn can_split_at(&self, leaf: u64) -> bool {
+        self.position(leaf)
+            .is_none_or(|index| self.0[index].first_leaf == leaf)
+    }
+
+    /// Joins the trees that were decoded for two adjacent ranges.
+    pub(crate) fn join(self, upper: Self) -> Self {
+        Self([self.0, upper.0].concat())
+    }
+
+    /// Appends each subtree as its height and seed, and each punctured leaf as [`HOLE`]. No subtree may span an end of
+    /// the range.
+    pub(crate) fn encode(&self, leaves: Range<u64>, out: &mut Vec<u8>) {
+        let mut next_leaf = leaves.start;
+        for subtree in self.0.iter().filter(|it| leaves.contains(&it.first_leaf)) {
             out.extend((next_leaf..subtree.first_leaf).map(|_| HOLE));
             out.push(subtree.height);
             out.extend(subtree.seed);
             next_leaf = subtree.end();
         }
-        out.extend((next_leaf..1 << HEIGHT).map(|_| HOLE));
+        out.extend((next_leaf..leaves.end).map(|_| HOLE));
     }
 
-    /// Returns `None` unless the bytes describe every leaf exactly once.
-    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let (mut subtrees, mut next_leaf) = (Vec::new(), 0_u64);
+    /// Returns `None` unless the bytes describe every leaf of the range exactly once.
+    pub(crate) fn decode(leaves: Range<u64>, mut bytes: &[u8]) -> Option<Self> {
+        let (mut subtrees, mut next_leaf) = (Vec::new(), leaves.start);
         while let Some((&height, rest)) = bytes.split_first() {
             if height == HOLE {
                 (next_leaf, bytes) = (next_leaf + 1, rest);
                 continue;
             }
             let (&seed, rest) = rest.split_first_chunk()?;
-            if height > HEIGHT || next_leaf >= 1 << HEIGHT || next_leaf.trailing_zeros() < height.into() {
+            if height > HEIGHT || next_leaf >= leaves.end || next_leaf.trailing_zeros() < height.into() {
                 return None;
             }
             let subtree = Subtree {
@@ -117,7 +131,8 @@ impl Tree {
             subtrees.push(subtree);
             (next_leaf, bytes) = (subtree.end(), rest);
         }
-        (next_leaf == 1 << HEIGHT).then_some(Self(subtrees))
+        subtrees.shrink_to_fit();
+        (next_leaf == leaves.end).then_some(Self(subtrees))
     }
 }
 
@@ -136,7 +151,7 @@ mod tests {
 
     fn encoded(tree: &Tree) -> Vec<u8> {
         let mut bytes = Vec::new();
-        tree.encode(&mut bytes);
+        tree.encode(ALL_LEAVES, &mut bytes);
         bytes
     }
 
@@ -147,7 +162,7 @@ mod tests {
         for (index, leaf) in leaves.iter().enumerate() {
             assert!(tree.puncture(*leaf) && !tree.puncture(*leaf));
             let bytes = encoded(&tree);
-            tree = Tree::decode(&bytes).unwrap();
+            tree = Tree::decode(ALL_LEAVES, &bytes).unwrap();
             for (other_index, other) in leaves.iter().enumerate() {
                 let expected = intact.derive(*other).filter(|_| other_index > index);
                 assert_eq!(tree.derive(*other), expected);
@@ -165,11 +180,11 @@ mod tests {
         tree.puncture(5);
         let bytes = encoded(&tree);
         for index in 0..bytes.len() {
-            assert!(Tree::decode(&bytes[..index]).is_none());
+            assert!(Tree::decode(ALL_LEAVES, &bytes[..index]).is_none());
             for value in [0, 1, HEIGHT, HEIGHT + 1, 64, HOLE] {
                 let mut damaged = bytes.clone();
                 damaged[index] = value;
-                assert!(Tree::decode(&damaged).is_none_or(|it| encoded(&it) == damaged));
+                assert!(Tree::decode(ALL_LEAVES, &damaged).is_none_or(|it| encoded(&it) == damaged));
             }
         }
     }

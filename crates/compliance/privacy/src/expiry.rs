@@ -6,6 +6,9 @@ use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, ExpiryCounts, PrivacyAction, d
 use ledger::{Account, AccountId};
 use node::ReadError;
 
+/// Limits how long one command occupies the sequencer.
+const CASES_PER_COMMAND_MAX: usize = 1_000;
+
 impl Review {
     /// The closed accounts that have passed their retention period and are not erased yet.
     fn expired_accounts<'a>(&self, accounts: impl Iterator<Item = &'a Account>) -> Vec<Account> {
@@ -71,7 +74,9 @@ impl Service {
         let of_accounts = accounts
             .chunks(ACCOUNTS_PER_COMMAND_MAX)
             .map(|ids| (ids.to_vec(), Vec::new()));
-        let of_cases = (!cases.is_empty()).then_some((Vec::new(), cases));
+        let of_cases = cases
+            .chunks(CASES_PER_COMMAND_MAX)
+            .map(|ids| (Vec::new(), ids.to_vec()));
         for (accounts, cases) in of_accounts.chain(of_cases).collect::<Vec<_>>() {
             self.submit(PrivacyAction::Expire {
                 accounts,

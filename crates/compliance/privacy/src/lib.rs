@@ -101,6 +101,7 @@ impl Service {
     }
 
     async fn run_once(&self, progress: &mut destruction::Progress) -> Result<(), PrivacyError> {
+        self.lift_caps_if_due().await?;
         // Investigators need the text even while the key store fails.
         let synchronized = self.synchronize_keys(progress).await;
         if self.is_indexing(progress).await {
@@ -108,9 +109,23 @@ impl Service {
         }
         self.update_suspensions(&mut progress.suspensions).await?;
         synchronized?;
-        self.expire_if_due().await?;
+        // A failing retention job must not delay the destructions that are already ordered.
+        let expired = self.expire_if_due().await;
         self.begin_destructions(progress).await?;
-        self.synchronize_keys(progress).await
+        self.synchronize_keys(progress).await?;
+        expired
+    }
+
+    async fn lift_caps_if_due(&self) -> Result<(), SubmitError> {
+        if self.node.rules_version() < controls::UNCAPPED_SINCE {
+            return Ok(());
+        }
+        self.node.account_keys().allow_splitting();
+        let is_due = self.node.is_first_writer() && self.node.controls().is_near_a_cap();
+        if is_due {
+            self.submit(PrivacyAction::LiftCaps).await?;
+        }
+        Ok(())
     }
 
     /// Starts the background work that a change has made due, and waits until `is_done` holds. Cancel safe.

@@ -131,7 +131,14 @@ impl Controls {
                     self.outdate_proposals(now, &freeze_item(*account));
                 }
                 let last_case_id = self.last_case_id();
+                let closed_before = self.compliance.closed_case_count();
                 self.compliance.apply(now.0, actor, last_case_id, action);
+                // The decisions on hits from rules version 9 never drop a case.
+                if matches!(action, ComplianceAction::UpdateCase { .. })
+                    && self.compliance.closed_case_count() > closed_before
+                {
+                    self.enforce_closed_case_cap();
+                }
             }
             Action::Privacy(action) => {
                 match action {

@@ -5,7 +5,8 @@ use ledger::TimestampNs;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Beyond this many cases, the oldest closed one remains only in the journal, and detections are dropped.
+/// Beyond this many cases, the oldest closed one remains only in the journal, unless a legal hold is in force.
+/// Beyond this many open ones, detections are dropped.
 pub(crate) const CASES_MAX: usize = 10_000;
 
 /// The first rules version with [`CaseKind::ControlFailure`].
@@ -181,8 +182,11 @@ impl Controls {
         detail: String,
     ) {
         let id = self.last_case_id() + 1;
-        let oldest_closed = self.cases().find(|it| it.closure.is_some()).map(|it| it.id);
-        if let Some(oldest_closed) = oldest_closed.filter(|_| self.cases.size() >= CASES_MAX) {
+        let oldest_closed = match self.may_drop_control_case() {
+            true => self.cases().find(|it| it.closure.is_some()).map(|it| it.id),
+            false => None,
+        };
+        if let Some(oldest_closed) = oldest_closed {
             self.cases.remove_mut(&oldest_closed);
         }
         let case = Case {

@@ -6,6 +6,9 @@ use access::Access;
 use ledger::TimestampNs;
 use std::fmt;
 
+/// A new shard receives the controls in one block, which holds less than 256 MiB.
+const INITIAL_BYTES_MAX: usize = 200 << 20;
+
 /// A control that cannot be combined with shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotWithShards {
@@ -13,6 +16,8 @@ pub enum NotWithShards {
     UserLimit,
     /// No shard sees all of a maker's transfers.
     DailyTotal,
+    /// The cases and erasures do not fit into the message that starts a shard.
+    TooLarge,
 }
 
 fn daily_total(rules: Option<&ApprovalRules>) -> Option<NotWithShards> {
@@ -60,7 +65,10 @@ impl Controls {
     #[must_use]
     pub fn conflict_with_shards(&self) -> Option<NotWithShards> {
         let mut subjects = self.compliance.limits().map(|((_, subject), _)| *subject);
-        daily_total(self.approval()).or_else(|| subjects.find_map(user_limit))
+        let is_too_large = || self.privacy.is_uncapped() && self.encode().len() > INITIAL_BYTES_MAX;
+        daily_total(self.approval())
+            .or_else(|| subjects.find_map(user_limit))
+            .or_else(|| is_too_large().then_some(NotWithShards::TooLarge))
     }
 
     /// Records that a shard was added. [`Controls::conflict_with_shards`] must be `None`.
@@ -100,6 +108,7 @@ impl fmt::Display for NotWithShards {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::UserLimit => "a limit per user cannot be combined with shards; use limits per account",
+            Self::TooLarge => "no shard can be added while the stored cases and erasures exceed 200 MiB",
             Self::DailyTotal => {
                 "a maker's daily total cannot be combined with shards; use an approval limit per transfer"
             }

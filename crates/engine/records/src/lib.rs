@@ -8,6 +8,7 @@
 
 mod documents;
 mod numbers;
+mod refund_table;
 mod refunds;
 mod snapshot;
 
@@ -16,7 +17,7 @@ pub use numbers::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
 pub use refunds::{RefundRefusal, is_refundable, refund_of};
 pub use snapshot::RestoreError;
 
-use ledger::{Amount, TimestampNs, TransferId};
+use ledger::TimestampNs;
 use rpds::RedBlackTreeMapSync;
 
 /// All documents and refunds. A clone shares its memory with the original.
@@ -25,10 +26,7 @@ pub struct Records {
     documents: RedBlackTreeMapSync<(Collection, u128), Document>,
     /// The key of each document, by the time of its last change.
     keys_by_time: RedBlackTreeMapSync<(Collection, TimestampNs), u128>,
-    /// The amount of each refund, by the ids of the refunded transfer and of the refund.
-    refunds: RedBlackTreeMapSync<(TransferId, TransferId), Amount>,
-    /// The sum of each transfer's refunds.
-    refunded: RedBlackTreeMapSync<TransferId, Amount>,
+    refunds: refund_table::RefundTable,
     changed_at: TimestampNs,
 }
 

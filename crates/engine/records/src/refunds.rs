@@ -4,6 +4,7 @@
 //! transfer. Only the transfers of a refund command count as refunds.
 
 use crate::Records;
+use crate::refund_table::Refund;
 use ledger::{
     Amount, Archive, ArchiveFault, Ledger, Outcome, RowKind, Transfer, TransferFlags, TransferId, Used,
 };
@@ -70,21 +71,18 @@ impl Records {
     /// The sum of a transfer's refunds.
     #[must_use]
     pub fn refunded(&self, original: TransferId) -> Amount {
-        self.refunded.get(&original).copied().unwrap_or_default()
+        self.refunds.total(original)
     }
 
     /// The amount of the refund with this id, if it is a refund of `original`.
     #[must_use]
     pub fn refund_amount(&self, original: TransferId, refund: TransferId) -> Option<Amount> {
-        self.refunds.get(&(original, refund)).copied()
+        self.refunds.amount(original, refund)
     }
 
     /// The ids of a transfer's refunds, in ascending order.
     pub fn refund_ids(&self, original: TransferId) -> impl Iterator<Item = TransferId> {
-        let refunds = self
-            .refunds
-            .range((original, TransferId(0))..=(original, TransferId(u128::MAX)));
-        refunds.map(|((_, refund), _)| *refund)
+        self.refunds.of(original).map(|it| it.id)
     }
 
     /// Records with only the refunds of these transfers.
@@ -92,8 +90,8 @@ impl Records {
     pub fn refunds_of(&self, originals: &[TransferId]) -> Self {
         let mut subset = Self::default();
         for original in originals.iter().collect::<BTreeSet<_>>() {
-            for refund in self.refund_ids(*original) {
-                subset.insert_refund(*original, refund, self.refunds[&(*original, refund)]);
+            for refund in self.refunds.of(*original) {
+                subset.refunds.insert(*refund);
             }
         }
         subset
@@ -156,22 +154,14 @@ impl Records {
     pub fn record_refunds(&mut self, outcome: &Outcome) {
         for row in outcome.rows.iter().filter(|row| row.kind == RowKind::Applied) {
             let refund = &row.transfer;
-            self.insert_refund(TransferId(refund.user_data_128), refund.id, refund.amount)
+            self.refunds
+                .insert(Refund {
+                    original: TransferId(refund.user_data_128),
+                    id: refund.id,
+                    amount: refund.amount,
+                })
                 .expect("refunds never exceed their transfer");
             self.changed_at = refund.timestamp;
         }
-    }
-
-    /// Returns `None` if the total overflows.
-    pub(crate) fn insert_refund(
-        &mut self,
-        original: TransferId,
-        refund: TransferId,
-        amount: Amount,
-    ) -> Option<()> {
-        let total = self.refunded(original).0.checked_add(amount.0)?;
-        self.refunded.insert_mut(original, Amount(total));
-        self.refunds.insert_mut((original, refund), amount);
-        Some(())
     }
 }

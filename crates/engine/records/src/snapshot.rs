@@ -4,6 +4,7 @@
 //! count (8 bytes). A document is its collection (1), key (16), timestamp (8), length (4) and value. A refund
 //! is the refunded transfer's id, its own id and its amount (16 bytes each).
 
+use crate::refund_table::Refund;
 use crate::{Collection, Document, Records};
 use ledger::{Amount, TimestampNs, TransferId};
 
@@ -24,9 +25,9 @@ impl Records {
             out.extend((document.value.len() as u32).to_le_bytes());
             out.extend_from_slice(&document.value);
         }
-        out.extend((self.refunds.size() as u64).to_le_bytes());
-        for ((original, refund), amount) in &self.refunds {
-            for number in [original.0, refund.0, amount.0] {
+        out.extend((self.refunds.iter().count() as u64).to_le_bytes());
+        for refund in self.refunds.iter() {
+            for number in [refund.original.0, refund.id.0, refund.amount.0] {
                 out.extend(number.to_le_bytes());
             }
         }
@@ -54,11 +55,12 @@ impl Records {
         }
         for _ in 0..u64::from_le_bytes(take(input)?) {
             let mut number = || take(input).map(u128::from_le_bytes);
-            let (original, refund, amount) =
-                (TransferId(number()?), TransferId(number()?), Amount(number()?));
-            records
-                .insert_refund(original, refund, amount)
-                .ok_or(RestoreError)?;
+            let refund = Refund {
+                original: TransferId(number()?),
+                id: TransferId(number()?),
+                amount: Amount(number()?),
+            };
+            records.refunds.insert(refund).ok_or(RestoreError)?;
         }
         input.is_empty().then_some(records).ok_or(RestoreError)
     }

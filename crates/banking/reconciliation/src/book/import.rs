@@ -69,7 +69,7 @@ impl Book {
             .settlements_of(&same_day)
             .into_iter()
             .chain(self.notified_matches(statements))
-            .flat_map(|(_, it)| &it.legs);
+            .flat_map(|(_, it)| it.legs);
         let open = self.open.values().map(|open| open.finding.item.source);
         settled
             .map(|leg| leg.source)
@@ -354,7 +354,7 @@ impl Plan<'_> {
         let matches = self.book.notified_matches(statements).into_iter();
         matches
             .filter(|(id, _)| !undone.contains(id))
-            .map(|(id, it)| RestoredMatch::new(id, it, &ledger))
+            .map(|(id, it)| RestoredMatch::new(id, &it, &ledger))
             .collect()
     }
 

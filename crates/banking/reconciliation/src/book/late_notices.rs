@@ -24,7 +24,7 @@ pub(super) fn outline(entry: &Item, transfers: &[&Item]) -> Option<Outline> {
 
 impl Book {
     /// The automatic matches that share a booking day or a bank reference with a notification among these statements.
-    pub(super) fn notified_matches(&self, statements: &[Statement]) -> Vec<(u64, &Settlement)> {
+    pub(super) fn notified_matches(&self, statements: &[Statement]) -> Vec<(u64, Settlement)> {
         let notifications = statements.iter().filter(|it| it.is_notification);
         let entries: Vec<&Entry> = notifications.flat_map(|it| it.booked_entries()).collect();
         if entries.is_empty() {
@@ -43,7 +43,7 @@ impl Book {
                 .and_then(|it| it.bank_reference.as_ref());
             settlement.legs.iter().any(is_on_day) || reference.is_some_and(|it| references.contains(it))
         };
-        let all = self.settlements.iter().map(|(id, it)| (*id, it));
+        let all = self.settlements.iter();
         all.filter(|(_, it)| it.rule.is_some() && is_notified(it))
             .collect()
     }

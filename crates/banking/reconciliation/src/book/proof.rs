@@ -327,18 +327,14 @@ impl Book {
             Change::Import(import) => &import.undone,
             _ => &[],
         };
-        let needed = self.decisions.iter().chain(undone);
         let mut book = Self {
             record_count: self.record_count,
             terms: self.terms.clone(),
             statements: self.statements.clone(),
             superseded: self.superseded.clone(),
             open: self.open.clone(),
-            settlements: needed
-                .filter_map(|id| Some((*id, self.settlements.get(id)?.clone())))
-                .collect(),
+            settlements: self.settlements.decisions_and(undone),
             last_settlement_id: self.last_settlement_id,
-            decisions: self.decisions.clone(),
             matched_totals: self.matched_totals.clone(),
             opening_explanation: self.opening_explanation.clone(),
             ..Self::default()

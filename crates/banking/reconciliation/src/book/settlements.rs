@@ -105,9 +105,6 @@ impl Settlement {
 impl Book {
     pub(super) fn settle(&mut self, settlement: Settlement) {
         self.last_settlement_id += 1;
-        if settlement.rule.is_none() {
-            self.decisions.insert(self.last_settlement_id);
-        }
         self.add_to_totals(&settlement, i128::wrapping_add);
         self.settlements.insert(self.last_settlement_id, settlement);
     }
@@ -128,10 +125,9 @@ impl Book {
     }
 
     pub(super) fn undo(&mut self, id: u64) {
-        let Some(settlement) = self.settlements.remove(&id) else {
+        let Some(settlement) = self.settlements.remove(id) else {
             return;
         };
-        self.decisions.remove(&id);
         self.add_to_totals(&settlement, i128::wrapping_sub);
         for transfer in settlement.legs.iter().filter_map(|leg| leg.source.transfer()) {
             self.known_transfers.remove(&transfer);
@@ -146,33 +142,31 @@ impl Book {
     }
 
     pub(super) fn decided(&self) -> impl Iterator<Item = &Settlement> {
-        self.decisions.iter().filter_map(|id| self.settlements.get(id))
+        self.settlements.decisions()
     }
 
     /// The settlements that involve one of these statements.
-    pub(super) fn settlements_of(&self, statements: &BTreeSet<usize>) -> Vec<(u64, &Settlement)> {
+    pub(super) fn settlements_of(&self, statements: &BTreeSet<usize>) -> Vec<(u64, Settlement)> {
         if statements.is_empty() {
             return Vec::new();
         }
-        let all = self.settlements.iter().map(|(id, it)| (*id, it));
+        let all = self.settlements.iter();
         all.filter(|(_, it)| it.legs.iter().any(|leg| leg.source.is_in(statements)))
             .collect()
     }
 
     /// The numbers of the matches and closed breaks, oldest first. With a transfer, only the one that contains it.
     pub fn match_ids(&self, transfer: Option<u128>) -> impl Iterator<Item = u64> {
+        let has_transfer = move |it: Settlement| it.legs.iter().any(|leg| leg.source.transfer() == transfer);
         self.settlements
-            .iter()
-            .filter(move |(_, it)| {
-                transfer.is_none() || it.legs.iter().any(|leg| leg.source.transfer() == transfer)
-            })
-            .map(|(id, _)| *id)
+            .ids()
+            .filter(move |id| transfer.is_none() || self.settlements.get(*id).is_some_and(has_transfer))
     }
 
     /// A match or a closed break, unless it was undone.
     #[must_use]
     pub fn match_view(&self, id: u64) -> Option<MatchView> {
-        let settlement = self.settlements.get(&id)?;
+        let settlement = self.settlements.get(id)?;
         let rule = match settlement.rule {
             Some(Rule::Reference) => "reference",
             Some(Rule::Batch) => "batch",
@@ -264,7 +258,7 @@ impl Book {
     ) -> Result<Record, ReconcileError> {
         let settlement = self
             .settlements
-            .get(&match_id)
+            .get(match_id)
             .ok_or(ReconcileError::UnknownMatch(match_id))?;
         let reopen = |(item, id): (Item, u64)| Finding {
             id,

@@ -33,6 +33,7 @@ pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyCha
             }
             PrivacyAction::Expire { .. }
             | PrivacyAction::FinishExpiry(_)
+            | PrivacyAction::LiftCaps
             | PrivacyAction::SuspendErasure { .. }
             | PrivacyAction::FinishDestruction(_) => None,
         },

@@ -4,8 +4,6 @@ use super::{Compliance, Map, Stamp, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Beyond this many closed cases, the one that was closed first remains only in the journal.
-const CLOSED_CASES_MAX: usize = 20_000;
 /// Further observations of a case are counted, and remain only in the journal.
 const OBSERVATIONS_MAX: usize = 100;
 
@@ -478,9 +476,14 @@ impl Compliance {
             }
         }
         self.cases.closed.insert_mut(now, id);
-        if self.cases.closed.size() > CLOSED_CASES_MAX
-            && let Some((_, &oldest)) = self.cases.closed.first()
-        {
+    }
+
+    pub(crate) fn closed_case_count(&self) -> usize {
+        self.cases.closed.size()
+    }
+
+    pub(crate) fn remove_first_closed_case(&mut self) {
+        if let Some((_, &oldest)) = self.cases.closed.first() {
             self.cases.remove_closed(oldest);
         }
     }

@@ -55,6 +55,7 @@ impl Action {
                 PrivacyAction::CancelErasure(_) => Kind::CancelErasure,
                 PrivacyAction::Expire { .. }
                 | PrivacyAction::FinishExpiry(_)
+                | PrivacyAction::LiftCaps
                 | PrivacyAction::SuspendErasure { .. }
                 | PrivacyAction::BeginDestruction { .. }
                 | PrivacyAction::FinishDestruction(_) => Kind::Destruction,

@@ -49,6 +49,8 @@ pub enum PrivacyAction {
         /// False resumes the erasures.
         is_suspended: bool,
     },
+    /// Ends the caps on closed cases and erasures, for good.
+    LiftCaps,
 }
 
 /// A change that needs a second person while approval is on.
@@ -93,6 +95,7 @@ impl PrivacyAction {
                 compliance_revision: Some(_),
                 ..
             } => super::PROTECTION_SINCE,
+            Self::LiftCaps => crate::UNCAPPED_SINCE,
             _ => ledger::PRIVACY_SINCE,
         }
     }

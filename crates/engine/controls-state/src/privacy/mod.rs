@@ -39,6 +39,8 @@ pub struct Privacy {
     retention: Retention,
     last_expiry: Option<(u64, ExpiryCounts)>,
     refuses_card_numbers: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_uncapped: bool,
 }
 
 /// The key set that encrypts new customer text.
@@ -304,6 +306,7 @@ impl Privacy {
                     }
                 }
             }
+            PrivacyAction::LiftCaps => self.is_uncapped = true,
             PrivacyAction::CarryOver(latest) => {
                 *self = Self {
                     revision: self.revision.max(latest.revision + 1),
@@ -312,6 +315,10 @@ impl Privacy {
                 self.set_inherited(true);
             }
         }
+    }
+
+    pub(crate) fn is_uncapped(&self) -> bool {
+        self.is_uncapped
     }
 
     pub(crate) fn set_inherited(&mut self, is_inherited: bool) {

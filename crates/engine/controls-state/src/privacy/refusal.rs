@@ -2,12 +2,11 @@
 
 use super::{ErasureStage, Privacy, PrivacyAction, PrivacySetting};
 use crate::compliance::Compliance;
+use crate::lifetime_caps::ERASED_ACCOUNTS_MAX;
 use std::fmt;
 
 /// The most accounts that one erasure or one legal hold names.
 pub const ACCOUNTS_PER_COMMAND_MAX: usize = 1_000;
-/// Each erased account takes about 1.5 kB of every node's memory.
-const ERASED_ACCOUNTS_MAX: usize = 1_000_000;
 const HOLDS_MAX: usize = 1_000;
 
 /// Why a data protection command cannot be applied.
@@ -79,6 +78,7 @@ impl Privacy {
                 Refusal::NotPending,
             ),
             PrivacyAction::FinishExpiry(_)
+            | PrivacyAction::LiftCaps
             | PrivacyAction::SuspendErasure { .. }
             | PrivacyAction::CarryOver(_) => Ok(()),
         }
@@ -126,7 +126,7 @@ impl Privacy {
         }
         let new = accounts.iter().filter(|id| self.erasure(**id).is_none());
         require(
-            self.erasures.size() + new.count() <= ERASED_ACCOUNTS_MAX,
+            self.is_uncapped || self.erasures.size() + new.count() <= ERASED_ACCOUNTS_MAX,
             Refusal::TooManyErasures,
         )
     }
@@ -142,7 +142,7 @@ impl fmt::Display for PrivacyRefusal {
             Self::OpenCase(id) => return write!(formatter, "compliance case {id} is open"),
             Self::AccountIsFrozen => "an account is frozen",
             Self::NotPending => "the erasure is no longer pending",
-            Self::TooManyErasures => "at most 1,000,000 accounts can be erased",
+            Self::TooManyErasures => "erasing more than 1,000,000 accounts needs rules version 9",
             Self::NoSuchHold => "there is no legal hold with this name",
             Self::HoldExists => "a different legal hold already has this name",
             Self::TooManyHolds => "at most 1,000 legal holds can be in force",

@@ -1,0 +1,257 @@
+//! The settlements of a book, by number. Nearly all are automatic matches, which are packed into pages of bytes.
+//! The packed form exists only in memory.
+
+use super::record::{Leg, Rule, Source, TransferId};
+use super::settlements::Settlement;
+use std::collections::BTreeMap;
+
+const PAGE_SLOTS: u64 = 64;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct SettlementTable {
+    /// By a settlement's number divided by [`PAGE_SLOTS`].
+    pages: BTreeMap<u64, Page>,
+    /// The settlements that people made.
+    decisions: BTreeMap<u64, Settlement>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Page {
+    /// A bit for each slot whose settlement is in force.
+    occupied: u64,
+    /// Where each automatic match starts in `bytes`.
+    offsets: Vec<usize>,
+    bytes: Vec<u8>,
+}
+
+fn slot(id: u64) -> usize {
+    (id % PAGE_SLOTS) as usize
+}
+
+impl Page {
+    fn has(&self, id: u64) -> bool {
+        self.occupied & (1 << slot(id)) != 0
+    }
+}
+
+impl SettlementTable {
+    pub(super) fn insert(&mut self, id: u64, settlement: Settlement) {
+        let page = self.pages.entry(id / PAGE_SLOTS).or_insert_with(|| Page {
+            occupied: 0,
+            offsets: vec![0; PAGE_SLOTS as usize],
+            bytes: Vec::new(),
+        });
+        page.occupied |= 1 << slot(id);
+        page.offsets[slot(id)] = page.bytes.len();
+        if let Some(rule) = settlement.rule {
+            pack(rule, &settlement, &mut page.bytes);
+        } else {
+            self.decisions.insert(id, settlement);
+        }
+        if slot(id + 1) == 0 {
+            page.bytes.shrink_to_fit();
+        }
+    }
+
+    pub(super) fn get(&self, id: u64) -> Option<Settlement> {
+        let page = self.pages.get(&(id / PAGE_SLOTS)).filter(|page| page.has(id))?;
+        let decision = self.decisions.get(&id).cloned();
+        Some(decision.unwrap_or_else(|| Unpacker(&page.bytes[page.offsets[slot(id)]..]).settlement()))
+    }
+
+    pub(super) fn remove(&mut self, id: u64) -> Option<Settlement> {
+        let settlement = self.get(id)?;
+        self.pages.get_mut(&(id / PAGE_SLOTS))?.occupied &= !(1 << slot(id));
+        self.decisions.remove(&id);
+        Some(settlement)
+    }
+
+    /// In ascending order.
+    pub(super) fn ids(&self) -> impl Iterator<Item = u64> {
+        self.pages.iter().flat_map(|(number, page)| {
+            let first = *number * PAGE_SLOTS;
+            (first..first + PAGE_SLOTS).filter(move |id| page.has(*id))
+        })
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Settlement)> {
+        self.ids().filter_map(move |id| Some((id, self.get(id)?)))
+    }
+
+    pub(super) fn decisions(&self) -> impl Iterator<Item = &Settlement> {
+        self.decisions.values()
+    }
+
+    pub(super) fn automatic_count(&self) -> usize {
+        let all: usize = self
+            .pages
+            .values()
+            .map(|page| page.occupied.count_ones() as usize)
+            .sum();
+        all - self.decisions.len()
+    }
+
+    /// A table with only people's decisions and these settlements.
+    pub(super) fn decisions_and(&self, ids: &[u64]) -> Self {
+        let mut subset = Self::default();
+        for id in self.decisions.keys().chain(ids) {
+            if let Some(settlement) = self.get(*id) {
+                subset.insert(*id, settlement);
+            }
+        }
+        subset
+    }
+}
+
+fn put_varint(out: &mut Vec<u8>, mut number: u128) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+fn put_sizes(out: &mut Vec<u8>, sizes: &[usize]) {
+    for size in sizes {
+        put_varint(out, *size as u128);
+    }
+}
+
+/// An automatic match has no findings and no note.
+fn pack(rule: Rule, settlement: &Settlement, out: &mut Vec<u8>) {
+    let rule = match rule {
+        Rule::Reference => 0,
+        Rule::Batch => 1,
+        Rule::Amount => 2,
+    };
+    put_sizes(out, &[rule, settlement.legs.len()]);
+    for leg in &settlement.legs {
+        match leg.source {
+            Source::Transfer(id) => {
+                out.push(0);
+                put_varint(out, id.0);
+            }
+            Source::Entry(statement, position) => put_sizes(out, &[1, statement, position]),
+            Source::Statement(statement) => put_sizes(out, &[2, statement]),
+            Source::Gap(before, after) => put_sizes(out, &[3, before, after]),
+        }
+        put_varint(out, ((leg.debit << 1) ^ (leg.debit >> 127)) as u128);
+        out.extend(leg.date.year().to_le_bytes());
+        out.extend([leg.date.month() as u8, leg.date.day() as u8]);
+    }
+    let outline = settlement
+        .outline
+        .as_ref()
+        .map(|it| serde_json::to_vec(it).expect("an outline serializes to JSON"))
+        .unwrap_or_default();
+    put_sizes(out, &[outline.len()]);
+    out.extend(outline);
+}
+
+/// Reads what [`pack`] wrote.
+struct Unpacker<'a>(&'a [u8]);
+
+impl Unpacker<'_> {
+    fn byte(&mut self) -> u8 {
+        let byte = self.0[0];
+        self.0 = &self.0[1..];
+        byte
+    }
+
+    fn varint(&mut self) -> u128 {
+        let (mut number, mut shift) = (0_u128, 0_u32);
+        loop {
+            let byte = self.byte();
+            number |= u128::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return number;
+            }
+            shift += 7;
+        }
+    }
+
+    fn size(&mut self) -> usize {
+        self.varint() as usize
+    }
+
+    fn leg(&mut self) -> Leg {
+        let source = match self.byte() {
+            0 => Source::Transfer(TransferId(self.varint())),
+            1 => Source::Entry(self.size(), self.size()),
+            2 => Source::Statement(self.size()),
+            _ => Source::Gap(self.size(), self.size()),
+        };
+        let zigzag = self.varint();
+        let year = i16::from_le_bytes([self.byte(), self.byte()]);
+        Leg {
+            source,
+            debit: ((zigzag >> 1) ^ (zigzag & 1).wrapping_neg()) as i128,
+            date: jiff::civil::date(year, self.byte() as i8, self.byte() as i8),
+        }
+    }
+
+    fn settlement(mut self) -> Settlement {
+        let rule = [Rule::Reference, Rule::Batch, Rule::Amount][self.size()];
+        let leg_count = self.size();
+        let legs = (0..leg_count).map(|_| self.leg()).collect();
+        let outline = match self.size() {
+            0 => None,
+            length => Some(serde_json::from_slice(&self.0[..length]).expect("`pack` wrote an outline")),
+        };
+        Settlement {
+            rule: Some(rule),
+            legs,
+            outline,
+            findings: Vec::new(),
+            note: String::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::book::record::Outline;
+
+    fn settlement(number: usize) -> Settlement {
+        let leg = |source, debit| Leg {
+            source,
+            debit,
+            date: jiff::civil::date(2026, 12, 31),
+        };
+        let legs = [
+            leg(Source::Entry(number, 70_000), -12_345),
+            leg(Source::Transfer(TransferId(u128::MAX)), i128::MAX),
+            leg(Source::Statement(usize::MAX), i128::MIN),
+            leg(Source::Gap(1, 2), 0),
+        ];
+        let outline = Box::new(Outline {
+            bank_reference: Some(number.to_string()),
+            ..Outline::default()
+        });
+        Settlement {
+            rule: [None, Some(Rule::Reference), Some(Rule::Batch), Some(Rule::Amount)][number % 4],
+            legs: legs[..number % 5].to_vec(),
+            outline: number.is_multiple_of(3).then_some(outline),
+            findings: Vec::new(),
+            note: String::new(),
+        }
+    }
+
+    #[test]
+    fn packed_settlements_agree_with_a_map() {
+        let (mut table, mut model) = (SettlementTable::default(), BTreeMap::<u64, Settlement>::new());
+        for id in 1..300_u64 {
+            table.insert(id, settlement(id as usize));
+            model.insert(id, settlement(id as usize));
+        }
+        for id in [0, 1, 4, 63, 64, 64, 299, 300, u64::MAX] {
+            assert_eq!(table.remove(id), model.remove(&id));
+        }
+        assert_eq!(
+            table.automatic_count(),
+            model.values().filter(|it| it.rule.is_some()).count()
+        );
+        assert!(table.iter().eq(model));
+    }
+}

@@ -33,6 +33,10 @@ pub const CONSISTENCY: &str = "shanraq-consistency";
 pub const DURABILITY: &str = "shanraq-durability";
 /// The request header that names the shard whose node should serve a request.
 pub const SHARD: &str = "shanraq-shard";
+/// The value of [`SHARD`] with which `Feed` streams the blocks of all shards.
+pub const ALL_SHARDS: &str = "all";
+/// With [`ALL_SHARDS`], the request header that lists the first height of each shard, separated by commas.
+pub const FROM_HEIGHTS: &str = "shanraq-from-heights";
 /// gRPC metadata of `CreateTransfers`: the decimal id of a lock holder that must still hold its import locks.
 pub const IMPORT_LOCK: &str = "shanraq-import-lock";
 /// gRPC metadata of `QueryTransfers` for one account and ledger: rejects the query if the caller's policies

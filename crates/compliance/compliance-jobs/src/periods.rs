@@ -6,9 +6,10 @@
 use crate::{ComplianceError, Service};
 use aws_lc_rs::digest::{Context, SHA256};
 use controls::compliance::ComplianceAction;
-use ledger::{Account, Balances, LedgerId, TimestampNs};
+use ledger::{Account, Balances, TimestampNs};
+use node::ClosingTotals;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 const ACCOUNTS_PER_READ: usize = 4_096;
 
@@ -69,12 +70,11 @@ impl Service {
         Ok(())
     }
 
-    /// The accounts with their totals at a time, in order of creation.
-    async fn accounts_at(&self, at: TimestampNs) -> Result<Vec<Account>, ComplianceError> {
+    async fn closing_totals(&self, at: TimestampNs) -> Result<ClosingTotals, ComplianceError> {
         // Until a shard knows the cut-off, it may still book before it.
         self.node.wait_for_other_shards().await;
-        if let Some(accounts) = self.node.accounts_of_all_shards(Some(at)).await? {
-            return Ok(accounts);
+        if let Some(totals) = Box::pin(self.node.closing_totals(at)).await? {
+            return Ok(totals);
         }
         let view = self.node.ledger_view().await?;
         let existing = view
@@ -92,7 +92,10 @@ impl Service {
                 .zip(totals)
                 .for_each(|(account, totals)| account.balances = totals);
         }
-        Ok(accounts)
+        Ok(ClosingTotals {
+            accounts,
+            in_transit: BTreeMap::new(),
+        })
     }
 
     /// Also returns the hash of each account's id and four totals, as 16 big-endian bytes each, in order of creation.
@@ -102,7 +105,8 @@ impl Service {
     ) -> Result<(Vec<ClosedLedger>, String), ComplianceError> {
         let at = TimestampNs(cutoff - 1);
         let (mut hash, mut lines) = (Context::new(&SHA256), BTreeMap::<(u32, u16), ClosedLine>::new());
-        for account in self.accounts_at(at).await? {
+        let totals = self.closing_totals(at).await?;
+        for account in totals.accounts {
             let line = lines.entry((account.ledger.0, account.code.0)).or_default();
             (line.code, line.accounts) = (account.code.0, line.accounts + 1);
             hash.update(&account.id.0.to_be_bytes());
@@ -111,10 +115,8 @@ impl Service {
                 hash.update(&amount.to_be_bytes());
             }
         }
-        for ledger in lines.keys().map(|(ledger, _)| *ledger).collect::<BTreeSet<_>>() {
-            if let Some(in_transit) = self.node.in_transit_at(LedgerId(ledger), at).await? {
-                lines.entry((ledger, 0)).or_default().sums = amounts(in_transit);
-            }
+        for (ledger, in_transit) in totals.in_transit {
+            lines.entry((ledger.0, 0)).or_default().sums = amounts(in_transit);
         }
         let lines: Vec<_> = lines.into_iter().collect();
         let ledgers = lines.chunk_by(|a, b| a.0.0 == b.0.0).map(|lines| ClosedLedger {

@@ -58,7 +58,7 @@ pub enum VerifyError {
     /// A proof does not lead to its checkpoint, or a receipt is for another statement.
     #[error("AUD-0009: {0}")]
     Proof(&'static str),
-    /// A shard's export is missing or repeated, or contradicts that of shard 0.
+    /// A shard's export is missing or repeated, or contradicts that of another shard.
     #[error("AUD-0010: the exports do not form one ledger: {0}")]
     Shards(String),
 }

@@ -8,6 +8,7 @@
 mod attempts;
 mod bytes;
 pub mod command;
+mod copies;
 mod error;
 pub mod export;
 mod history;

@@ -4,6 +4,7 @@
 mod replication;
 
 use crate::attempts::Attempts;
+use crate::copies::Crossings;
 use crate::record::{NODE_STOPPED, Record, decode_all};
 use crate::shard_set::Replication;
 use crate::streams::Streams;
@@ -41,6 +42,8 @@ pub struct Findings {
     pub unchecked: Vec<String>,
     #[serde(skip)]
     pub(crate) replication: Replication,
+    #[serde(skip)]
+    pub(crate) crossings: Crossings,
 }
 
 #[derive(Debug, Serialize)]
@@ -114,6 +117,9 @@ impl<'a> Review<'a> {
         }
         for entry in &block.entries {
             self.findings.replication.ends_at = entry.timestamp.0;
+            self.findings
+                .crossings
+                .add_entry(shards::ShardId(self.findings.shard), entry);
             let checked = self.check_entry(block, entry);
             checked.map_err(|problem| VerifyError::Approval { height, problem })?;
             if let Some((batch, bytes)) = entry.command.audit_batch() {

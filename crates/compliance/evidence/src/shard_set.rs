@@ -1,5 +1,6 @@
 //! Checks that the exports of all shards belong together: each added shard must have received exactly the users,
-//! rules and approvals that shard 0 decided, in order. The exports may end at different times.
+//! rules and approvals that shard 0 decided, in order, and a copy of each transfer on its accounts.
+//! The exports may end at different times.
 
 use crate::{HistoryReport, VerifyError, format_time};
 use access::Access;
@@ -117,6 +118,11 @@ pub(crate) fn verify_set(reports: &mut [HistoryReport]) -> Result<(), VerifyErro
             .replication
             .compare(findings.shard as usize, &first.findings.replication);
         findings.unchecked = compared.map_err(VerifyError::Shards)?.into_iter().collect();
+    }
+    let crossings: Vec<_> = reports.iter().map(|it| &it.findings.crossings).collect();
+    let unchecked = crate::copies::compare_all(&crossings).map_err(VerifyError::Shards)?;
+    for (report, lines) in reports.iter_mut().zip(unchecked) {
+        report.findings.unchecked.extend(lines);
     }
     Ok(())
 }

@@ -60,8 +60,8 @@ pub use limits::BackpressureLimits;
 pub use messages::*;
 pub use metadata::{MetadataCipher, PlainText, Withheld};
 pub use node::sharding::{
-    CLIENT_CACHE_WAIT, CallKind, GrowthError, Relations, ShardStatus, ShardTransport, TransportError,
-    WriterGate, WriterHealth, WriterHeights, page_end,
+    CLIENT_CACHE_WAIT, CallKind, ClosingTotals, GrowthError, Relations, ShardStatus, ShardTransport,
+    TransportError, WriterGate, WriterHealth, WriterHeights, page_end,
 };
 pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus, run_query};
 pub use node::{TextInventory, UnbookedState, UnbookedText};

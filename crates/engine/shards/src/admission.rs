@@ -264,7 +264,9 @@ impl Shards {
     }
 }
 
-fn accounts_of(transfer: &Transfer) -> [AccountId; 2] {
+/// The debit and the credit account.
+#[must_use]
+pub fn accounts_of(transfer: &Transfer) -> [AccountId; 2] {
     [transfer.debit_account_id, transfer.credit_account_id]
 }
 

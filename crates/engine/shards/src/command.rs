@@ -156,6 +156,18 @@ impl Command {
         }
     }
 
+    /// The placement that this command delivers from shard 0, if any.
+    #[must_use]
+    pub fn placement(&self) -> Option<&crate::Placement> {
+        match self {
+            Self::Deliver(Envelope {
+                message: Message::Placement(placement),
+                ..
+            }) => Some(placement),
+            _ => None,
+        }
+    }
+
     /// Parses the output of [`Command::encode`].
     ///
     /// # Errors

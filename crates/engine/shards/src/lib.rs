@@ -32,6 +32,7 @@ mod placement;
 mod routing;
 mod snapshot;
 
+pub use admission::accounts_of;
 pub use channel::{ChannelFault, Envelope, Position, Receipt};
 pub use codec::DecodeError;
 pub use command::{

@@ -98,7 +98,7 @@ fn operation_object(endpoint: &Endpoint, derived: &mut DerivedSchemas) -> Value 
         for format in ["application/xml", "text/csv", "application/json"] {
             responses["200"]["content"][format] = json!({});
         }
-        if matches!(operation.action.name, "getCheckpoint" | "proveTransfer") {
+        if rest.returns_plain_text {
             responses["200"]["content"]["text/plain"] = json!({});
         }
     }

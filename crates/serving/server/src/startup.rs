@@ -6,6 +6,7 @@ use crate::embedded_shards::EmbeddedServers;
 use crate::lost_blocks::{HeadFileTask, KnownHeads};
 use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
+use api::service::shard_fencing::is_original_running;
 use api::{ApiConfig, Listeners, ShardsConfig};
 use backup::archiving::{Archiving, require_own_archive};
 use backup::data_directory;
@@ -101,12 +102,15 @@ impl Server {
         api_config.shards = Some(shards);
         let key_file = DataLayout::new(&config.node_options()).key_file;
         data_keys::wait_for_provider(&key_file);
+        let mut is_clone = false;
         if config.cluster.is_none() && matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
             api_config.shard_peers_file = Some(config.node.directory.join("shard-peers"));
+            api_config.is_test_restore = crate::shard_copy::is_test_restore(config);
             // Opening the journal creates a missing key file, or reports it.
             if let Ok(keys) = storage::KeyRing::read_file(&storage::FileSystem, &key_file) {
-                runtime_with_threads(1)?
-                    .block_on(api::service::shard_health::check_clock(&api_config, &keys))?;
+                let runtime = runtime_with_threads(1)?;
+                runtime.block_on(api::service::shard_health::check_clock(&api_config, &keys))?;
+                is_clone = runtime.block_on(is_original_running(&api_config, &keys, config.shard_number()));
             }
         }
         let heads = KnownHeads::load(config)?;
@@ -129,7 +133,7 @@ impl Server {
             }
         };
         if matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
-            api_config.writer_refusal = crate::shard_copy::refusal(config, &node)?;
+            api_config.writer_refusal = crate::shard_copy::refusal(config, &node, is_clone)?;
         }
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.writer_refusal.is_none());

@@ -123,7 +123,13 @@ pub fn grow_to(client: impl Fn() -> Result<AdminClient>, count: u16) -> Result<(
 pub fn run(args: &ShardArgs) -> Result<bool> {
     let client = AdminClient::new(&args.remote)?;
     let list = match args.action {
-        Action::Add { shard, weight } => add(client, shard, weight)?,
+        Action::Add { shard, weight } => {
+            let list = add(client, shard, weight)?;
+            eprintln!(
+                "note: a gRPC feed covers only shard 0, unless its consumer sends `shanraq-shard: all`"
+            );
+            list
+        }
         Action::List => client.get(PATH)?,
         Action::Move { shard, ref to } => move_writer(&args.remote, shard, to.as_deref())?,
         Action::Ids { count, beside } => {

@@ -8,6 +8,7 @@ use history::{AccountSide, Filter, HistoryError, Order, Reader, StoredRow};
 use ledger::envelope::{self, Envelope};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, RowKind, Transfer, TransferFlags, TransferId};
 use records::Collection;
+use shards::accounts_of;
 use shards::codec::struct_codec;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,10 +54,6 @@ impl TextCensus {
         self.shared_transfers += u64::from(!parties.is_empty());
         self.counterparties.extend(parties);
     }
-}
-
-pub(super) fn accounts_of(transfer: &Transfer) -> [AccountId; 2] {
-    [transfer.debit_account_id, transfer.credit_account_id]
 }
 
 /// The accounts whose erasure withholds a transfer's stored text.

@@ -3,7 +3,7 @@
 //! A process reads each block since privacy was enabled once, on demand, and remembers which ones matter to which account.
 
 use super::Node;
-use super::inventory::{accounts_of, owners_of};
+use super::inventory::owners_of;
 use super::queries::run_query;
 use crate::{ReadError, TransferRecord};
 use controls::Action;
@@ -12,6 +12,7 @@ use ledger::{
     AccountId, CommandBody, CreateTransferResult, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, Events, Height,
     TimestampNs, Transfer, TransferFlags,
 };
+use shards::accounts_of;
 use shards::codec::{enum_codec, struct_codec};
 use state::Command;
 use std::collections::{BTreeMap, BTreeSet};

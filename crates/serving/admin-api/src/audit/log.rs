@@ -25,7 +25,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
         Operation::new(Writer, Permission::ReadAudit, "getCheckpoint", "Get a signed and cosigned checkpoint that covers every block so far.")
             .on_shard(RequiredShard::Named)
-            .rest(RestBinding::new("GET", "/v1/audit/log/checkpoint").error_statuses(&[422]))
+            .rest(RestBinding::new("GET", "/v1/audit/log/checkpoint").returns_plain_text().error_statuses(&[422]))
             .untyped_handler(ResponseKind::File, checkpoint),
         Operation::new(Writer, Permission::ReadAudit, "getTile", "Get a tile or an entry bundle of the log, as C2SP tlog-tiles defines them.")
             .on_shard(RequiredShard::Named)
@@ -45,7 +45,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .untyped_handler(ResponseKind::File, export_blocks),
         Operation::new(Writer, Permission::ReadAudit, "proveTransfer", "Download the proof of a transfer. You must be allowed to read all books.")
             .on_shard(RequiredShard::OwnerOfTransfer)
-            .rest(RestBinding::new("GET", "/v1/transfers/{id}/proof").parameters(&["TransferId", "ProofSize"]).error_statuses(&[404, 422]))
+            .rest(RestBinding::new("GET", "/v1/transfers/{id}/proof").returns_plain_text().parameters(&["TransferId", "ProofSize"]).error_statuses(&[404, 422]))
             .untyped_handler(ResponseKind::File, prove_transfer),
     ]
 }

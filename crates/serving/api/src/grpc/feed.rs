@@ -18,13 +18,17 @@ use wire::v1::{self, feed_entry};
 pub(crate) type BlockStream = Pin<Box<dyn Stream<Item = Result<v1::FeedBlock, Status>> + Send>>;
 
 /// Streams blocks from a given height until the client disconnects or loses permission, or the node stops.
-pub(super) fn start(state: &ApiState, call: &Call, request: &tonic::Request<v1::FeedRequest>) -> BlockStream {
-    let (names_shard, request) = (request.metadata().contains_key(wire::SHARD), request.get_ref());
+pub(super) fn start(
+    state: &ApiState,
+    call: &Call,
+    request: v1::FeedRequest,
+    include_progress: bool,
+) -> BlockStream {
     let log_context = call.log_context();
     let options = FeedOptions {
         include_applied: request.resolved,
         include_metadata: request.metadata,
-        include_progress: names_shard,
+        include_progress,
     };
     let feed = state
         .gateway

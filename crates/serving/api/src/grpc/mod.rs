@@ -5,6 +5,7 @@ mod feed;
 mod health;
 mod imports;
 mod members;
+pub(crate) mod merged_feed;
 pub(crate) mod operations;
 mod reads;
 mod reflection;
@@ -308,7 +309,17 @@ impl Ledger for Service {
 
     async fn feed(&self, request: Request<v1::FeedRequest>) -> GrpcResult<Self::FeedStream> {
         self.handle(request, |call, request| async move {
-            Ok(feed::start(&self.state, &call, &request))
+            let headers: &HeaderMap = request.metadata().as_ref();
+            if merged_feed::is_requested(headers) {
+                return merged_feed::start(&self.state, call, *request.get_ref(), headers);
+            }
+            let include_progress = headers.contains_key(wire::SHARD);
+            Ok(feed::start(
+                &self.state,
+                &call,
+                *request.get_ref(),
+                include_progress,
+            ))
         })
         .await
     }

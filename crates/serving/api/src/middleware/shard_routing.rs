@@ -111,6 +111,10 @@ impl ApiState {
             }
             return Ok(Some(ShardId::FIRST));
         }
+        if crate::grpc::merged_feed::is_requested(headers) && operation.action.name == auth::action::FEED.name
+        {
+            return Ok((own != ShardId::FIRST).then_some(ShardId::FIRST));
+        }
         let shard = match (operation.required_shard, self.requested_shard(headers)?) {
             (RequiredShard::Any | RequiredShard::Named, Some(shard)) => shard,
             (RequiredShard::Any, None) => own,

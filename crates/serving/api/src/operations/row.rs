@@ -42,6 +42,8 @@ pub struct RestBinding {
     pub success_statuses: &'static [(u16, &'static str)],
     /// Error statuses in addition to those that all operations share.
     pub error_statuses: &'static [u16],
+    /// Whether the file in the response can be `text/plain`.
+    pub returns_plain_text: bool,
 }
 
 /// One row of the operation table.
@@ -180,12 +182,20 @@ impl RestBinding {
             parameters: &[],
             success_statuses: &[],
             error_statuses: &[],
+            returns_plain_text: false,
         }
     }
 
     pub const fn max_body_bytes(self, bytes: usize) -> Self {
         Self {
             body_bytes_max: Some(bytes),
+            ..self
+        }
+    }
+
+    pub const fn returns_plain_text(self) -> Self {
+        Self {
+            returns_plain_text: true,
             ..self
         }
     }

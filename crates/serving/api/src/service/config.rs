@@ -63,7 +63,9 @@ pub struct ApiConfig {
     pub shards: Option<ShardsConfig>,
     /// Why the data directory may not write for its shard. Default: it may.
     pub writer_refusal: Option<super::shard_writers::WriterRefusal>,
-    /// Where the node remembers the addresses of other shards. Default: nowhere.
+    /// Whether the data directory comes from `restore --test`. Default: false.
+    pub is_test_restore: bool,
+    /// Where the node remembers the addresses of all shards. Default: nowhere.
     pub shard_peers_file: Option<std::path::PathBuf>,
     /// Where webhooks may be sent. Default: nowhere.
     pub webhooks: WebhookConfig,
@@ -119,6 +121,7 @@ impl Default for ApiConfig {
             console: None,
             shards: None,
             writer_refusal: None,
+            is_test_restore: false,
             shard_peers_file: None,
             webhooks: WebhookConfig::default(),
         }

@@ -21,6 +21,7 @@ pub mod region_map;
 pub mod role_conflicts;
 pub mod settings;
 pub mod shard_directory;
+pub mod shard_fencing;
 pub mod shard_health;
 pub mod shard_network;
 pub(crate) mod shard_peer;

@@ -31,12 +31,16 @@ pub(super) struct Health {
     wall_clock_ns: u64,
     last_entry_ns: u64,
     unwritable_reason: Option<String>,
+    #[serde(default)]
+    pub(super) is_test_restore: bool,
+    /// How long ago it sent the last report that a writer of shard 0 has admitted.
+    pub(super) admitted_report_age: Option<Duration>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Peer {
-    shard: u32,
-    address: String,
+pub(super) struct Peer {
+    pub(super) shard: u32,
+    pub(super) address: String,
 }
 
 /// Describes a time that lies further outside of an interval than clocks may differ.
@@ -53,16 +57,20 @@ fn read_peers(path: &Path) -> BTreeSet<Peer> {
     serde_json::from_slice(&std::fs::read(path).unwrap_or_default()).unwrap_or_default()
 }
 
+pub(super) fn remembered_peers(config: &ApiConfig) -> BTreeSet<Peer> {
+    config
+        .shard_peers_file
+        .as_deref()
+        .map(read_peers)
+        .unwrap_or_default()
+}
+
 /// Compares this machine's clock with those of the other shards. Call it before the journal is opened for writing.
 ///
 /// # Errors
 /// Some shards answer, and the clock agrees with none of them.
 pub async fn check_clock(config: &ApiConfig, keys: &KeyRing) -> anyhow::Result<()> {
-    let mut peers = config
-        .shard_peers_file
-        .as_deref()
-        .map(read_peers)
-        .unwrap_or_default();
+    let mut peers = remembered_peers(config);
     if let Some(ShardsConfig::Remote { first_shard, .. }) = &config.shards {
         peers.extend(first_shard.iter().map(|address| Peer {
             shard: 0,
@@ -71,9 +79,7 @@ pub async fn check_clock(config: &ApiConfig, keys: &KeyRing) -> anyhow::Result<(
     }
     let before_ns = SystemClock::wall_clock_now().0;
     let calls = peers.iter().map(|peer| async move {
-        let health = timeout(TIMEOUT, ask_before_start(config, keys, peer))
-            .await
-            .ok()??;
+        let health = timeout(TIMEOUT, ask_peer(config, keys, peer)).await.ok()??;
         Some((peer, health, SystemClock::wall_clock_now().0))
     });
     let mut differences = Vec::new();
@@ -96,8 +102,9 @@ pub async fn check_clock(config: &ApiConfig, keys: &KeyRing) -> anyhow::Result<(
     Ok(())
 }
 
-async fn ask_before_start(config: &ApiConfig, keys: &KeyRing, peer: &Peer) -> Option<Health> {
-    let request = Request::post(format!("http://{}{HEALTH_PATH}", peer.address))
+/// A request that a process of any restore answers.
+pub(super) fn health_request(keys: &KeyRing, peer: &Peer) -> Option<Request> {
+    Request::post(format!("http://{}{HEALTH_PATH}", peer.address))
         .version(Version::HTTP_2)
         .header(
             connect::MEMBER_HEADER,
@@ -106,7 +113,11 @@ async fn ask_before_start(config: &ApiConfig, keys: &KeyRing, peer: &Peer) -> Op
         .header(EXPECTED_SHARD, peer.shard)
         .header(RESTORE, NOT_ADDED)
         .body(Body::empty())
-        .ok()?;
+        .ok()
+}
+
+pub(super) async fn ask_peer(config: &ApiConfig, keys: &KeyRing, peer: &Peer) -> Option<Health> {
+    let request = health_request(keys, peer)?;
     let forwarder = build_forwarder(config.tls.outbound.clone());
     let response = forwarder.request(request).await.ok()?;
     let body = read_body(response.map(Body::new)).await.ok()?;
@@ -116,11 +127,14 @@ async fn ask_before_start(config: &ApiConfig, keys: &KeyRing, peer: &Peer) -> Op
 impl ApiState {
     pub(super) async fn own_shard_health(&self) -> Option<Health> {
         let health = self.gateway.writer_health().await?;
+        let admitted_report_at = self.shards.as_ref().and_then(|it| *it.admitted_report_at());
         Some(Health {
             time_ns: health.time.0,
             wall_clock_ns: SystemClock::wall_clock_now().0,
             last_entry_ns: health.last_entry.0,
             unwritable_reason: health.unwritable_reason,
+            is_test_restore: self.config.is_test_restore,
+            admitted_report_age: admitted_report_at.map(|at| at.elapsed()),
         })
     }
 
@@ -165,12 +179,12 @@ impl ApiState {
         Some(problems)
     }
 
-    /// Stores the addresses of the other shards for [`check_clock`] at the next start.
-    pub(super) async fn remember_shard_peers(&self, network: &ShardNetwork) {
+    /// Stores the addresses of all shards for the checks at the next start.
+    pub(super) async fn remember_shard_peers(&self, network: &ShardNetwork, own_address: &str) {
         let Some(path) = self.config.shard_peers_file.clone() else {
             return;
         };
-        let peers: BTreeSet<Peer> = (0..self.gateway.shard_count())
+        let mut peers: BTreeSet<Peer> = (0..self.gateway.shard_count())
             .filter(|shard| *shard != self.gateway.shard().0)
             .filter_map(|shard| network.directory().candidates(shard).into_iter().next())
             .map(|node| Peer {
@@ -181,6 +195,10 @@ impl ApiState {
         if peers.is_empty() {
             return;
         }
+        peers.insert(Peer {
+            shard: self.gateway.shard().0,
+            address: own_address.to_owned(),
+        });
         let store = move || {
             let bytes = serde_json::to_vec(&peers).unwrap_or_default();
             if read_peers(&path) != peers

@@ -30,7 +30,7 @@ pub(super) const RESTORE: &str = "shanraq-restore";
 pub(super) const NOT_ADDED: &str = "none";
 /// The shard that the caller expects, in case another one has taken over the address.
 pub(crate) const EXPECTED_SHARD: &str = "shanraq-expected-shard";
-/// A trial balance for a restricted caller carries all accounts of a shard.
+/// Before rules version 9, a trial balance for a restricted caller carries all accounts of a shard.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 31;
 
 pub struct ShardNetwork {
@@ -42,6 +42,9 @@ pub struct ShardNetwork {
     refusal: Mutex<Option<WriterRefusal>>,
     /// Tells this process from others at its address.
     pub(super) process: u64,
+    pub(super) started_at: Instant,
+    /// When this writer sent the last report that shard 0 has admitted.
+    admitted_report_at: Mutex<Option<Instant>>,
     forwarder: Forwarder,
     pub(super) keys: storage::KeyRing,
     member_proofs: Derived<Vec<String>>,
@@ -60,6 +63,8 @@ impl ShardNetwork {
             gate: node.writer_gate(),
             refusal: Mutex::default(),
             process: rand::random(),
+            started_at: Instant::now(),
+            admitted_report_at: Mutex::default(),
             forwarder: build_forwarder(api.tls.outbound.clone()),
             keys: node.keys().clone(),
             member_proofs: Derived::new(node.keys(), storage::member_proofs),
@@ -74,6 +79,12 @@ impl ShardNetwork {
 
     pub(crate) fn refusal(&self) -> Option<WriterRefusal> {
         *self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn admitted_report_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.admitted_report_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn admit(&self) {
@@ -140,10 +151,20 @@ impl ShardNetwork {
         shard: ShardId,
         request: Request,
     ) -> Result<(Response, String), TransportError> {
+        self.send_via(&self.forwarder, shard, request).await
+    }
+
+    /// Like [`Self::send`], over the caller's connections.
+    pub(crate) async fn send_via(
+        &self,
+        forwarder: &Forwarder,
+        shard: ShardId,
+        request: Request,
+    ) -> Result<(Response, String), TransportError> {
         let ShardsConfig::Embedded(shards) = &self.config else {
             let node = self.directory().candidates(shard.0).into_iter().next();
             let node = node.ok_or(TransportError::NotDelivered)?;
-            return Ok((self.send_to(&node.address, request).await?, node.name));
+            return Ok((self.exchange(forwarder, &node.address, request).await?, node.name));
         };
         let routes = shards
             .0
@@ -159,8 +180,13 @@ impl ShardNetwork {
         Ok((response, format!("shard-{shard}")))
     }
 
-    pub(super) async fn send_to(
+    pub(super) async fn send_to(&self, address: &str, request: Request) -> Result<Response, TransportError> {
+        self.exchange(&self.forwarder, address, request).await
+    }
+
+    async fn exchange(
         &self,
+        forwarder: &Forwarder,
         address: &str,
         mut request: Request,
     ) -> Result<Response, TransportError> {
@@ -178,7 +204,7 @@ impl ShardNetwork {
             .map_or_else(|| NOT_ADDED.to_owned(), |id| id.to_string());
         let restore = HeaderValue::from_str(&restore).expect("the value is ASCII");
         request.headers_mut().insert(RESTORE, restore);
-        let result = self.forwarder.request(request).await;
+        let result = forwarder.request(request).await;
         result.map(|response| response.map(Body::new)).map_err(|error| {
             tracing::debug!(%error, address, "failed to reach another shard");
             self.directory().record_call(address, false);

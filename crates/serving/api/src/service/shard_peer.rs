@@ -6,6 +6,8 @@ use crate::service::call::RequestContext;
 use crate::service::cluster::Consistency;
 use crate::service::config::ShardsConfig;
 use crate::service::shard_directory::ShardNode;
+use crate::service::shard_fencing::{has_stopped, stop_if_replaced};
+use crate::service::shard_health::Peer;
 use crate::service::shard_network::{
     BODY_BYTES_MAX, EXPECTED_SHARD, HEALTH_PATH, READ_PATH, REPORT_PATH, ShardNetwork, WRITE_PATH, read_body,
 };
@@ -81,8 +83,9 @@ async fn serve(State(state): State<ApiState>, request: Request) -> Result<Respon
     let body = to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| malformed())?;
     let response = match (parts.uri.path(), &state.shards) {
         (REPORT_PATH, Some(network)) => {
-            let report = serde_json::from_slice(&body).map_err(|_| malformed())?;
-            let Some(reply) = state.answer_report(network, report, &parts.headers) else {
+            let report: Report = serde_json::from_slice(&body).map_err(|_| malformed())?;
+            let stopped = state.stopped_predecessor(network, &report).await;
+            let Some(reply) = state.answer_report(network, report, stopped.as_deref(), &parts.headers) else {
                 return Ok(StatusCode::MISDIRECTED_REQUEST.into_response());
             };
             serde_json::to_vec(&reply).ok()
@@ -97,11 +100,24 @@ async fn serve(State(state): State<ApiState>, request: Request) -> Result<Respon
 }
 
 impl ApiState {
+    /// The address of the writer that the sender would succeed, if that one has stopped.
+    async fn stopped_predecessor(&self, network: &ShardNetwork, report: &Report) -> Option<String> {
+        let claim = report.claim.filter(|_| report.refusal.is_none())?;
+        let address = network.writers().predecessor(&report.node, claim)?;
+        let peer = Peer {
+            shard: report.node.shard,
+            address,
+        };
+        let is_gone = has_stopped(&self.config, &network.keys, &peer).await;
+        is_gone.then_some(peer.address)
+    }
+
     /// Returns `None` if the sender must ask again.
     fn answer_report(
         &self,
         network: &ShardNetwork,
         report: Report,
+        stopped: Option<&str>,
         headers: &HeaderMap,
     ) -> Option<ReportReply> {
         let Report { node, claim, refusal } = report;
@@ -115,7 +131,7 @@ impl ApiState {
         let verdict = match (refusal, claim) {
             (Some(refusal), _) => Verdict::Refused(refusal),
             _ if is_foreign => Verdict::Refused(WriterRefusal::OtherRestore),
-            (None, Some(claim)) => network.writers().judge(&node, claim, now),
+            (None, Some(claim)) => network.writers().judge(&node, claim, stopped, now),
             (None, None) => Verdict::Admitted,
         };
         match verdict {
@@ -172,11 +188,12 @@ impl ApiState {
         let (Some(network), Some(own)) = (&self.shards, self.own_report()) else {
             return Ok(());
         };
-        self.remember_shard_peers(network).await;
+        self.remember_shard_peers(network, &own.address).await;
         if own.shard == 0 && own.is_writer {
             network.directory().record(own, Instant::now());
             let refused = network.writers().refused(Instant::now());
             network.gate.set_refused_peers(refused.len());
+            stop_if_replaced(&self.config, network).await;
         } else if (own.shard > 0 || self.gateway.placement().is_some())
             && tokio::time::timeout(REPORT_TIMEOUT, self.report(network, &own)).await != Ok(Some(()))
         {
@@ -215,8 +232,8 @@ impl ApiState {
             required_height: it.required,
             is_elected: self.cluster.is_some(),
         });
-        // The shard 0 that belongs to this process may come back.
-        let refusal = network.refusal().filter(|it| *it != WriterRefusal::OtherRestore);
+        let sent_at = Instant::now();
+        let refusal = network.refusal().filter(|it| it.is_lasting());
         let node = ShardNode {
             is_writer: own.is_writer && refusal.is_none(),
             ..own.clone()
@@ -233,6 +250,7 @@ impl ApiState {
             ReportReply::Running(nodes) => {
                 if claim.is_some() && refusal.is_none() {
                     network.admit();
+                    *network.admitted_report_at() = Some(sent_at);
                 }
                 let (mut directory, now) = (network.directory(), Instant::now());
                 nodes.into_iter().for_each(|node| directory.record(node, now));

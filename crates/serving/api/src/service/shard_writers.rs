@@ -23,6 +23,17 @@ pub enum WriterRefusal {
     OtherRestore,
     #[error("it lacks blocks that another writer of the shard has written")]
     Superseded,
+    #[error("the shard's previous writer may still be running at another address")]
+    PredecessorMayRun,
+    #[error("another process serves as shard 0 for the other shards")]
+    Replaced,
+}
+
+impl WriterRefusal {
+    /// Whether it holds until the process ends, whatever other processes do.
+    pub(super) fn is_lasting(self) -> bool {
+        !matches!(self, Self::OtherRestore | Self::PredecessorMayRun)
+    }
 }
 
 /// What a writer adds to its report.
@@ -59,7 +70,22 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    pub(super) fn judge(&mut self, node: &ShardNode, claim: Claim, now: Instant) -> Verdict {
+    /// The address of the writer that must have stopped before this claim is admitted.
+    pub(super) fn predecessor(&self, node: &ShardNode, claim: Claim) -> Option<String> {
+        let writer = self.admitted.get(&node.shard)?;
+        let is_unfenced = !claim.is_elected && writer.address != node.address;
+        let has_its_blocks = (1..=claim.start_height).contains(&writer.claim.required_height);
+        (is_unfenced && has_its_blocks).then(|| writer.address.clone())
+    }
+
+    /// `stopped` is an address at which the shard was just found to have no writer.
+    pub(super) fn judge(
+        &mut self,
+        node: &ShardNode,
+        claim: Claim,
+        stopped: Option<&str>,
+        now: Instant,
+    ) -> Verdict {
         if let Some(writer) = self.admitted.get(&node.shard)
             && writer.claim.process != claim.process
         {
@@ -69,6 +95,12 @@ impl Writers {
             let is_silent = now.duration_since(writer.reported_at) >= SUCCESSION_DELAY;
             if !is_silent && !claim.is_elected && writer.address != node.address {
                 return Verdict::Undecided;
+            }
+            if self
+                .predecessor(node, claim)
+                .is_some_and(|it| Some(it.as_str()) != stopped)
+            {
+                return Verdict::Refused(WriterRefusal::PredecessorMayRun);
             }
         }
         let writer = Writer {
@@ -116,6 +148,7 @@ mod tests {
             ("a restart at a new address", 9, 3, "c", 11..12, false, Admitted),
             ("a restart in place", 9, 4, "c", 12..13, false, Admitted),
             ("a failover", 9, 5, "d", 14..15, true, Admitted),
+            ("a clone while the writer is cut off", 15, 6, "e", 15..16, false, Verdict::Refused(WriterRefusal::PredecessorMayRun)),
             ("the replaced process", 20, 4, "c", 12..30, true, REFUSED),
         ];
         for (case, second, process, address, heights, is_elected, expected) in reports {
@@ -133,7 +166,7 @@ mod tests {
                 is_elected,
             };
             let now = start + Duration::from_secs(second);
-            assert_eq!(writers.judge(&node, claim, now), expected, "{case}");
+            assert_eq!(writers.judge(&node, claim, Some("a"), now), expected, "{case}");
         }
     }
 }

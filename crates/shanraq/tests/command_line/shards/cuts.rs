@@ -1,6 +1,6 @@
 //! Account reads and restore targets see all shards at one time.
 
-use super::{Ids, send};
+use super::{Ids, send, with};
 use crate::command_line::backups::ArchiveFixture;
 use harness::node::Node;
 use harness::wait::eventually;
@@ -79,4 +79,43 @@ fn a_restore_has_the_whole_request_and_no_later_payment() {
     // The id is free, so the payment was neither kept nor booked again.
     eventually(|| send(&restored, "", &[ids.transfer(20, [0, 1], 10)]) == ["created"]);
     assert_eq!(totals(&restored), [13, 13]);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_period_has_both_sides_of_a_transfer_and_every_page_of_accounts() {
+    let node = Node::temporary();
+    let ids = Ids::grow(&node);
+    let accounts: Vec<Value> = (100..700)
+        .map(|it| json!({ "id": ids.on(2, it), "ledger": 1, "code": 1 }))
+        .collect();
+    node.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
+    let hold = with(
+        ids.transfer(10, [1, 2], 5),
+        &json!({ "flags": ["pending"], "credit_account_id": ids.on(2, 699) }),
+    );
+    let capture = json!({ "id": ids.on(1, 11), "pending_id": ids.on(1, 10), "flags": ["post_pending_transfer"], "amount": 3 });
+    for transfer in [hold, capture, ids.transfer(12, [1, 2], 100)] {
+        assert_eq!(send(&node, "", &[transfer]), ["created"]);
+    }
+    for (id, pending, posted) in [(10, 5, 0), (11, 0, 3), (12, 0, 103)] {
+        let booked_at_ns = number(&node.get(&format!("/v1/transfers/{}", ids.on(1, id)))["timestamp"]);
+        let through = jiff::Timestamp::from_nanosecond(i128::from(booked_at_ns) + 1).unwrap();
+        let (_, period) = node.request(
+            "",
+            "POST",
+            "/v1/periods",
+            &json!({ "through": through.to_string() }),
+        );
+        let lines = &period["ledgers"][0]["by_code"];
+        assert!(lines[0]["accounts"] == 603 && lines[1].is_null(), "{period}");
+        let sums = [
+            "debits_pending",
+            "credits_pending",
+            "debits_posted",
+            "credits_posted",
+        ]
+        .map(|it| number(&lines[0][it]));
+        assert_eq!(sums, [pending, pending, posted, posted]);
+    }
 }

@@ -1,8 +1,11 @@
-//! Events and webhooks cover all shards.
+//! Events, webhooks and the merged feed cover all shards.
 
 use super::{Ids, send};
 use crate::command_line::webhooks::start_allowing;
 use harness::endpoint::Endpoint;
+use harness::node::Node;
+use wire::v1::ledger_client::LedgerClient;
+use wire::v1::{FeedRequest, feed_entry};
 
 #[test]
 #[ignore = "slow: runs the binary"]
@@ -36,4 +39,43 @@ fn each_transfer_is_one_event_even_on_shards_that_were_added_later() {
     assert_eq!(listed, booked);
     booked.iter().for_each(|id| drop(endpoint.wait_for_transfer(*id)));
     assert_eq!(endpoint.transfer_ids().len(), booked.len());
+}
+
+#[tokio::test]
+#[ignore = "slow: runs the binary"]
+async fn the_server_merges_all_feeds_and_resumes_from_one_height_for_each_shard() {
+    let node = Node::temporary();
+    let ids = Ids::grow(&node);
+    let routes = [[1, 0], [0, 2], [2, 1], [1, 2]];
+    for (number, route) in (10..).zip(routes) {
+        assert_eq!(send(&node, "", &[ids.transfer(number, route, 1)]), ["created"]);
+    }
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", node.address)).unwrap();
+    let mut client = LedgerClient::new(endpoint.connect().await.unwrap());
+    let mut heights = [1_u64; 3];
+    for [home, _] in routes {
+        let mut request = tonic::Request::new(FeedRequest::default());
+        let from = heights.map(|it| it.to_string()).join(",");
+        request
+            .metadata_mut()
+            .insert(wire::SHARD, wire::ALL_SHARDS.parse().unwrap());
+        request
+            .metadata_mut()
+            .insert(wire::FROM_HEIGHTS, from.parse().unwrap());
+        let mut feed = client.feed(request).await.unwrap().into_inner();
+        loop {
+            let block = feed.message().await.unwrap().unwrap();
+            let shard = block.shard as usize;
+            assert_eq!(block.height, heights[shard]);
+            heights[shard] += 1;
+            if block
+                .entries
+                .iter()
+                .any(|it| matches!(it.body, Some(feed_entry::Body::Transfers(_))))
+            {
+                assert_eq!(shard, home);
+                break;
+            }
+        }
+    }
 }

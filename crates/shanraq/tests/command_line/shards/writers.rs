@@ -138,3 +138,33 @@ fn a_returning_shard_moves_no_money_before_it_has_the_changes_of_shard_0() {
     let _first = bank.start(0, "0");
     eventually(|| send(&second, "", &local) == ["created"]);
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_disk_clone_of_shard_0_stops_whether_it_starts_before_or_after_the_original() {
+    let bank = Processes::new();
+    let (first, _second, _third) = (bank.start(0, "0"), bank.start(1, "1"), bank.start(2, "2"));
+    let ids = Ids::grow(&first);
+    eventually(|| bank.fixture.path("0/shard-peers").exists());
+    drop(first);
+    for clone in ["early", "late"] {
+        bank.copy("0", clone);
+        fs::remove_file(bank.fixture.path(&format!("{clone}/shard-origin"))).unwrap();
+    }
+    let is_refused = |node: &Node| {
+        node.get_text("/metrics")
+            .contains("shanraq_shard_refused_processes 1")
+    };
+    let early = bank.start(0, "early");
+    let first = bank.start(0, "0");
+    eventually(|| is_refused(&early));
+    assert!(is_refused(&bank.start(0, "late")));
+    eventually(|| {
+        matches!(
+            &*send(&first, "", &[ids.transfer(10, [0, 1], 1)])[0],
+            "created" | "exists"
+        )
+    });
+    drop(first);
+    assert!(is_refused(&bank.start(0, "late")));
+}

@@ -56,7 +56,7 @@ const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// One shard, which may be this node's own.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
-    all: &'a AllShards,
+    pub(super) all: &'a AllShards,
     shard: ShardId,
 }
 
@@ -231,4 +231,6 @@ reads! {
     41 => accept_rescreen(revision: u64, covered: Vec<ShardId>) -> bool;
     50 => rules_version() -> u32;
     51 => first_refusal(actor: ActorId, chain: Vec<Transfer>) -> Option<(u32, Control)>;
+    70 => account_page(cut: TimestampNs, ledger: Option<LedgerId>, first: u32) -> super::surveys::AccountPage;
+    71 => late_copies(cut: TimestampNs) -> Vec<super::closing::LateCopy>;
 }

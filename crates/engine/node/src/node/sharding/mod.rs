@@ -6,6 +6,7 @@
 mod account_cut;
 mod calls;
 mod channels;
+mod closing;
 mod encoding;
 mod gate;
 mod growth;
@@ -22,6 +23,7 @@ mod writes;
 
 pub use calls::{CallKind, ShardTransport, TransportError};
 pub use channels::ShardStatus;
+pub use closing::ClosingTotals;
 pub(crate) use gate::GateState;
 pub use gate::{WriterGate, WriterHealth, WriterHeights};
 pub use growth::{CLIENT_CACHE_WAIT, GrowthError};

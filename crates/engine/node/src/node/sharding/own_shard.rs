@@ -4,6 +4,7 @@
 //! entries of an account.
 
 use super::encoding::{Query, Usage};
+use super::surveys::{ACCOUNTS_PER_PAGE, AccountPage};
 use super::{AllShards, Node, ShardStatus};
 use crate::node::queries::run_query;
 use crate::{
@@ -19,6 +20,7 @@ use ledger::{
 };
 use shards::{Placement, ShardId};
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,6 +29,7 @@ use std::time::Duration;
 const CLAIM_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a read waits for this node's clock to reach another shard's time.
 const CLOCK_WAIT_MAX: Duration = Duration::from_secs(5);
+const ALL_ACCOUNTS: Range<u32> = 0..u32::MAX;
 
 #[derive(Clone, Copy)]
 pub(in crate::node) struct OwnShard<'a> {
@@ -55,7 +58,7 @@ impl AllShards {
 }
 
 impl OwnShard<'_> {
-    fn owns(self, id: u128) -> bool {
+    pub(super) fn owns(self, id: u128) -> bool {
         is_owned(self.placement, self.node.shard(), id)
     }
 
@@ -282,8 +285,12 @@ impl OwnShard<'_> {
         self.node.local_balances_at(account, times).await
     }
 
-    /// The current view, and the totals at `cut` of the accounts that have changed since, by account number.
-    async fn view_at(self, cut: TimestampNs) -> Result<(LedgerView, HashMap<u32, Balances>), ReadError> {
+    /// The current view, and the totals at `cut` of those of these accounts that have changed since.
+    async fn view_at(
+        self,
+        cut: TimestampNs,
+        numbers: Range<u32>,
+    ) -> Result<(LedgerView, HashMap<u32, Balances>), ReadError> {
         self.reach(cut).await?;
         let view = self.node.ledger_view().await?;
         let mut later_rows = Filter {
@@ -298,7 +305,9 @@ impl OwnShard<'_> {
             while has_more {
                 let page = reader.query_transfers(&later_rows)?;
                 for number in page.items.iter().flat_map(|it| [it.row.debit, it.row.credit]) {
-                    if let std::collections::hash_map::Entry::Vacant(slot) = totals.entry(number.0) {
+                    if numbers.contains(&number.0)
+                        && let std::collections::hash_map::Entry::Vacant(slot) = totals.entry(number.0)
+                    {
                         slot.insert(reader.balance_at(number, cut)?.unwrap_or_default().2);
                     }
                 }
@@ -309,16 +318,19 @@ impl OwnShard<'_> {
         Ok((view, earlier_totals.await?))
     }
 
-    /// Runs `work` over every stored account as it was at `cut`, each with whether this shard owns it.
+    /// Runs `work` over the stored accounts with these numbers as of `cut`, each with whether this shard owns it.
     async fn with_accounts_at<T: Send + 'static>(
         self,
         cut: TimestampNs,
+        numbers: Range<u32>,
         work: impl FnOnce(&LedgerView, &mut dyn Iterator<Item = (Account, bool)>) -> T + Send + 'static,
     ) -> Result<T, ReadError> {
-        let (view, earlier_totals) = self.view_at(cut).await?;
+        let (view, earlier_totals) = self.view_at(cut, numbers.clone()).await?;
         let (placement, shard) = (self.placement.clone(), self.node.shard());
         run_query(move || {
-            let accounts = (0..).zip(view.snapshot.accounts());
+            let accounts = numbers
+                .clone()
+                .zip(view.snapshot.accounts().skip(numbers.start as usize));
             let mut accounts = accounts
                 .filter(|(_, it)| it.timestamp <= cut)
                 .map(|(number, it)| {
@@ -335,7 +347,7 @@ impl OwnShard<'_> {
         cut: TimestampNs,
         ledger: LedgerId,
     ) -> Result<LedgerTotals, ReadError> {
-        self.with_accounts_at(cut, move |view, accounts| {
+        self.with_accounts_at(cut, ALL_ACCOUNTS, move |view, accounts| {
             let mut others = Vec::new();
             let own = accounts
                 .filter(|(it, _)| it.ledger == ledger)
@@ -358,10 +370,33 @@ impl OwnShard<'_> {
         cut: TimestampNs,
         ledger: Option<LedgerId>,
     ) -> Result<Vec<Account>, ReadError> {
-        self.with_accounts_at(cut, move |_, accounts| {
+        Ok(self.accounts_in(cut, ledger, ALL_ACCOUNTS).await?.accounts)
+    }
+
+    pub(super) async fn account_page(
+        self,
+        cut: TimestampNs,
+        ledger: Option<LedgerId>,
+        first: u32,
+    ) -> Result<AccountPage, ReadError> {
+        self.accounts_in(cut, ledger, first..first.saturating_add(ACCOUNTS_PER_PAGE))
+            .await
+    }
+
+    async fn accounts_in(
+        self,
+        cut: TimestampNs,
+        ledger: Option<LedgerId>,
+        numbers: Range<u32>,
+    ) -> Result<AccountPage, ReadError> {
+        let end = numbers.end;
+        self.with_accounts_at(cut, numbers, move |view, accounts| {
             let selected =
                 accounts.filter(|(it, is_own)| *is_own && ledger.is_none_or(|ledger| it.ledger == ledger));
-            selected.map(|(account, _)| account).collect()
+            AccountPage {
+                accounts: selected.map(|(account, _)| account).collect(),
+                next: (end < view.snapshot.accounts_len()).then_some(end),
+            }
         })
         .await
     }

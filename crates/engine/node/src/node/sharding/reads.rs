@@ -231,7 +231,9 @@ impl AllShards {
         let mut view = self.node.ledger_view().await?;
         view.timestamp = cut;
         if let Some(include) = include {
-            let accounts = self.on_each(|shard| shard.accounts_at(cut, Some(ledger))).await?;
+            let accounts = self
+                .on_each(|shard| shard.survey_accounts(cut, Some(ledger)))
+                .await?;
             let accounts = accounts.into_iter().flatten().filter(include);
             return run_query(move || Ok(trial_balance::compute(&view, ledger, accounts))).await;
         }
@@ -256,7 +258,9 @@ impl AllShards {
             }
             Some(include) => {
                 let accounts = self.on_each(|shard| {
-                    empty_if_down(async move { shard.accounts_at(shard.last_timestamp().await?, None).await })
+                    empty_if_down(
+                        async move { shard.survey_accounts(shard.last_timestamp().await?, None).await },
+                    )
                 });
                 let accounts = accounts.await?.into_iter().flatten();
                 let selected = move || Ok(accounts.filter(include).map(|it| it.ledger).collect());

@@ -4,11 +4,45 @@ use super::Node;
 use super::calls::Target;
 use super::reads::TIME_CURSOR;
 use crate::metadata::account_header;
-use crate::{Page, ReadError, TextInventory, trial_balance};
+use crate::{Page, ReadError, TextInventory};
 use controls::privacy::PROTECTION_SINCE;
 use history::Filter;
-use ledger::{Account, AccountId, Balances, LedgerId, Row, RowNumber, TimestampNs, Transfer};
+use ledger::{Account, AccountId, LedgerId, Row, RowNumber, TimestampNs, Transfer};
+use shards::codec::struct_codec;
 use std::collections::BTreeSet;
+
+/// Before this rules version, another shard may run a release without the calls `account_page` and `late_copies`.
+pub(super) const SURVEY_CALLS_SINCE: u32 = 9;
+/// Each page scans the rows after the cut, so pages are large. Debug builds use small ones, so that tests need several.
+pub(super) const ACCOUNTS_PER_PAGE: u32 = if cfg!(debug_assertions) { 256 } else { 1 << 20 };
+
+pub(super) struct AccountPage {
+    pub accounts: Vec<Account>,
+    /// The account number at which the next page starts.
+    pub next: Option<u32>,
+}
+struct_codec! { AccountPage { accounts, next } }
+
+impl Target<'_> {
+    /// The shard's own accounts with their totals at `cut`, in order of creation.
+    pub(super) async fn survey_accounts(
+        self,
+        cut: TimestampNs,
+        ledger: Option<LedgerId>,
+    ) -> Result<Vec<Account>, ReadError> {
+        if self.all.node.rules_version() < SURVEY_CALLS_SINCE {
+            return self.accounts_at(cut, ledger).await;
+        }
+        let mut accounts = Vec::new();
+        let mut next = Some(0);
+        while let Some(first) = next {
+            let page = self.account_page(cut, ledger, first).await?;
+            accounts.extend(page.accounts);
+            next = page.next;
+        }
+        Ok(accounts)
+    }
+}
 
 impl Node {
     /// One page of the matching rows of all shards, each with whether it is a refund. The page has a cursor unless it
@@ -69,27 +103,11 @@ impl Node {
             None => shards.cut().await?,
         };
         let mut accounts = shards
-            .on_each(|shard| shard.accounts_at(cut, None))
+            .on_each(|shard| shard.survey_accounts(cut, None))
             .await?
             .concat();
         accounts.sort_by_key(|account| account.timestamp);
         Ok(Some(accounts))
-    }
-
-    /// The money that was in transit between shards at a time, if there was any.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn in_transit_at(
-        &self,
-        ledger: LedgerId,
-        at: TimestampNs,
-    ) -> Result<Option<Balances>, ReadError> {
-        let Some(shards) = self.all_shards() else {
-            return Ok(None);
-        };
-        let parts = shards.on_each(|shard| shard.totals_at(at, ledger)).await?;
-        Ok(trial_balance::in_transit(parts.iter().map(|it| it.other_shards)).map(|line| line.balances))
     }
 
     /// Reads the whole history of these accounts, without decrypting it.

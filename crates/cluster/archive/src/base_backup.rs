@@ -5,6 +5,7 @@
 //! `<ledger>/files/<ms>-<SHA-256>`, which stay encrypted as they were in the data directory. Backups share
 //! the files that did not change.
 
+use crate::check_log::CheckLog;
 use crate::pack::parse_number;
 use crate::store::{BUFFER_BYTES, PutOutcome};
 use crate::timeline::short_hash;
@@ -15,14 +16,14 @@ use jiff::Timestamp;
 use journal::BlockHash;
 use ledger::Height;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path};
 use std::sync::Arc;
 use storage::StorageFile;
 
 /// Files are verified in ranges of this size.
-const VERIFY_RANGE_BYTES: u64 = 8 << 20;
+pub(crate) const VERIFY_RANGE_BYTES: u64 = 8 << 20;
 /// The grace period for unreferenced files, which may belong to a backup that is still being written.
 pub(crate) const UNREFERENCED_GRACE_MS: i64 = 7 * 24 * 3_600_000;
 
@@ -50,7 +51,7 @@ pub(crate) struct BaseBackupFile {
     /// Relative to the data directory.
     pub(crate) name: String,
     pub(crate) object: String,
-    sha256: String,
+    pub(crate) sha256: String,
     pub(crate) bytes: u64,
 }
 
@@ -167,6 +168,8 @@ pub struct BackupChecker<'a> {
     sizes: BTreeMap<String, u64>,
     /// Whether each downloaded file matched its hash.
     verified: BTreeMap<String, bool>,
+    /// The URLs of the files that an earlier check found intact.
+    recently_intact: BTreeSet<String>,
 }
 
 impl<'a> BackupChecker<'a> {
@@ -184,6 +187,7 @@ impl<'a> BackupChecker<'a> {
             store,
             sizes,
             verified: BTreeMap::new(),
+            recently_intact: store.check_log.as_ref().map(CheckLog::load).unwrap_or_default(),
         })
     }
 
@@ -228,6 +232,10 @@ impl<'a> BackupChecker<'a> {
         if let Some(matches) = self.verified.get(object) {
             return Ok(*matches);
         }
+        let url = self.store.url(object);
+        if self.recently_intact.contains(&url) {
+            return Ok(true);
+        }
         let mut context = Context::new(&SHA256);
         for range in 0..bytes.div_ceil(VERIFY_RANGE_BYTES) {
             let from = range * VERIFY_RANGE_BYTES;
@@ -238,12 +246,15 @@ impl<'a> BackupChecker<'a> {
             );
         }
         let matches = HEXLOWER.encode(context.finish().as_ref()) == sha256;
+        if matches && let Some(log) = &self.store.check_log {
+            log.add(&url);
+        }
         self.verified.insert(object.to_owned(), matches);
         Ok(matches)
     }
 }
 
-fn damaged_file_error(backup: &BaseBackup, file: &BaseBackupFile, problem: &str) -> ArchiveError {
+pub(crate) fn damaged_file_error(backup: &BaseBackup, file: &BaseBackupFile, problem: &str) -> ArchiveError {
     ArchiveError::BaseBackup {
         object: file.object.clone(),
         reason: format!(
@@ -429,7 +440,7 @@ impl Store {
     }
 }
 
-fn sha256_of_file(file: &dyn StorageFile, bytes: u64) -> io::Result<String> {
+pub(crate) fn sha256_of_file(file: &dyn StorageFile, bytes: u64) -> io::Result<String> {
     let mut context = Context::new(&SHA256);
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut offset = 0;

@@ -7,7 +7,7 @@ use crate::catalog::Catalog;
 use crate::scan::{Scan, SharedScanState};
 use crate::{ArchiveError, Store, Timeline, TimelineExtent};
 use jiff::Timestamp;
-use journal::{Block, BlockDecryptor, BlockReader, BlockScan, Header, JournalError};
+use journal::{Block, BlockCopy, BlockDecryptor, BlockReader, BlockScan, Header, JournalError};
 use ledger::{Height, TimestampNs};
 use std::io;
 use std::sync::Arc;
@@ -115,6 +115,19 @@ impl Chain {
         );
         std::iter::from_fn(move || {
             scan.next_with(|header, ciphertext| decryptor.decrypt(header, &mut ciphertext.to_vec()))
+        })
+    }
+
+    /// Like [`Chain::blocks`], but the blocks are only authenticated and linked, not decoded.
+    pub fn copies(
+        &self,
+        from: Height,
+        until: Height,
+    ) -> impl Iterator<Item = Result<BlockCopy, ArchiveError>> {
+        let mut scan = self.scan_range(from, until);
+        let mut decryptor = BlockDecryptor::new(self.keys.clone());
+        std::iter::from_fn(move || {
+            scan.next_with(|header, ciphertext| BlockCopy::from_encrypted(&mut decryptor, header, ciphertext))
         })
     }
 

@@ -94,6 +94,7 @@ pub struct Store {
     conditional_writes_verified: AtomicBool,
     runtime: Runtime,
     rate_limiter: RateLimiter,
+    pub(crate) check_log: Option<crate::check_log::CheckLog>,
 }
 
 impl Store {
@@ -139,6 +140,7 @@ impl Store {
             root: Path::parse(&root).map_err(|error| config_error(error.to_string()))?,
             runtime: runtime.map_err(|error| config_error(error.to_string()))?,
             rate_limiter: RateLimiter::new(location.bytes_per_second),
+            check_log: None,
         })
     }
 
@@ -202,7 +204,7 @@ impl Store {
         }
     }
 
-    fn io_error(&self, action: &'static str, name: &str, error: io::Error) -> ArchiveError {
+    pub(crate) fn io_error(&self, action: &'static str, name: &str, error: io::Error) -> ArchiveError {
         let (store, source) = ("archive", error.into());
         self.store_error(action, name, Error::Generic { store, source })
     }

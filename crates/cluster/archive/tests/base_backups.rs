@@ -200,3 +200,28 @@ fn a_damaged_base_backup_replaces_no_other_and_shares_no_file() {
     assert_eq!(store.remove_damaged_backups("bank").unwrap().len(), 1);
     assert_eq!(store.base_backups("bank").unwrap(), [intact, fresh]);
 }
+
+#[test]
+fn a_logged_file_is_not_read_back_again_but_a_download_checks_it() {
+    let root = tempfile::tempdir().unwrap();
+    let open = || open_store(root.path()).with_check_log(root.path().join("checks"));
+    let files = create_files(root.path(), &[("a", b"one")]);
+    let backup = open().upload_base_backup("bank", BACKUP_BLOCK, &files).unwrap();
+    let passes = |store: &Store| {
+        archive::BackupChecker::new(store, "bank")
+            .unwrap()
+            .check(&backup)
+            .unwrap()
+            .is_none()
+    };
+    let download = || open().download_base_backup("bank", &backup, "", &FileSystem, root.path());
+    assert!(passes(&open()));
+    download().unwrap();
+
+    let mut stored = fs::read_dir(root.path().join("archive/bank/files")).unwrap();
+    fs::write(stored.next().unwrap().unwrap().path(), b"oNe").unwrap();
+    assert!(passes(&open()) && !passes(&open_store(root.path())));
+    download().expect("the complete copy is kept");
+    fs::write(root.path().join("history/a"), b"o").unwrap();
+    assert!(download().unwrap_err().is_damage());
+}

@@ -86,6 +86,8 @@ fn count_readable_blocks(store: &Arc<Store>, timeline: &Timeline, blocks: &dyn B
         }
         count += 1;
     }
+    let copies = chain.copies(Height(1), chain.head());
+    assert_eq!(copies.take_while(Result::is_ok).count() as u64, count);
     // In these journals, block n has the timestamp n.
     for timestamp in 1..=BLOCK_COUNT {
         match chain.block_at(TimestampNs(timestamp)) {

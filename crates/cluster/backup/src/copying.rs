@@ -1,12 +1,14 @@
 //! Copies an archive's blocks into a journal, up to a cut (the restore point). Every block before the cut is
 //! copied unchanged.
 
-use crate::restore_target::append_blocks;
+use crate::restore_target::{append_blocks, append_copies};
 use anyhow::{Context, Result, bail};
 use archive::Chain;
 use indicatif::{ProgressBar, ProgressStyle};
 use journal::{Block, BlockReader as _, Draft, Entry, Head, Import};
 use ledger::{Height, TimestampNs};
+
+const DESTINATION: &str = "the new journal";
 
 /// The restore point: the last block to restore, and how many of its entries are included.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +57,11 @@ impl Cut {
         Ok(chain.block_at(time)?.block.map(cut))
     }
 
+    /// The last block that keeps its hash.
+    pub fn last_whole_height(&self) -> Height {
+        Height(self.height.0 - u64::from(!self.is_whole_block))
+    }
+
     /// Returns the block's entries before the cut.
     pub fn entries_before<'a>(&self, block: &'a Block) -> &'a [Entry] {
         match block.height == self.height {
@@ -83,6 +90,22 @@ pub fn required_bytes(chain: &Chain) -> u64 {
     chain.scan_bytes_max().max(4_096 * chain.head().0)
 }
 
+/// Like [`copy_blocks`], but the blocks before the cut's are only authenticated and linked, not decoded.
+pub fn copy_without_decoding(chain: &Chain, cut: &Cut, journal: &mut dyn Import) -> Result<Head> {
+    let existing_height = journal.head().height;
+    let bar = progress_bar("restoring", cut.height);
+    let mut copies = chain
+        .copies(existing_height, Height(cut.height.0 - 1))
+        .map(|copy| copy.context("the archive"));
+    // The scan starts at the journal's last block, so that it verifies the link to the next one.
+    if existing_height > Height(0) {
+        copies.next().transpose()?;
+    }
+    append_copies(journal, DESTINATION, copies, &bar)?;
+    bar.finish_and_clear();
+    copy_blocks(chain, cut, journal, |_| ())
+}
+
 /// Copies the missing blocks up to the cut and returns the new head. `observe` sees each copied entry.
 pub fn copy_blocks(
     chain: &Chain,
@@ -90,7 +113,6 @@ pub fn copy_blocks(
     journal: &mut dyn Import,
     mut observe: impl FnMut(&Entry),
 ) -> Result<Head> {
-    const DESTINATION: &str = "the new journal";
     let existing_height = journal.head().height;
     let bar = progress_bar("restoring", cut.height);
     let mut partial_block = None;

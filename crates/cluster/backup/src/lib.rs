@@ -9,6 +9,7 @@ extern crate logs;
 pub mod archive_store;
 pub mod archive_timeline;
 pub mod archiving;
+pub mod bootstrap;
 pub mod copying;
 pub mod data_directory;
 pub mod discarded;

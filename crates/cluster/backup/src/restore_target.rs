@@ -4,6 +4,7 @@
 //! No node accepts the target before [`RestoreTarget::finish`]. A directory is filled in place, so it may be a mount
 //! point, a symbolic link, or the only location that its owner can write to.
 
+use crate::bootstrap::{FULL_REPLAY_MARKER, STAGING_DIRECTORY, installed_directories};
 use crate::data_directory::{list_entries, shard_of};
 use anyhow::{Context, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
@@ -184,6 +185,9 @@ impl RestoreTarget {
         drop(self.journal);
         let layout = &directory.layout;
         directory.chown_all_to_owner(&layout.unfinished_journal)?;
+        for folder in installed_directories(&directory.path) {
+            directory.chown_all_to_owner(&folder)?;
+        }
         let renamed = FileSystem.rename(&layout.unfinished_journal, &layout.journal);
         renamed
             .and_then(|()| FileSystem.sync_directory(&directory.path))
@@ -248,10 +252,10 @@ impl TargetDirectory {
         Ok(journal)
     }
 
-    /// Applies [`Self::chown_to_owner`] to the journal, the keys and the lock.
-    fn chown_all_to_owner(&self, journal: &Path) -> Result<()> {
-        let mut paths = list_entries(journal)?;
-        paths.extend([journal, self.lock.path(), &self.layout.key_file].map(Path::to_owned));
+    /// Applies [`Self::chown_to_owner`] to a folder with its files, the keys and the lock.
+    fn chown_all_to_owner(&self, folder: &Path) -> Result<()> {
+        let mut paths = list_entries(folder)?;
+        paths.extend([folder, self.lock.path(), &self.layout.key_file].map(Path::to_owned));
         let mut existing = paths.iter().filter(|path| path.exists());
         existing.try_for_each(|path| self.chown_to_owner(path))
     }
@@ -288,6 +292,13 @@ fn require_empty(directory: &Path, layout: &DataLayout) -> Result<()> {
             .unwrap_or_default(),
         false => PathBuf::new(),
     };
+    let mut base_backup = vec![
+        directory.join(STAGING_DIRECTORY),
+        directory.join(FULL_REPLAY_MARKER),
+    ];
+    if layout.unfinished_journal.exists() {
+        base_backup.extend(installed_directories(directory));
+    }
     let expected_paths = [
         &layout.unfinished_journal,
         &layout.key_file,
@@ -298,7 +309,7 @@ fn require_empty(directory: &Path, layout: &DataLayout) -> Result<()> {
     ];
     if let Some(unexpected) = list_entries(directory)?
         .iter()
-        .find(|path| !expected_paths.contains(path))
+        .find(|path| !expected_paths.contains(path) && !base_backup.contains(path))
     {
         bail!(
             "{} is not empty: it contains {}",
@@ -378,10 +389,21 @@ pub fn append_blocks(
     blocks: impl Iterator<Item = Result<Block>>,
     bar: &ProgressBar,
 ) -> Result<()> {
+    let copies = blocks.map(|block| block.map(|it| BlockCopy::from_block(&it)));
+    append_copies(journal, journal_name, copies, bar)
+}
+
+/// Like [`append_blocks`], for blocks that are already encoded.
+pub(crate) fn append_copies(
+    journal: &mut dyn Import,
+    journal_name: &str,
+    blocks: impl Iterator<Item = Result<BlockCopy>>,
+    bar: &ProgressBar,
+) -> Result<()> {
     let mut blocks = blocks.peekable();
     let (mut batch, mut batch_bytes) = (Vec::new(), 0);
     while let Some(block) = blocks.next() {
-        let copy = BlockCopy::from_block(&block?);
+        let copy = block?;
         batch_bytes += copy.draft.body_bytes();
         batch.push(copy);
         if batch.len() == BATCH_BLOCKS_MAX || batch_bytes >= BATCH_BYTES_MAX || blocks.peek().is_none() {

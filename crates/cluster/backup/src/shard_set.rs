@@ -5,7 +5,9 @@
 //! and that id pairs the timelines that it created.
 
 use crate::archive_timeline::non_empty_timelines;
+use crate::bootstrap::BaseBackups;
 use crate::copying::progress_bar;
+use crate::lost_history::Governance;
 use anyhow::{Context, Result, bail};
 use archive::{Chain, Store};
 use journal::{Block, BlockReader as _, Command, Entry};
@@ -38,12 +40,22 @@ pub(crate) fn added_prefix(entry: &Entry) -> Option<Prefix> {
 impl ShardHistory {
     /// Reads the whole chain of shard 0, unless the archive has no other shard.
     pub fn read(first: &Chain) -> Result<Self> {
+        Self::read_with_base_backup(first, None)
+    }
+
+    /// Like [`Self::read`]. With `keys`, a base backup shows which blocks need no decoding.
+    pub(crate) fn read_with_base_backup(first: &Chain, keys: Option<&KeyRing>) -> Result<Self> {
         let mut history = Self::default();
         if first.store().added_shards()?.is_empty() {
             return Ok(history);
         }
+        let snapshot = match keys {
+            Some(keys) => BaseBackups::of_chain(first, keys, first.head())?.newest_snapshot(),
+            None => None,
+        };
+        let next = snapshot.map_or(Height(1), |it| history.skim(first, &it));
         let bar = progress_bar("planning", first.head());
-        for block in first.blocks_skipping_damage(Height(1)) {
+        for block in first.blocks_skipping_damage(next) {
             match block {
                 Ok(block) => {
                     bar.set_position(block.height.0);
@@ -56,6 +68,26 @@ impl ShardHistory {
         }
         bar.finish_and_clear();
         Ok(history)
+    }
+
+    /// Reads up to the snapshot or to an error, and returns the next height. Once all of the snapshot's shards are
+    /// found, only the headers matter.
+    fn skim(&mut self, first: &Chain, snapshot: &node::StagedSnapshot) -> Height {
+        let added_shards = Governance::of_snapshot(snapshot).added_shards;
+        let mut next = Height(1);
+        let mut blocks = first.blocks(next, snapshot.height);
+        while self.added.len() < added_shards {
+            let Some(Ok(block)) = blocks.next() else {
+                return next;
+            };
+            self.add(&block);
+            next.0 += 1;
+        }
+        for copy in first.copies(next, snapshot.height).map_while(Result::ok) {
+            self.terms.insert(copy.term.writer.0, copy.term.epoch);
+            next.0 += 1;
+        }
+        next
     }
 
     /// Takes the next block of shard 0 into account.

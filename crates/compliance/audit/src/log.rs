@@ -125,18 +125,22 @@ impl Trail {
         Ok(tree.store.insert(store).size())
     }
 
-    /// Opens the files, and discards them if they are of another history.
+    /// Opens the files, and discards the rows of another history.
     fn open_store(&self, height: u64) -> io::Result<Store> {
         let mut store = Store::open(&self.node.directory().join("transparency-log"), height)?;
-        let size = store.size();
-        if size > 0 {
+        // A block's hash covers all earlier blocks, so one matching row ends a common prefix.
+        let (mut size, mut step) = (store.size(), 1);
+        while size > 0 {
             let hash = self.block(size).map_err(io::Error::other)?.hash;
-            if !store
-                .blocks(size - 1..size)
-                .is_ok_and(|last| last[0].hash == hash)
-            {
-                store.truncate(0)?;
+            match store.blocks(size - 1..size) {
+                Ok(last) if last[0].hash == hash => break,
+                Ok(_) => size = size.saturating_sub(step),
+                Err(_) => size = 0,
             }
+            step *= 2;
+        }
+        if size < store.size() {
+            store.truncate(size)?;
         }
         Ok(store)
     }

@@ -11,6 +11,7 @@ mod append_only;
 mod appender;
 mod bloom;
 mod chains;
+mod check_files;
 mod codec;
 mod cover;
 mod error;

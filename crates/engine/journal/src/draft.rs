@@ -8,7 +8,7 @@ use crate::codec::{
     put_transfer,
 };
 use crate::merkle::LeafBoundaries;
-use crate::{Block, Entry, Results};
+use crate::{Block, BlockHash, Entry, Header, Results};
 use ledger::{
     ACCESS_SINCE, Account, AccountReply, ActorId, CONTROLS_SINCE, CancelTransferResult, CommandBody,
     EVENTS_PER_REQUEST_MAX, EncryptedMetadata, EventMetadata, Events, LedgerDescription, Outcome,
@@ -26,6 +26,8 @@ pub struct Draft {
     event_count: u32,
     first_timestamp: TimestampNs,
     last_timestamp: TimestampNs,
+    /// The authenticated header of a body that was copied without decoding. Such a draft has no `leaves`.
+    original: Option<Box<Header>>,
 }
 
 impl Default for Draft {
@@ -38,6 +40,7 @@ impl Default for Draft {
             event_count: 0,
             first_timestamp: TimestampNs(0),
             last_timestamp: TimestampNs(0),
+            original: None,
         }
     }
 }
@@ -61,6 +64,36 @@ impl Draft {
         draft
     }
 
+    /// Wraps the authenticated body of a stored block. Only the timestamp of its first entry is known.
+    pub(crate) fn from_stored(header: &Header, body: Vec<u8>) -> Self {
+        Self {
+            rules_version: header.rules_version,
+            body,
+            leaves: LeafBoundaries::default(),
+            entry_count: header.entry_count,
+            event_count: header.event_count,
+            first_timestamp: header.timestamp,
+            last_timestamp: header.timestamp,
+            original: Some(Box::new(header.clone())),
+        }
+    }
+
+    /// The hash of the block with this header. A stored body has one only in its original place, and zeros elsewhere.
+    pub(crate) fn block_hash(&self, header: &Header) -> BlockHash {
+        let Some(original) = &self.original else {
+            return header.block_hash(&self.merkle_root());
+        };
+        let is_in_place = header.previous_hash == original.previous_hash
+            && header.shard == original.shard
+            && header.epoch == original.epoch
+            && header.writer == original.writer;
+        if is_in_place {
+            original.hash
+        } else {
+            BlockHash::default()
+        }
+    }
+
     /// Sets the rules version under which the commands are applied. [`Draft::clear`] does not reset it.
     ///
     /// # Panics
@@ -82,6 +115,9 @@ impl Draft {
     /// The encoding version. An epoch block always uses the first one, so that a binary that does not support
     /// the new rules can still read the block and report which rules version it needs.
     pub(crate) fn body_version(&self) -> u16 {
+        if let Some(original) = &self.original {
+            return original.body_version;
+        }
         let is_epoch = self.entry_count == 1 && self.body[0] == kind::BEGIN_EPOCH;
         if is_epoch || self.rules_version == RULES_VERSION_FIRST {
             BODY_VERSION_FIRST
@@ -207,6 +243,7 @@ impl Draft {
     pub fn clear(&mut self) {
         self.body.clear();
         self.leaves.clear();
+        self.original = None;
         self.entry_count = 0;
         self.event_count = 0;
         self.first_timestamp = TimestampNs(0);

@@ -91,7 +91,7 @@ impl BlockEncryptor {
             hash: BlockHash::default(),
             tag: Default::default(),
         };
-        header.hash = header.block_hash(&draft.merkle_root());
+        header.hash = draft.block_hash(&header);
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_BYTES]);
         out.extend_from_slice(compressed.as_deref().unwrap_or(draft.body()));
@@ -134,10 +134,15 @@ impl BlockDecryptor {
         if header.compressed_bytes.is_none() {
             return header.decode_body(ciphertext);
         }
-        let body_bytes = (header.body_bytes as usize).min(crate::BODY_BYTES_MAX);
-        match lz4_flex::decompress(ciphertext, body_bytes) {
-            Ok(body) if body.len() == header.body_bytes as usize => header.decode_body(&body),
-            _ => Err(Damage::InconsistentParts("the body cannot be decompressed")),
+        header.decode_body(&decompress(header, ciphertext)?)
+    }
+
+    /// Authenticates a block and returns its encoded body.
+    pub(crate) fn decrypt_body(&mut self, header: &Header, ciphertext: &[u8]) -> Result<Vec<u8>, Damage> {
+        let plaintext = self.plaintext(header, ciphertext)?;
+        match header.compressed_bytes {
+            Some(_) => decompress(header, &plaintext),
+            None => Ok(plaintext),
         }
     }
 
@@ -146,6 +151,10 @@ impl BlockDecryptor {
     /// # Errors
     /// [`Damage::Truncated`], [`Damage::DecryptionFailed`].
     pub fn authenticate(&mut self, header: &Header, ciphertext: &[u8]) -> Result<(), Damage> {
+        self.plaintext(header, ciphertext).map(drop)
+    }
+
+    fn plaintext(&mut self, header: &Header, ciphertext: &[u8]) -> Result<Vec<u8>, Damage> {
         if ciphertext.len() != header.stored_bytes() {
             return Err(Damage::Truncated);
         }
@@ -157,7 +166,8 @@ impl BlockDecryptor {
             &mut plaintext,
             &header.tag,
         )
-        .map_err(Damage::DecryptionFailed)
+        .map_err(Damage::DecryptionFailed)?;
+        Ok(plaintext)
     }
 
     fn key_for(&mut self, header: &Header) -> Result<&DataKey, KeyError> {
@@ -169,6 +179,14 @@ impl BlockDecryptor {
         }
         let (_, _, key) = self.cached_key.as_ref().expect("the key was just derived");
         Ok(key)
+    }
+}
+
+fn decompress(header: &Header, compressed: &[u8]) -> Result<Vec<u8>, Damage> {
+    let body_bytes = (header.body_bytes as usize).min(crate::BODY_BYTES_MAX);
+    match lz4_flex::decompress(compressed, body_bytes) {
+        Ok(body) if body.len() == header.body_bytes as usize => Ok(body),
+        _ => Err(Damage::InconsistentParts("the body cannot be decompressed")),
     }
 }
 

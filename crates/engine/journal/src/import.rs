@@ -1,6 +1,8 @@
 //! Copies blocks from another journal. Every block must keep its original hash.
 
-use crate::{AppendError, Block, BlockHash, Draft, Head, Journal, JournalError, Term};
+use crate::{
+    AppendError, Block, BlockDecryptor, BlockHash, Damage, Draft, Head, Header, Journal, JournalError, Term,
+};
 
 /// A journal that can be filled from another journal while it has no other readers or writers.
 pub trait Import: Journal {
@@ -41,6 +43,26 @@ impl BlockCopy {
             draft: Draft::from_block(block, &block.entries),
             hash: block.hash,
         }
+    }
+
+    /// Authenticates a stored block for [`Import::import`], without decoding or hashing it: its tag binds the body to
+    /// the hash. The head after it has the timestamp of its first entry, so end an import with [`Self::from_block`].
+    ///
+    /// # Errors
+    /// [`Damage`] if the block is not authentic.
+    pub fn from_encrypted(
+        decryptor: &mut BlockDecryptor,
+        header: &Header,
+        ciphertext: &[u8],
+    ) -> Result<Self, Damage> {
+        Ok(Self {
+            term: Term {
+                epoch: header.epoch,
+                writer: header.writer,
+            },
+            draft: Draft::from_stored(header, decryptor.decrypt_body(header, ciphertext)?),
+            hash: header.hash,
+        })
     }
 
     /// Checks that the re-encrypted block has the original hash. The hash covers the height, term, timestamps

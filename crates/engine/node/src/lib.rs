@@ -40,6 +40,7 @@ mod shadow_balances;
 mod shared;
 mod shares;
 mod snapshots;
+mod staged_checkpoint;
 mod threads;
 mod throttle;
 mod trial_balance;
@@ -76,9 +77,10 @@ pub use reply::{BlockTimes, PendingReply, WriteTimes};
 pub use shadow_balances::ShadowBalances;
 pub use shards::{Placement, ShardId};
 pub use shares::Share;
+pub use staged_checkpoint::{CheckpointSource, StagedCheckpoint, StagedSnapshot};
 pub use threads::LostTermCallback;
 pub use trial_balance::BalanceCheck;
-pub use verify::{VerifyReport, VerifyStage, verify, verify_with_storage};
+pub use verify::{IncrementalVerification, VerifyReport, VerifyStage, verify, verify_with_storage};
 
 /// The node's components, exposed for the simulator, which schedules them itself on a simulated disk and
 /// clock. All other callers use [`Node`].

@@ -1,5 +1,6 @@
 //! Node options and their defaults.
 
+use crate::CheckpointSource;
 use account_keys::KeyStore;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,6 +18,8 @@ pub struct NodeOptions {
     pub key_file: Option<PathBuf>,
     /// Where the account keys are kept, if privacy is to be used.
     pub key_store: Option<Arc<dyn KeyStore>>,
+    /// Replaces a full replay, if the data directory has no usable snapshot and index.
+    pub checkpoint_source: Option<Arc<dyn CheckpointSource>>,
     /// The most requests that may be queued before further ones are rejected as overload.
     pub queue_requests_max: usize,
     /// The most events that may be queued before further requests are rejected as overload.
@@ -54,6 +57,7 @@ impl NodeOptions {
             catches_up: false,
             key_file: None,
             key_store: None,
+            checkpoint_source: None,
             queue_requests_max: 65_536,
             queue_events_max: 524_288,
             overload_retry_ms: 20,

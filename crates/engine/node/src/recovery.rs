@@ -286,6 +286,23 @@ fn recover_state(
         })
     };
     let snapshot = snapshots::load_newest(&**storage, &layout.snapshots, keys, hash_seed, is_usable)?;
+    if let (None, Some(checkpoints)) = (&snapshot, &options.checkpoint_source) {
+        drop((writer, reader));
+        checkpoints.install(options, source);
+        let options = &NodeOptions {
+            checkpoint_source: None,
+            ..options.clone()
+        };
+        return recover_state(
+            storage,
+            options,
+            source,
+            history_options,
+            hash_seed,
+            read_mode,
+            progress,
+        );
+    }
     let (snapshot_height, mut state) = match snapshot {
         Some((position, state)) => (position.height, state),
         None => (Height(0), State::with_hash_seed(hash_seed)),

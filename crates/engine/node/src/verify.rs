@@ -5,6 +5,10 @@
 //! alone, checks the invariants, and finally compares the directory's index with the scratch index row by
 //! row.
 
+mod incremental;
+
+pub use incremental::IncrementalVerification;
+
 use crate::recovery::{DataLayout, apply_block, run_jobs};
 use crate::shadow_balances::ShadowBalances;
 use crate::{NodeError, NodeOptions};
@@ -214,7 +218,10 @@ impl Verification {
             }
             self.scratch_writer.append(outcome)?;
         }
-        self.scratch_writer.commit(block.height, block.hash.0)?;
+        // The index of a checkpoint may be ahead of its snapshot.
+        if block.height > self.scratch_writer.published_position().height {
+            self.scratch_writer.commit(block.height, block.hash.0)?;
+        }
         run_jobs(&mut self.scratch_writer)?;
         self.state
             .ledger_mut()

@@ -133,6 +133,7 @@ impl Server {
         }
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.writer_refusal.is_none());
+        let _ = std::fs::remove_file(config.node.directory.join(backup::bootstrap::FULL_REPLAY_MARKER));
         tasks.spawn(HeadFileTask::new(&heads, &node))?;
         let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
         api_config.collectors.push(key_metrics);

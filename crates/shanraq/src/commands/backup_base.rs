@@ -16,7 +16,7 @@ const USAGE_PERIOD_DAYS: u64 = 30;
 /// Subcommands for base backups.
 #[derive(Debug, Subcommand)]
 pub enum BaseBackupAction {
-    /// List base backups. `restore --serve` starts from one instead of replaying all earlier blocks.
+    /// List base backups. A restore or a new node starts from one instead of replaying all earlier blocks.
     ///
     /// The writer creates one every day.
     #[command(alias = "points")]

@@ -33,7 +33,11 @@ enum Action {
     /// Restore into a temporary directory, verify the result, compare it with the live ledger and delete it.
     ///
     /// Runs at idle CPU and disk priority. Exits with 2 if the restored ledger does not match.
-    Run,
+    Run {
+        /// Restore and replay every block, instead of continuing from the last base backup that a drill has verified.
+        #[arg(long)]
+        full_replay: bool,
+    },
     /// List past drills, oldest first.
     History,
 }
@@ -41,7 +45,7 @@ enum Action {
 /// Runs the command. Returns false if the drill failed.
 pub fn run(args: &DrillArgs) -> Result<bool> {
     match &args.action {
-        Action::Run => {
+        Action::Run { full_replay } => {
             // Lower the priority first, so that all later threads inherit it.
             node::run_at_low_priority();
             // If memory runs out, the OOM killer should pick the drill and not the node.
@@ -54,6 +58,7 @@ pub fn run(args: &DrillArgs) -> Result<bool> {
                 let settings = config.backup_settings()?;
                 records.push(run_drill(
                     &settings.context("archive: the configuration has no [archive] table")?,
+                    *full_replay,
                 )?);
             }
             print_records(&records, args.json)?;

@@ -71,6 +71,9 @@ pub struct RestoreArgs {
     /// A test restore: write nothing to the archive. A node refuses to archive a directory that was restored this way.
     #[arg(long, requires = "to")]
     test: bool,
+    /// Use no base backup: decode every block, and let the restored directory's node replay them all.
+    #[arg(long, requires = "to", conflicts_with = "serve")]
+    full_replay: bool,
     /// Serve read-only queries as of the restore target until SIGTERM or SIGINT, instead of creating a
     /// ledger.
     #[arg(long, conflicts_with_all = ["to", "discarded"])]
@@ -162,6 +165,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         leave_out: &args.leave_out.leave_out,
         dry_run: args.dry_run,
         test: args.test,
+        full_replay: args.full_replay,
     };
     if args.serve {
         let Source { keys, parts } = Source::open(&options, &print_notice)?;

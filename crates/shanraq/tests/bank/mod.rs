@@ -3,6 +3,7 @@
 //! An even seed runs on one shard, and an odd one on two. `cargo xtask bank` selects the seeds.
 
 mod account_numbers;
+mod base_backups;
 mod changes;
 mod checks;
 mod clearances;
@@ -57,7 +58,7 @@ const STEPS: &[Step] = steps! {
     add_and_remove_webhook: 1, change_screening: 1, change_privacy: 1, change_staff: 1, keep_the_books: 1,
     structure_deposits: 1,
     use_up_limit: 1, reconcile: 2,
-    kill: 2, restore_and_replay: 4,
+    kill: 2, restore_and_replay: 4, start_from_base_backup: 1,
 };
 
 fn run(shards: usize, steps: &[Step]) -> Bank {

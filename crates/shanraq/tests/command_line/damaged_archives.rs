@@ -7,11 +7,13 @@ use crate::command_line::damage::{
     JournalPrefix, Snapshot, count_intact_prefix, damage_randomly, is_in_folder, list_files, snapshot,
 };
 use archive::{ArchiveLocation, Archiver, Store};
+use backup::bootstrap::ArchivedCheckpoints;
 use harness::binary::{CommandOutput, shanraq};
 use harness::node::Node;
 use harness::wait::eventually;
 use journal::{BlockReader, Journal, LocalJournal, LocalOptions};
 use ledger::TimestampNs;
+use node::{CheckpointSource as _, NodeOptions, RecoverySource};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
@@ -177,6 +179,29 @@ impl TestLedger {
         let _ = fs::remove_dir_all(self.fixture.path("restored"));
     }
 
+    /// Starts a node that has only the journal, with whatever the archive offers. Returns whether that was a base backup.
+    fn check_new_node(&self) -> bool {
+        let directory = self.fixture.path("new");
+        fs::create_dir(&directory).expect("the directory is created");
+        let kept = ["data/journal", "data/keys"].map(|name| self.fixture.path(name));
+        harness::binary::run_checked(
+            std::process::Command::new("cp")
+                .arg("-a")
+                .args(kept)
+                .arg(&directory),
+        );
+        let keys =
+            KeyRing::read_file(&FileSystem, &directory.join("keys")).expect("the key file is readable");
+        let source = RecoverySource::from_reader(self.block_reader(), keys).expect("the journal is readable");
+        ArchivedCheckpoints(ArchiveLocation::from_url(&self.fixture.url()))
+            .install(&NodeOptions::new(&directory), &source);
+        let is_installed = directory.join("history/MANIFEST").exists();
+        let account = Node::start_in(&directory).get("/v1/accounts/2");
+        assert_eq!(parse_u64(&account["credits_posted"]), (1 << TRANSFERS) - 1);
+        fs::remove_dir_all(directory).expect("the directory is removed");
+        is_installed
+    }
+
     /// Returns how many blocks `backup verify` finds restorable. It may succeed only if all blocks and base
     /// backups are intact.
     fn check_verify(&self, original: &Snapshot, head: u64) -> u64 {
@@ -206,6 +231,7 @@ impl TestLedger {
         );
         let restorable = self.check_verify(&original, head);
         assert!(restorable >= intact_height);
+        self.check_new_node();
         self.check_restore(random.random_range(1..=TRANSFERS), restorable, random);
 
         for args in ["list --from", "status --from", "points --from", "expire --from"] {
@@ -243,6 +269,7 @@ impl TestLedger {
             self.backup(args).json();
         }
         self.check_restore(TRANSFERS, head, random);
+        assert!(self.check_new_node());
     }
 }
 

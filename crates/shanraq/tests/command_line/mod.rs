@@ -8,6 +8,7 @@ mod auditing;
 mod backups;
 use harness::certificates;
 use harness::user_agent as browser;
+mod base_backup_starts;
 mod base_backups;
 mod compliance;
 #[path = "../../../cluster/archive/tests/support/damage.rs"]

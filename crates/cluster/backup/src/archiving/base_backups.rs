@@ -13,6 +13,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use storage::{FileSystem, KeyRing, Storage};
 
+/// The file in the data directory for [`Store::with_check_log`].
+pub(crate) const CHECK_LOG_FILE: &str = "base-backup-checks";
+
 const BACKUP_INTERVAL: SignedDuration = SignedDuration::from_hours(24);
 /// How often the newest base backup and bundle are checked, and how long the node waits after a failure.
 const CHECK_INTERVAL: Duration = Duration::from_hours(1);
@@ -33,9 +36,10 @@ pub fn store_base_backup(
 ) -> Result<Option<BaseBackup>> {
     let storage: Arc<dyn Storage> = Arc::new(FileSystem);
     let checkpoint = Checkpoint::open(&storage, options, keys)?;
-    let Some(checkpoint) = checkpoint.filter(|checkpoint| is_archived(checkpoint.height)) else {
+    let Some(mut checkpoint) = checkpoint.filter(|checkpoint| is_archived(checkpoint.height)) else {
         return Ok(None);
     };
+    crate::bootstrap::tiles::add_to(&mut checkpoint, &options.directory, keys)?;
     let block = (checkpoint.height, BlockHash(checkpoint.hash));
     Ok(Some(store.upload_base_backup(
         &ledger_name(blocks)?,
@@ -122,6 +126,7 @@ impl BaseBackupTask {
 
     fn run_maintenance(&mut self) -> Result<()> {
         let store = self.store.take().map_or_else(|| self.shared.open_store(), Ok)?;
+        let store = store.with_check_log(self.node_options.directory.join(CHECK_LOG_FILE));
         let ledger = ledger_name(&*self.shared.node.journal_reader())?;
         // One bundle serves all shards.
         if store.shard().0 == 0 {

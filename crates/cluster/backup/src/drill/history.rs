@@ -25,6 +25,9 @@ pub struct DrillRecord {
     /// The last restored block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<String>,
+    /// The block of the verified base backup from which the drill continued.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continued_from: Option<String>,
     /// Blocks of the live ledger that were not yet archived when the drill started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_blocks: Option<u64>,
@@ -43,6 +46,7 @@ impl DrillRecord {
             seconds: 0.0,
             ok: false,
             height: None,
+            continued_from: None,
             missing_blocks: None,
             missing_seconds: None,
             problem: None,

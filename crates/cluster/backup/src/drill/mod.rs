@@ -1,6 +1,7 @@
 //! Restore drills: runs a test restore next to the live ledger, schedules drills and records their results.
 
 mod history;
+mod incremental;
 mod live_chain;
 mod runner;
 mod schedule;

@@ -1,9 +1,11 @@
 //! Runs one drill: restores the ledger from its archive, verifies it and compares it with the live one. Its
 //! scratch directory is always removed.
 
+use super::incremental::IncrementalDrill;
 use super::live_chain::LiveChain;
 use super::unsynced::UnsyncedStorage;
 use super::{DrillHistory, DrillRecord, chown_to_parent_owner};
+use crate::bootstrap::BaseBackups;
 use crate::copying::{Cut, copy_blocks, required_bytes};
 use crate::settings::BackupSettings;
 use crate::verification::verify;
@@ -25,6 +27,8 @@ use storage::{DirectoryLock, FileSystem, KeyRing, Storage};
 const SCRATCH_DIRECTORY_NAME: &str = "shanraq-drill.tmp";
 /// Space for two preallocated segments: the current one and the next.
 const SEGMENTS_BYTES: u64 = 128 << 20;
+/// While it is merged, the index takes up to this many times the size of all blocks.
+pub(super) const INDEX_GROWTH: u64 = 3;
 
 /// A drill's scratch directory, removed on drop.
 struct ScratchDirectory {
@@ -108,12 +112,12 @@ pub fn remove_stale_scratch(settings: &BackupSettings) {
 
 /// Runs a drill and records it. Problems with the restored ledger are in the record; an error means that the
 /// drill could not run.
-pub fn run(settings: &BackupSettings) -> Result<DrillRecord> {
+pub fn run(settings: &BackupSettings, full_replay: bool) -> Result<DrillRecord> {
     let scratch = ScratchDirectory::create(settings)?;
     let _cleanup = remove_on_stop_signal(&scratch.directory)?;
     let started_at = Instant::now();
     let mut record = DrillRecord::new(Timestamp::now());
-    let outcome = restore_and_verify(settings, &scratch, &mut record);
+    let outcome = restore_and_verify(settings, &scratch, full_replay, &mut record);
     record.seconds = started_at.elapsed().as_secs_f64();
     record.ok = matches!(outcome, Ok(None));
     record.problem = match &outcome {
@@ -139,6 +143,7 @@ fn is_damage(error: &Error) -> bool {
 fn restore_and_verify(
     settings: &BackupSettings,
     scratch: &ScratchDirectory,
+    full_replay: bool,
     record: &mut DrillRecord,
 ) -> Result<Option<String>> {
     let key_file = DataLayout::new(&settings.node_options).key_file;
@@ -152,7 +157,50 @@ fn restore_and_verify(
     let last_block = chain.block(chain.head())?;
     let archive_head = Head::from_block(&last_block);
     record_missing_blocks(&live_chain, live_height, archive_head.height, record)?;
-    require_disk_space(settings, &scratch.directory, &chain)?;
+    let mut backups = BaseBackups::of_chain(&chain, &keys, chain.head())?;
+    backups.listed = backups
+        .listed
+        .iter()
+        .filter(|it| !full_replay && backups.is_in_chain(it))
+        .cloned()
+        .collect();
+    let problem = if backups.listed.is_empty() {
+        verify_full_copy(settings, scratch, &chain, keys.clone(), record)?
+    } else {
+        let drill = IncrementalDrill {
+            settings,
+            chain: &chain,
+            keys: &keys,
+            backups,
+            scratch: &scratch.ledger_directory(),
+        };
+        drill.run(record)?
+    };
+    if problem.is_some() {
+        return Ok(problem);
+    }
+    let height = archive_head.height;
+    let is_in_live_chain = live_chain
+        .contains_block(&archive_head)
+        .context("the live ledger")?;
+    Ok(
+        (!is_in_live_chain)
+            .then(|| format!("block {height} differs between the live ledger and the archive")),
+    )
+}
+
+/// Copies all blocks into a journal, and verifies it.
+fn verify_full_copy(
+    settings: &BackupSettings,
+    scratch: &ScratchDirectory,
+    chain: &Chain,
+    keys: KeyRing,
+    record: &mut DrillRecord,
+) -> Result<Option<String>> {
+    let key_file = DataLayout::new(&settings.node_options).key_file;
+    let last_block = chain.block(chain.head())?;
+    let bytes = required_bytes(chain) + INDEX_GROWTH * chain.scan_bytes_max() + SEGMENTS_BYTES;
+    require_disk_space(settings, &scratch.directory, bytes)?;
 
     let journal_directory = DataLayout::new(&NodeOptions::new(scratch.ledger_directory())).journal;
     let storage: Arc<dyn Storage> = Arc::new(UnsyncedStorage);
@@ -166,7 +214,7 @@ fn restore_and_verify(
             ..LocalOptions::default()
         },
     )?;
-    copy_blocks(&chain, &Cut::after_block(&last_block), &mut journal, |_| ())?;
+    copy_blocks(chain, &Cut::after_block(&last_block), &mut journal, |_| ())?;
     drop(journal);
 
     let report = verify(&storage, &scratch.ledger_directory(), Some(key_file))?;
@@ -177,20 +225,14 @@ fn restore_and_verify(
             "the restored ledger does not verify: {count} problems, the first: {problem}"
         )));
     }
-    let Head { height, hash, .. } = archive_head;
+    let Head { height, hash, .. } = Head::from_block(&last_block);
     if (report.height, report.hash) != (height, hash.0) {
         return Ok(Some(format!(
             "the restored ledger ends at block {}, but the archive ends at {height}",
             report.height
         )));
     }
-    let is_in_live_chain = live_chain
-        .contains_block(&archive_head)
-        .context("the live ledger")?;
-    Ok(
-        (!is_in_live_chain)
-            .then(|| format!("block {height} differs between the live ledger and the archive")),
-    )
+    Ok(None)
 }
 
 fn record_missing_blocks(
@@ -212,12 +254,8 @@ fn record_missing_blocks(
 }
 
 /// A drill must not fill the live ledger's disk.
-fn require_disk_space(settings: &BackupSettings, directory: &Path, chain: &Chain) -> Result<()> {
-    // While it is merged, the index takes up to three times the size of all blocks.
-    let needed_bytes = required_bytes(chain)
-        + 3 * chain.scan_bytes_max()
-        + SEGMENTS_BYTES
-        + settings.node_options.disk_reserve_bytes;
+pub(super) fn require_disk_space(settings: &BackupSettings, directory: &Path, bytes: u64) -> Result<()> {
+    let needed_bytes = bytes + settings.node_options.disk_reserve_bytes;
     let available_bytes = FileSystem.available_bytes(directory)?;
     if available_bytes < needed_bytes {
         bail!(

@@ -45,6 +45,18 @@ impl Governance {
         }
     }
 
+    /// The state in a snapshot of shard 0.
+    pub fn of_snapshot(snapshot: &node::StagedSnapshot) -> Self {
+        let state = &snapshot.state;
+        Self {
+            access: state.access().clone(),
+            controls: state.controls().clone(),
+            records: state.records().clone(),
+            added_shards: state.placement().map_or(0, |it| it.shard_count() - 1),
+            time: state.last_timestamp(),
+        }
+    }
+
     /// Takes the next entry into account. Entries before it may have been unreadable.
     pub fn add(&mut self, entry: &Entry) {
         if !matches!(entry.results, Results::Access(result) if result != ChangeResult::Done) {

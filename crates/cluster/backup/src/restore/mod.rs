@@ -1,5 +1,6 @@
 //! Builds a ledger from its archive, optionally as of an earlier point. A restore either reaches its target or fails.
 
+mod base_backup;
 mod outline;
 mod point;
 mod whole_requests;
@@ -9,7 +10,7 @@ pub use point::RestorePoint;
 use crate::archive_store::StoreArgs;
 use crate::archive_timeline::TimelineArgs;
 use crate::archiving::TEST_RESTORE_MARKER;
-use crate::copying::{Cut, copy_blocks, required_bytes};
+use crate::copying::{Cut, copy_blocks, copy_without_decoding, required_bytes};
 use crate::lost_history::{Governance, ListSource, ListWriter, Loss, Plan, read_timelines};
 use crate::notice::{Notice, Notify};
 use crate::restore_target::{
@@ -53,6 +54,8 @@ pub struct RestoreOptions<'a> {
     pub dry_run: bool,
     /// Writes nothing to the archive, and marks a directory so that no node archives it.
     pub test: bool,
+    /// Uses no base backup, and decodes every block.
+    pub full_replay: bool,
 }
 
 /// What a restore did, or what it would do.
@@ -82,7 +85,7 @@ impl Source {
         let store = options.open_archive().context("--from")?;
         let timeline = options.timeline.find(&store)?;
         let first = Chain::open(store, keys.clone(), &timeline).context("--from")?;
-        let parts = options.until.plan(first, &keys, options.is_list_only(), notify)?;
+        let parts = options.until.plan(first, &keys, options, notify)?;
         if parts.len() > 1 && options.until == RestorePoint::End {
             warn_of_later_writes(&parts, notify)?;
         }
@@ -106,13 +109,17 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     if let Some(file) = options.discarded.filter(|file| file.exists()) {
         bail!("--discarded: {} already exists", file.display());
     }
+    let at_cut = match locations.is_some() && !options.full_replay {
+        true => base_backup::governance_at(&parts[0], &keys),
+        false => None,
+    };
     // A mistyped name must fail before anything is written.
     if locations.is_some() && !options.leave_out.is_empty() {
-        plan_loss(options, &parts, &keys, None)?;
+        plan_loss(options, &parts, &keys, at_cut.as_ref())?;
     }
     let copy = locations
         .as_deref()
-        .map(|it| copy_ledger(options, it, &parts, &keys))
+        .map(|it| copy_ledger(options, it, &parts, &keys, at_cut, notify))
         .transpose()?;
     let planned = plan_loss(options, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let plan = &planned.plan;
@@ -292,11 +299,14 @@ struct CopiedLedger {
     governance: Governance,
 }
 
+/// Without `at_cut`, the state of shard 0 at its cut is read from all of its blocks.
 fn copy_ledger(
     options: &RestoreOptions<'_>,
     locations: &[JournalLocation],
     parts: &[(Chain, Cut)],
     keys: &KeyRing,
+    at_cut: Option<Governance>,
+    notify: Notify<'_>,
 ) -> Result<CopiedLedger> {
     let open = |shard: usize| -> Result<RestoreTarget> {
         let (location, (chain, cut)) = (&locations[shard], &parts[shard]);
@@ -306,8 +316,16 @@ fn copy_ledger(
         Ok(target)
     };
     let (mut first, (chain, cut)) = (open(0)?, &parts[0]);
-    let mut governance = Governance::read(&*first.reader(), first.journal.head().height).context("--to")?;
-    let head = copy_blocks(chain, cut, &mut *first.journal, |entry| governance.add(entry))?;
+    let is_known = at_cut.is_some();
+    let mut governance = match at_cut {
+        Some(governance) => governance,
+        None => Governance::read(&*first.reader(), first.journal.head().height).context("--to")?,
+    };
+    let copy = || match is_known {
+        true => copy_without_decoding(chain, cut, &mut *first.journal),
+        false => copy_blocks(chain, cut, &mut *first.journal, |entry| governance.add(entry)),
+    };
+    let head = base_backup::install_while(options, &locations[0], &parts[0], keys, notify, copy)?;
     if governance.added_shards >= parts.len() {
         bail!(
             "--from: the ledger has a shard {}, but the archive has none of its blocks",
@@ -316,8 +334,14 @@ fn copy_ledger(
     }
     let mut targets = vec![first];
     for (shard, (chain, cut)) in parts.iter().enumerate().skip(1) {
-        let fill =
-            |mut target: RestoreTarget| copy_blocks(chain, cut, &mut *target.journal, |_| ()).map(|_| target);
+        let fill = |mut target: RestoreTarget| -> Result<RestoreTarget> {
+            let copy = || match options.full_replay {
+                true => copy_blocks(chain, cut, &mut *target.journal, |_| ()),
+                false => copy_without_decoding(chain, cut, &mut *target.journal),
+            };
+            base_backup::install_while(options, &locations[shard], &parts[shard], keys, notify, copy)?;
+            Ok(target)
+        };
         targets.push(
             open(shard)
                 .and_then(fill)
@@ -355,7 +379,7 @@ fn finish(
         return Ok(());
     }
     // A truncated block has a different hash, so it starts the new timeline.
-    let last_shared_height = Height(cut.height.0 - u64::from(!cut.is_whole_block));
+    let last_shared_height = cut.last_whole_height();
     let branch_result = Archiver::with_new_timeline(chain.store().clone(), &*blocks, last_shared_height)
         .and_then(|mut archiver| {
             archiver.upload(&*blocks)?;

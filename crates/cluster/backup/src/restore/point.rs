@@ -29,20 +29,21 @@ impl RestorePoint {
         self,
         first: Chain,
         keys: &KeyRing,
-        is_list_only: bool,
+        options: &super::RestoreOptions<'_>,
         notify: Notify<'_>,
     ) -> Result<Vec<(Chain, Cut)>> {
         if let Some(block) = first
             .block(Height(1))
             .ok()
-            .filter(|block| block.shard.0 > 0 && !is_list_only)
+            .filter(|block| block.shard.0 > 0 && !options.is_list_only())
         {
             bail!(
                 "--from: this is the archive of shard {} alone. Shards are restored together, so name the whole archive",
                 block.shard.0
             );
         }
-        let history = ShardHistory::read(&first).context("--from")?;
+        let history = ShardHistory::read_with_base_backup(&first, (!options.full_replay).then_some(keys))
+            .context("--from")?;
         let known_time = match history.added_by(TimestampNs::MAX).is_empty() {
             true => None,
             false => self.time_on_first_shard(&first, notify)?,

@@ -17,6 +17,7 @@ use account_keys::KeyStore;
 use anyhow::{Context, Result, bail};
 use api::{LiveBounds, RelyingParty, RequestBounds};
 use backup::archiving::ArchiveConfig;
+use backup::bootstrap::ArchivedCheckpoints;
 use backup::data_directory::absolute_path;
 use backup::settings::BackupSettings;
 use connect::Tls;
@@ -395,6 +396,10 @@ impl Config {
             catches_up: self.shard_number() > 0,
             key_file: node.key_file.clone(),
             key_store: self.key_store().ok().flatten(),
+            checkpoint_source: self
+                .archive
+                .as_ref()
+                .map(|it| Arc::new(ArchivedCheckpoints(it.place.clone())) as _),
             queue_requests_max: node.queue_requests_max,
             queue_events_max: node.queue_events_max,
             overload_retry_ms: node.overload_retry_ms,

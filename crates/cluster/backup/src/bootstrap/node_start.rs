@@ -1,0 +1,71 @@
+//! Gives a starting node a base backup. After any failure, the node replays its whole journal instead.
+
+use super::{BaseBackups, STAGING_DIRECTORY, remove_directory};
+use anyhow::{Context, Result};
+use archive::{ArchiveLocation, Store};
+use ledger::Height;
+use node::{CheckpointSource, NodeOptions, RecoverySource};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+/// A node uses no base backup while this file is in its data directory, and removes the file once it has started.
+pub const FULL_REPLAY_MARKER: &str = "full-replay";
+
+/// The wait for the list of backups grows by a millisecond per block, because a short journal is soon replayed.
+const LIST_TIMEOUT_MS_MIN: u64 = 2_000;
+const LIST_TIMEOUT_MS_MAX: u64 = 60_000;
+
+/// The base backups in a node's archive.
+#[derive(Debug)]
+pub struct ArchivedCheckpoints(pub ArchiveLocation);
+
+impl CheckpointSource for ArchivedCheckpoints {
+    fn install(&self, options: &NodeOptions, journal: &RecoverySource) {
+        if journal.head.height > Height(0)
+            && !options.directory.join(FULL_REPLAY_MARKER).exists()
+            && let Err(error) = self.try_install(options, journal)
+        {
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "cannot use a base backup; replaying the whole journal"
+            );
+        }
+        if let Err(error) = remove_directory(&options.directory.join(STAGING_DIRECTORY)) {
+            tracing::warn!(%error, "a downloaded base backup remains on the disk");
+        }
+    }
+}
+
+impl ArchivedCheckpoints {
+    fn try_install(&self, options: &NodeOptions, journal: &RecoverySource) -> Result<()> {
+        let store = Arc::new(Store::open_shard(&self.0, options.shard)?);
+        let ledger = archive::ledger_name(&*journal.journal_reader)?;
+        let (sender, receiver) = mpsc::channel();
+        std::thread::Builder::new().spawn({
+            let (store, ledger) = (store.clone(), ledger.clone());
+            move || {
+                let _ = sender.send(store.base_backups(&ledger));
+            }
+        })?;
+        let timeout_ms = (LIST_TIMEOUT_MS_MIN + journal.head.height.0).min(LIST_TIMEOUT_MS_MAX);
+        let listed = receiver
+            .recv_timeout(Duration::from_millis(timeout_ms))
+            .context("the archive does not respond")?;
+        let backups = BaseBackups {
+            store: &store,
+            ledger: &ledger,
+            blocks: &*journal.journal_reader,
+            keys: &journal.keys,
+            listed: listed?,
+        };
+        if !backups.listed.is_empty() {
+            tracing::info!("there is no usable snapshot; downloading a base backup");
+        }
+        let warn = |error: String| tracing::warn!(%error, "a base backup is unusable");
+        if let Some(download) = backups.download_newest(&options.directory, warn)? {
+            download.install(&options.directory, &journal.keys)?;
+            tracing::info!(height = %download.height, "starting from a base backup");
+        }
+        Ok(())
+    }
+}

@@ -20,7 +20,7 @@ use crate::{
     TransferId,
 };
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::sync::Arc;
 
 const MAGIC: [u8; 4] = *b"SHLG";
@@ -91,8 +91,16 @@ impl Ledger {
     ///
     /// # Errors
     /// Same as [`Ledger::restore`].
-    pub fn restore_with_hash_seed(bytes: &[u8], seed: u64) -> Result<Self, RestoreError> {
-        let mut input = SnapshotReader(bytes);
+    pub fn restore_with_hash_seed(mut bytes: &[u8], seed: u64) -> Result<Self, RestoreError> {
+        Self::restore_from(&mut bytes, seed)
+    }
+
+    /// Like [`Ledger::restore_with_hash_seed`], from a stream that ends with the snapshot.
+    ///
+    /// # Errors
+    /// Same as [`Ledger::restore`]. A failed read is [`RestoreError::Length`].
+    pub fn restore_from(stream: &mut dyn Read, seed: u64) -> Result<Self, RestoreError> {
+        let mut input = SnapshotReader(BufReader::new(stream));
         if input.array::<4>()? != MAGIC {
             return Err(RestoreError::Magic);
         }
@@ -120,7 +128,7 @@ impl Ledger {
                 restore_scheduled(&mut ledger, &mut input)?;
             }
         }
-        if !input.0.is_empty() {
+        if !input.0.fill_buf().is_ok_and(|rest| rest.is_empty()) {
             return Err(RestoreError::Length);
         }
         let latest_event_time = ledger.accounts.last_timestamp().max(ledger.last_row_timestamp);
@@ -311,19 +319,22 @@ fn write_transfer(out: &mut impl Write, transfer: &Transfer) -> io::Result<()> {
 }
 
 /// The unread input. The struct literals below rely on their fields being evaluated in source order.
-struct SnapshotReader<'a>(&'a [u8]);
+struct SnapshotReader<'a>(BufReader<&'a mut dyn Read>);
 
-impl<'a> SnapshotReader<'a> {
-    fn bytes(&mut self, len: usize) -> Result<&'a [u8], RestoreError> {
-        let (head, rest) = self.0.split_at_checked(len).ok_or(RestoreError::Length)?;
-        self.0 = rest;
-        Ok(head)
+impl SnapshotReader<'_> {
+    fn bytes(&mut self, len: usize) -> Result<Vec<u8>, RestoreError> {
+        // A damaged length must not decide the size of an allocation.
+        let mut bytes = Vec::new();
+        match self.0.by_ref().take(len as u64).read_to_end(&mut bytes) {
+            Ok(count) if count == len => Ok(bytes),
+            _ => Err(RestoreError::Length),
+        }
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], RestoreError> {
-        let (head, rest) = self.0.split_first_chunk::<N>().ok_or(RestoreError::Length)?;
-        self.0 = rest;
-        Ok(*head)
+        let mut bytes = [0; N];
+        self.0.read_exact(&mut bytes).or(Err(RestoreError::Length))?;
+        Ok(bytes)
     }
 
     fn u8(&mut self) -> Result<u8, RestoreError> {
@@ -349,7 +360,7 @@ impl<'a> SnapshotReader<'a> {
     fn string(&mut self, len: u8) -> Result<String, RestoreError> {
         let bytes = self.bytes(usize::from(len))?;
         let text =
-            std::str::from_utf8(bytes).map_err(|_| RestoreError::Contradiction("a string is not UTF-8"))?;
+            std::str::from_utf8(&bytes).map_err(|_| RestoreError::Contradiction("a string is not UTF-8"))?;
         Ok(text.to_owned())
     }
 }
@@ -377,7 +388,7 @@ fn restore_account(ledger: &mut Ledger, input: &mut SnapshotReader<'_>) -> Resul
         None => None,
         Some(len) => {
             inconsistent_if(usize::from(len) > 32, "an account's metadata tag is too long")?;
-            Some(MetadataTag::from_ciphertext(input.bytes(usize::from(len))?))
+            Some(MetadataTag::from_ciphertext(&input.bytes(usize::from(len))?))
         }
     };
     inconsistent_if(
@@ -428,7 +439,7 @@ fn restore_scheduled(ledger: &mut Ledger, input: &mut SnapshotReader<'_>) -> Res
     ledger.scheduled.insert(ScheduledTransfer {
         transfer,
         accepted,
-        metadata: metadata.map(EncryptedMetadata::from),
+        metadata: metadata.as_deref().map(EncryptedMetadata::from),
     });
     Ok(())
 }

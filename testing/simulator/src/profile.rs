@@ -42,6 +42,7 @@ impl Profile {
             block_events_max: pick(&[4, 32, 1_024]) as usize,
             block_bytes_max: pick(&[2_048, 16_384, 1 << 20]) as usize,
             snapshot_rows: pick(&[8, 32, 128, 100_000]),
+            snapshot_every_blocks: if seed % 7 == 2 { 16 } else { 100_000 },
             index_lag_rows_max: pick(&[16, 64, 100_000]),
             disk_reserve_bytes: pick(&[0, 0, 48 << 10]),
             segment_bytes: pick(&[8 << 10, 32 << 10, 64 << 10, 256 << 10]),

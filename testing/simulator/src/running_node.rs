@@ -64,7 +64,7 @@ impl RunningNode {
             recovered.state,
             recovered.history_reader.clone(),
             head.height,
-            recovered.snapshot_rows,
+            recovered.last_snapshot,
             options,
         );
         Ok(Self {

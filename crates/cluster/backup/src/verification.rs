@@ -6,7 +6,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use node::{DataLayout, NodeOptions, VerifyReport, VerifyStage};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use storage::Storage;
+
+/// How often a command prints its progress if it has no terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Verifies with a progress bar.
 pub fn verify(
@@ -14,6 +18,17 @@ pub fn verify(
     directory: &Path,
     key_file: Option<PathBuf>,
 ) -> Result<VerifyReport> {
+    verify_directory(storage, directory, key_file, None)
+}
+
+/// Without a terminal, prints a line of progress every `line_interval`.
+fn verify_directory(
+    storage: &Arc<dyn Storage>,
+    directory: &Path,
+    key_file: Option<PathBuf>,
+    line_interval: Option<Duration>,
+) -> Result<VerifyReport> {
+    let mut printed_at = Instant::now();
     let style = ProgressStyle::with_template("{msg:<10} {bar:40} {percent:>3} % {eta}")?;
     let bar = ProgressBar::new(0).with_style(style);
     let options = NodeOptions {
@@ -28,6 +43,10 @@ pub fn verify(
         });
         bar.set_length(total);
         bar.set_position(done);
+        if line_interval.is_some_and(|interval| printed_at.elapsed() >= interval) && bar.is_hidden() {
+            printed_at = Instant::now();
+            eprintln!("{}: {} %", bar.message(), done * 100 / total.max(1));
+        }
     });
     bar.finish_and_clear();
     Ok(report?)
@@ -41,11 +60,16 @@ pub fn verify_with_shards(
     key_file: Option<PathBuf>,
 ) -> Result<Vec<VerifyReport>> {
     let key_file = key_file.unwrap_or_else(|| DataLayout::new(&NodeOptions::new(directory)).key_file);
-    let mut reports = vec![verify(storage, directory, Some(key_file.clone()))?];
+    let mut reports = vec![verify_directory(
+        storage,
+        directory,
+        Some(key_file.clone()),
+        Some(PROGRESS_INTERVAL),
+    )?];
     let (embedded, mut problems) = (embedded_shards(directory), Vec::new());
     for (shard, path) in &embedded {
-        let report =
-            verify(storage, path, Some(key_file.clone())).with_context(|| format!("shard {shard}"))?;
+        let report = verify_directory(storage, path, Some(key_file.clone()), Some(PROGRESS_INTERVAL))
+            .with_context(|| format!("shard {shard}"))?;
         problems.extend(
             report
                 .problems

@@ -1,100 +1,128 @@
 //! Checks continuously that debits equal credits, and that every balance equals the sum of its entries.
 //!
-//! The check keeps its own balances. It starts from the ledger as the process found it, adds each later row of
-//! history, and compares the result with the ledger once a minute. `shanraq verify` covers the time before the start.
+//! The check keeps its own balances, and adds each row of history to them. A round compares them with the ledger one
+//! range of accounts at a time, so the writer never waits for a view of all accounts. The position is kept in the data
+//! directory. A node without one starts at its newest row, and `shanraq verify` covers the time before.
 
-use crate::{ComplianceError, Service, compute, oldest_first};
-use history::Filter;
-use ledger::{AccountNumber, Row, RowNumber, Snapshot};
-use node::{ShadowBalances, SystemClock};
+mod checker;
+
+use crate::{ComplianceError, Service, compute};
+use checker::Checker;
+use ledger::{LedgerId, RowNumber};
+use node::SystemClock;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use storage::{FileSystem, Storage};
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// After each page of history the check pauses this many times as long, so it takes at most 4 % of a core.
+/// After each step the check pauses this many times as long, so it takes at most 4 % of a core.
 const PAUSE_FACTOR: u32 = 24;
+const ACCOUNTS_PER_STEP: usize = 2_048;
+const POSITION_FILE: &str = "integrity.json";
 
-/// The independent balances as of a row of history.
-pub(crate) struct Checker {
-    shadow: ShadowBalances,
-    next_row: RowNumber,
-    checked_at: Instant,
-    /// The first difference. The balances mean nothing after it.
-    difference: Option<String>,
+/// How far the books were found consistent.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Position {
+    next_row: u64,
+    checked_until_ns: u64,
 }
 
-impl Checker {
-    fn starting_at(snapshot: &Snapshot) -> Self {
-        Self {
-            shadow: ShadowBalances::from_snapshot(snapshot),
-            next_row: snapshot.rows(),
-            checked_at: Instant::now(),
-            difference: None,
-        }
-    }
-
-    /// Applies the rows below `end`, and advances to `end` if the page reaches it or is empty.
-    fn apply(&mut self, rows: &[(RowNumber, Row)], end: RowNumber) {
-        for (number, row) in rows.iter().take_while(|(number, _)| *number < end) {
-            let difference = self.shadow.apply_row(row).err();
-            // The text of the difference names a transfer, which must not appear in the log.
-            self.note(
-                difference.map(|_| format!("the totals in row {} are not the sum of the entries", number.0)),
-            );
-        }
-        self.next_row = rows
-            .last()
-            .map_or(end, |(last, _)| end.min(RowNumber(last.0 + 1)));
-    }
-
-    fn compare(&mut self, snapshot: &Snapshot) {
-        let differs = |(number, account): &(u32, &ledger::Account)| {
-            self.shadow.balances(AccountNumber(*number)) != Some(&account.balances)
-        };
-        let first = (0..).zip(snapshot.accounts()).find(differs);
-        self.note(first.map(|(number, _)| format!("account number {number} is not the sum of its entries")));
-    }
-
-    fn note(&mut self, difference: Option<String>) {
-        self.difference = self.difference.take().or(difference);
-    }
+/// What one round leaves for the next.
+pub(crate) struct LastRound {
+    checker: Checker,
+    ended_at: Instant,
 }
 
 impl Service {
-    pub(crate) async fn check_integrity(&self, slot: &mut Option<Checker>) -> Result<(), ComplianceError> {
-        if slot.as_ref().is_some_and(|it| it.checked_at.elapsed() < INTERVAL) {
+    pub(crate) async fn check_integrity(&self, slot: &mut Option<LastRound>) -> Result<(), ComplianceError> {
+        if slot.as_ref().is_some_and(|it| it.ended_at.elapsed() < INTERVAL) {
             return Ok(());
         }
-        let (started_at, view) = (SystemClock::wall_clock_now().0, self.node.ledger_view().await?);
-        let (snapshot, end) = (view.snapshot.clone(), view.snapshot.rows());
-        if let Some(checker) = slot {
-            checker.shadow.grow_to(snapshot.accounts_len());
-        }
-        while let Some(next_row) = slot
-            .as_ref()
-            .map(|it| it.next_row)
-            .filter(|next_row| *next_row < end)
-        {
+        let started_at = SystemClock::wall_clock_now().0;
+        let checker = match slot.take() {
+            Some(round) => round.checker,
+            None => self.resume_integrity_check().await?,
+        };
+        let checker = self.compare_all_accounts(checker).await?;
+        let (unbalanced, checker) = compute(move || (checker.unbalanced_ledgers(), checker)).await?;
+        self.report_violations(&checker, &unbalanced);
+        self.metrics.checked_until_ns.store(started_at, Ordering::Relaxed);
+        self.save_integrity_position(checker.next_row).await?;
+        *slot = Some(LastRound {
+            checker,
+            ended_at: Instant::now(),
+        });
+        Ok(())
+    }
+
+    async fn compare_all_accounts(&self, mut checker: Checker) -> Result<Checker, ComplianceError> {
+        let mut range = Arc::new(self.node.account_range(0, ACCOUNTS_PER_STEP).await?);
+        let mut saved_at = Instant::now();
+        loop {
             let started = Instant::now();
-            let after = next_row.0.checked_sub(1).map(RowNumber);
-            let rows = self
-                .node
-                .rows(Filter {
-                    after,
-                    ..oldest_first()
-                })
-                .await?;
-            let checker = slot.take();
-            *slot = compute(move || checker.map(|mut it| (it.apply(&rows, end), it).1)).await?;
+            let step_range = range.clone();
+            let step = self.node.scan_history(move |history| {
+                let is_compared = checker.advance(history, &step_range)?;
+                Ok((checker, is_compared))
+            });
+            let (advanced, is_compared) = step.await?;
+            checker = advanced;
+            let next_account = range.first + range.accounts.len() as u32;
+            if is_compared && next_account == range.account_count {
+                return Ok(checker);
+            }
+            self.report_violations(&checker, &[]);
             tokio::time::sleep((started.elapsed() * PAUSE_FACTOR).min(INTERVAL)).await;
+            if saved_at.elapsed() >= INTERVAL {
+                self.save_integrity_position(checker.next_row).await?;
+                saved_at = Instant::now();
+            }
+            if is_compared {
+                range = Arc::new(self.node.account_range(next_account, ACCOUNTS_PER_STEP).await?);
+            }
         }
-        let checker = slot.take();
-        let (mut checker, unbalanced) = compute(move || {
-            let mut checker = checker.unwrap_or_else(|| Checker::starting_at(&snapshot));
-            checker.compare(&snapshot);
-            (checker, view.check_balances().unbalanced)
+    }
+
+    async fn resume_integrity_check(&self) -> Result<Checker, ComplianceError> {
+        let path = self.node.directory().join(POSITION_FILE);
+        let bytes = compute(move || FileSystem.read(&path).unwrap_or_default()).await?;
+        let end = self.node.account_range(0, 0).await?.next_row;
+        Ok(match serde_json::from_slice::<Position>(&bytes) {
+            // A position beyond the end belongs to a journal that was rolled back.
+            Ok(position) if position.next_row <= end.0 => {
+                self.metrics
+                    .checked_until_ns
+                    .store(position.checked_until_ns, Ordering::Relaxed);
+                Checker::starting_at(RowNumber(position.next_row))
+            }
+            _ => Checker::starting_at(end),
         })
-        .await?;
+    }
+
+    /// The position never passes a violation, so that a restart checks those rows again.
+    async fn save_integrity_position(&self, next_row: RowNumber) -> Result<(), ComplianceError> {
+        if self
+            .metrics
+            .violations
+            .iter()
+            .any(|it| it.load(Ordering::Relaxed))
+        {
+            return Ok(());
+        }
+        let position = Position {
+            next_row: next_row.0,
+            checked_until_ns: self.metrics.checked_until_ns.load(Ordering::Relaxed),
+        };
+        let bytes = serde_json::to_vec(&position).expect("numbers can be serialized");
+        let path = self.node.directory().join(POSITION_FILE);
+        if let Err(error) = compute(move || FileSystem.replace(&path, &bytes)).await? {
+            tracing::warn!(%error, "cannot save the position of the integrity check");
+        }
+        Ok(())
+    }
+
+    fn report_violations(&self, checker: &Checker, unbalanced: &[LedgerId]) {
         let differences = [
             (!unbalanced.is_empty())
                 .then(|| format!("debits differ from credits in the ledgers {unbalanced:?}")),
@@ -109,84 +137,5 @@ impl Service {
                 );
             }
         }
-        self.metrics.checked_until_ns.store(started_at, Ordering::Relaxed);
-        checker.checked_at = Instant::now();
-        *slot = Some(checker);
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use ledger::*;
-
-    fn apply(ledger: &mut Ledger, body: CommandBody) -> Vec<(RowNumber, Row)> {
-        let (command, mut outcome) = (
-            Command {
-                actor: ActorId(0),
-                body,
-            },
-            Outcome::default(),
-        );
-        ledger
-            .apply(&NoArchive, TimestampNs(1), &command, &mut outcome)
-            .unwrap();
-        (outcome.first_row.0..).map(RowNumber).zip(outcome.rows).collect()
-    }
-
-    fn transfer(id: u128, amount: u128, flags: TransferFlags, pending_id: u128) -> CommandBody {
-        let events = vec![Transfer {
-            id: TransferId(id),
-            debit_account_id: AccountId(1),
-            credit_account_id: AccountId(2),
-            amount: Amount(amount),
-            pending_id: TransferId(pending_id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            flags,
-            ..Transfer::default()
-        }];
-        CommandBody::CreateTransfers(Events {
-            events,
-            metadata: Vec::new(),
-        })
-    }
-
-    /// Starts the check while a hold is open, posts the hold, books once more, and lets `damage` edit those rows.
-    fn difference_after(damage: impl FnOnce(&mut Vec<(RowNumber, Row)>)) -> Option<String> {
-        let mut ledger = Ledger::new();
-        let account = |id| Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        };
-        let events = vec![account(1), account(2)];
-        apply(
-            &mut ledger,
-            CommandBody::CreateAccounts(Events {
-                events,
-                metadata: Vec::new(),
-            }),
-        );
-        apply(&mut ledger, transfer(1, 10, TransferFlags::PENDING, 0));
-        let mut checker = Checker::starting_at(&ledger.snapshot());
-        let mut rows = apply(
-            &mut ledger,
-            transfer(2, 4, TransferFlags::POST_PENDING_TRANSFER, 1),
-        );
-        rows.extend(apply(&mut ledger, transfer(3, 7, TransferFlags::empty(), 0)));
-        damage(&mut rows);
-        checker.apply(&rows, ledger.rows());
-        checker.compare(&ledger.snapshot());
-        checker.difference
-    }
-
-    #[test]
-    fn a_changed_or_missing_entry_is_found_and_intact_books_pass() {
-        assert_eq!(difference_after(|_| ()), None);
-        assert!(difference_after(|rows| rows[0].1.transfer.amount = Amount(5)).is_some());
-        assert!(difference_after(|rows| rows.truncate(1)).is_some());
     }
 }

@@ -291,17 +291,16 @@ impl Writer {
 
     /// Returns the next job, if any. At most one flush and one merge run at a time.
     pub fn next_job(&mut self) -> Option<Job> {
+        self.next_job_within(u64::MAX)
+    }
+
+    /// Like [`Writer::next_job`], but leaves merges of more than `records_max` rows or accounts for later.
+    pub fn next_job_within(&mut self, records_max: u64) -> Option<Job> {
         if let Some(flush) = self.next_flush() {
             return Some(self.start_job(Work::Flush(flush)));
         }
-        let merge = self.next_merge()?;
+        let merge = self.next_merge(records_max)?;
         Some(self.start_job(Work::Merge(merge)))
-    }
-
-    /// Like [`Writer::next_job`], but returns only flushes. Merges can wait.
-    pub fn next_flush_job(&mut self) -> Option<Job> {
-        let flush = self.next_flush()?;
-        Some(self.start_job(Work::Flush(flush)))
     }
 
     fn start_job(&mut self, work: Work) -> Job {
@@ -343,7 +342,7 @@ impl Writer {
         })
     }
 
-    fn next_merge(&mut self) -> Option<Merge> {
+    fn next_merge(&mut self, records_max: u64) -> Option<Merge> {
         if self.running_merge.is_some() {
             return None;
         }
@@ -351,7 +350,10 @@ impl Writer {
             .into_iter()
             .find_map(|kind| {
                 let fan_in = self.options.merge_fan_in.max(2) as usize;
-                Some((kind, find_mergeable_runs(self.durable.runs(kind), fan_in)?))
+                Some((
+                    kind,
+                    find_mergeable_runs(self.durable.runs(kind), fan_in, records_max)?,
+                ))
             })?;
         Some(Merge {
             kind,
@@ -499,13 +501,15 @@ fn next_metadata<'m>(
         .map(|(_, sealed)| sealed)
 }
 
-/// Finds the newest `fan_in` adjacent runs of one tier whose records together fit a run's 32-bit numbering.
-fn find_mergeable_runs(runs: &[Arc<Run>], fan_in: usize) -> Option<Vec<Arc<Run>>> {
-    let groups: Vec<_> = runs.windows(fan_in).collect();
-    let found = groups.into_iter().rev().find(|window| {
-        window.iter().all(|run| run.meta.tier == window[0].meta.tier)
-            && window[fan_in - 1].meta.end() - window[0].meta.first_record <= u64::from(u32::MAX)
-    })?;
+/// Finds `fan_in` adjacent runs of one tier whose records together fit `records_max` and a run's 32-bit numbering.
+/// The newest tier goes first. Within a tier the oldest runs do, because a run that is left between two higher tiers
+/// would keep them apart for good.
+fn find_mergeable_runs(runs: &[Arc<Run>], fan_in: usize, records_max: u64) -> Option<Vec<Arc<Run>>> {
+    let records_max = records_max.min(u64::from(u32::MAX));
+    let tiers = runs.chunk_by(|a, b| a.meta.tier == b.meta.tier).rev();
+    let found = tiers
+        .flat_map(|tier| tier.windows(fan_in))
+        .find(|window| window[fan_in - 1].meta.end() - window[0].meta.first_record <= records_max)?;
     Some(found.to_vec())
 }
 

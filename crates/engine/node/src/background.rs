@@ -97,7 +97,8 @@ impl BackgroundWorker {
         }
     }
 
-    fn write_snapshot(
+    /// Writes a snapshot, unless the disk is full, and removes obsolete ones.
+    pub(crate) fn write_snapshot(
         &self,
         position: SnapshotPosition,
         snapshot: &Snapshot,

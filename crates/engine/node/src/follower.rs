@@ -9,7 +9,7 @@ use crate::indexer::{DurableBlock, IndexerMessage, send_to_indexer};
 use crate::priority::Priority;
 use crate::reads::StateRead;
 use crate::recent::memory_bytes;
-use crate::sequencer::{AppliedBlock, Sequencer};
+use crate::sequencer::{AppliedBlock, FinalState, Sequencer};
 use crate::sequencing::SequencerLoop;
 use crate::shared::SharedState;
 use crossbeam_channel::Sender;
@@ -123,6 +123,10 @@ impl Follower {
         Ok(())
     }
 
+    pub(crate) fn final_state(&mut self) -> Option<FinalState> {
+        self.sequencer.final_state()
+    }
+
     /// Converts the follower into a writer with the same state.
     pub fn into_sequencer(self) -> SequencerLoop {
         SequencerLoop::resume(self.sequencer, self.history, self.arrivals)
@@ -131,17 +135,17 @@ impl Follower {
 
 /// Runs the follower until it is promoted. Returns `None` if the node shuts down first.
 pub fn run_follower(
-    mut follower: Follower,
+    follower: &mut Follower,
     shared: &SharedState,
     indexer: &Sender<IndexerMessage>,
-) -> Result<Option<(SequencerLoop, Promotion)>, NodeError> {
+) -> Result<Option<Promotion>, NodeError> {
     Priority::Critical.apply();
     let mut timeout = None;
     loop {
         timeout = match follower.step(shared, indexer, timeout)? {
             FollowerStep::Busy => Some(Duration::ZERO),
             FollowerStep::Idle => None,
-            FollowerStep::Promoted(promotion) => return Ok(Some((follower.into_sequencer(), promotion))),
+            FollowerStep::Promoted(promotion) => return Ok(Some(promotion)),
             FollowerStep::Stopped => return Ok(None),
         };
     }

@@ -29,6 +29,7 @@ mod outcome_pool;
 mod preconditions;
 mod priority;
 mod reads;
+mod rebuild;
 mod recent;
 mod recovery;
 mod release_gate;
@@ -68,7 +69,7 @@ pub use node::{TextInventory, UnbookedState, UnbookedText};
 pub use options::NodeOptions;
 pub use preconditions::{Preconditions, Proposer, Screened};
 pub use priority::{Priority, run_at_low_priority};
-pub use reads::LedgerView;
+pub use reads::{AccountRange, LedgerView};
 pub use recent::EncryptedFeed;
 pub use recovery::{DataLayout, RecoverySource};
 pub use release_gate::ReleaseGate;
@@ -89,10 +90,12 @@ pub mod parts {
     pub use crate::inbox::{Promotion, StorageArea};
     pub use crate::indexer::{IndexerLoop, IndexerMessage};
     pub use crate::reads::{DeferredReply, FoundAccount, LedgerView, StateRead};
+    pub use crate::rebuild::run_flushes;
     pub use crate::recovery::{
-        OpenJournal, ReadMode, Recovered, apply_block, discard_damaged_index, recover, run_flushes,
+        OpenJournal, ReadMode, Recovered, apply_block, discard_damaged_index, recover,
     };
     pub use crate::sequencer::{Batch, Sequencer};
     pub use crate::sequencing::{SequencerLoop, SequencerStep};
     pub use crate::shared::SharedState;
+    pub use crate::snapshots::SnapshotMark;
 }

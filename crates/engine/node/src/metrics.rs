@@ -36,6 +36,7 @@ pub struct Metrics {
     pub bookings: BookingMetrics,
     /// Ledger time of the last snapshot; 0 if this process has taken none.
     pub snapshot_ns: AtomicU64,
+    pub replayed_blocks: AtomicU64,
 }
 
 impl Default for Metrics {
@@ -55,6 +56,7 @@ impl Default for Metrics {
             oldest_hold_ns: AtomicU64::new(0),
             bookings: BookingMetrics::default(),
             snapshot_ns: AtomicU64::new(0),
+            replayed_blocks: AtomicU64::new(0),
         }
     }
 }
@@ -199,6 +201,12 @@ pub fn write_metrics(shared: &SharedState, exposition: &mut Exposition) {
             "Time of the last snapshot; 0 if none was taken since the process started.",
         )
         .value(load(&metrics.snapshot_ns) as f64 / 1e9);
+    exposition
+        .gauge(
+            "shanraq_startup_replayed_blocks",
+            "Blocks that this process replayed when it started.",
+        )
+        .value(load(&metrics.replayed_blocks) as f64);
     let (requests, events) = shared.inbox.queued_counts();
     exposition
         .gauge("shanraq_queue_requests", "Requests that wait to be applied.")

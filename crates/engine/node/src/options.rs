@@ -30,6 +30,8 @@ pub struct NodeOptions {
     /// The number of rows between snapshots. A sixteenth of this suffices once the last snapshot is five
     /// seconds old. The interval is never less than twice the number of accounts.
     pub snapshot_rows: u64,
+    /// The most blocks between snapshots, however few rows they add.
+    pub snapshot_every_blocks: u64,
     /// How far the history index may lag, in rows and accounts, before writes wait for it.
     pub index_lag_rows_max: u64,
     /// Blocks that take longer than this to become durable are logged, in ms.
@@ -60,6 +62,7 @@ impl NodeOptions {
             block_events_max: 16_384,
             block_bytes_max: 4 << 20,
             snapshot_rows: 262_144,
+            snapshot_every_blocks: 500_000,
             index_lag_rows_max: 262_144,
             slow_block_ms: 100,
             disk_reserve_bytes: 256 << 20,

@@ -5,7 +5,7 @@ use crate::reply::ReplySender;
 use crate::{Reply, SubmitError};
 use ledger::{
     Account, AccountId, AccountNumber, Archive, ArchiveFault, Height, Ledger, LedgerDescription, LedgerId,
-    ScheduledTransfer, Snapshot, TimestampNs, TransferId,
+    RowNumber, ScheduledTransfer, Snapshot, TimestampNs, TransferId,
 };
 use state::State;
 use std::any::Any;
@@ -79,6 +79,33 @@ impl LedgerView {
             ledger,
             ..LedgerDescription::default()
         })
+    }
+}
+
+/// Accounts with consecutive numbers, as of one block.
+pub struct AccountRange {
+    /// The number of the first of them.
+    pub first: u32,
+    pub accounts: Vec<Account>,
+    /// The number of all accounts.
+    pub account_count: u32,
+    /// The balances include every row before this one.
+    pub next_row: RowNumber,
+}
+
+impl AccountRange {
+    /// Copies at most `limit` accounts.
+    #[must_use]
+    pub fn of(ledger: &Ledger, first: u32, limit: usize) -> Self {
+        let numbers = (first..ledger.accounts_len()).take(limit);
+        Self {
+            first,
+            accounts: numbers
+                .map(|number| *ledger.account_at(AccountNumber(number)))
+                .collect(),
+            account_count: ledger.accounts_len(),
+            next_row: ledger.rows(),
+        }
     }
 }
 

@@ -4,20 +4,26 @@
 //! height and hash match the journal, and are rebuilt otherwise. Replay must reproduce the results recorded
 //! with the commands; a mismatch stops the node and reports the height.
 
+use crate::background::BackgroundWorker;
+use crate::rebuild::{Rebuild, is_index_disk_full};
+use crate::snapshots::SnapshotMark;
 use crate::{NodeError, NodeOptions, snapshots};
-use history::{HistoryError, Position, Reader, Writer};
+use history::{Position, Reader, Writer};
 use journal::{
     Block, BlockHash, BlockReader, Head, Journal, JournalError, LocalJournal, LocalOptions, SegmentPreparer,
 };
-use ledger::{Height, Outcome, RowNumber};
+use ledger::{Height, Outcome};
 use state::{ReplayError, State};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
+use std::time::{Duration, Instant};
 use storage::{KeyRing, Storage};
 
 /// Blocks decoded ahead of the replay.
 const PREFETCH_BLOCKS: usize = 64;
+/// How often a long replay logs its progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The paths inside a node's data directory.
 #[derive(Clone, Debug)]
@@ -167,8 +173,10 @@ pub struct Recovered {
     pub head: Head,
     /// The state after that block.
     pub state: State,
-    /// The row count of the snapshot from which replay started.
-    pub snapshot_rows: RowNumber,
+    /// The snapshot that was loaded, or the last that replay took.
+    pub last_snapshot: SnapshotMark,
+    /// The number of blocks after the snapshot that was loaded.
+    pub replayed_blocks: u64,
     /// The index, up to that block.
     pub history_writer: Writer,
     pub history_reader: Reader,
@@ -208,36 +216,13 @@ pub fn recover(
             &mut progress,
         )
     };
-    let (state, snapshot_rows, writer, reader) = match attempt() {
+    match attempt() {
         Err(error) if error.is_damaged_index() => {
             discard_damaged_index(&*storage, options, &error);
             attempt()
         }
         result => result,
-    }?;
-    Ok(Recovered {
-        head: match source.journal_reader.head() {
-            height if height == source.head.height => source.head,
-            // History proved a block final that the journal had not yet shown as final.
-            height => Head::from_block(&source.journal_reader.read(height)?),
-        },
-        state,
-        snapshot_rows,
-        history_writer: writer,
-        history_reader: reader,
-    })
-}
-
-/// Adds a block's outcomes to the index, unless they are already there.
-fn index_block(writer: &mut Writer, block: &Block, outcomes: &[Outcome]) -> Result<(), NodeError> {
-    for outcome in outcomes {
-        writer.append(outcome)?;
     }
-    if block.height > writer.published_position().height {
-        writer.commit(block.height, block.hash.0)?;
-    }
-    flush_unless_disk_full(writer)?;
-    Ok(())
 }
 
 /// Deletes the history index if `error` shows that it is corrupt, so that the next start rebuilds it from the
@@ -260,7 +245,7 @@ fn recover_state(
     hash_seed: u64,
     read_mode: ReadMode,
     progress: &mut impl FnMut(Height, Height),
-) -> Result<(State, RowNumber, Writer, Reader), NodeError> {
+) -> Result<Recovered, NodeError> {
     let layout = DataLayout::new(options);
     for directory in [&options.directory, &layout.history, &layout.snapshots] {
         storage
@@ -270,10 +255,10 @@ fn recover_state(
     snapshots::remove_unfinished(&**storage, &layout.snapshots)?;
     let RecoverySource {
         journal_reader: blocks,
-        head,
         keys,
+        ..
     } = source;
-    let (mut writer, reader) = open_history(storage, &layout.history, keys, history_options, &**blocks)?;
+    let (writer, reader) = open_history(storage, &layout.history, keys, history_options, &**blocks)?;
     snapshots::remove_contradicted(&**storage, &layout.snapshots, |position| {
         contradicts_journal(&**blocks, position.height, position.hash)
     })?;
@@ -286,23 +271,51 @@ fn recover_state(
         })
     };
     let snapshot = snapshots::load_newest(&**storage, &layout.snapshots, keys, hash_seed, is_usable)?;
-    let (snapshot_height, mut state) = match snapshot {
+    let (snapshot_height, state) = match snapshot {
         Some((position, state)) => (position.height, state),
         None => (Height(0), State::with_hash_seed(hash_seed)),
     };
-    let (replay_from, snapshot_rows) = (Height(snapshot_height.0 + 1), state.ledger().rows());
-    replay(
-        &**blocks,
-        replay_from,
-        read_mode,
-        &mut state,
-        &reader,
-        |block, outcomes| {
-            index_block(&mut writer, block, outcomes)?;
-            progress(block.height, head.height);
-            Ok(())
-        },
-    )?;
+    let worker = BackgroundWorker {
+        storage: storage.clone(),
+        snapshot_directory: layout.snapshots,
+        keys: keys.clone(),
+    };
+    let rebuild = Rebuild::new(writer, worker, options, SnapshotMark::of(&state, snapshot_height));
+    replay_tail(source, read_mode, state, rebuild, reader, progress)
+}
+
+/// Applies every block after the snapshot, and compares the results.
+fn replay_tail(
+    source: &RecoverySource,
+    read_mode: ReadMode,
+    mut state: State,
+    mut rebuild: Rebuild,
+    reader: Reader,
+    progress: &mut impl FnMut(Height, Height),
+) -> Result<Recovered, NodeError> {
+    let from = Height(rebuild.last_snapshot().height.0 + 1);
+    let mut outcomes = Vec::new();
+    let mut replayed_blocks = 0;
+    let mut logged_at = Instant::now();
+    for_each_block(&*source.journal_reader, from, read_mode, |block| {
+        apply_block(&mut state, &reader, block, &mut outcomes)?;
+        tolerate_full_disk(rebuild.index_block(block, &outcomes))?;
+        state.ledger_mut().forget_archived(reader.archived_below());
+        if rebuild.is_snapshot_due(&state, block.height) {
+            tolerate_full_disk(rebuild.save(&mut state, block))?;
+        }
+        replayed_blocks += 1;
+        progress(block.height, source.head.height);
+        if logged_at.elapsed() >= PROGRESS_INTERVAL {
+            logged_at = Instant::now();
+            tracing::info!(
+                height = block.height.0,
+                head = source.head.height.0,
+                "replaying the journal"
+            );
+        }
+        Ok(())
+    })?;
     if reader.published_position().next_row != state.ledger().rows() {
         return Err(NodeError::HistoryBehind {
             history_next_row: reader.published_position().next_row,
@@ -310,30 +323,35 @@ fn recover_state(
         });
     }
     state.ledger_mut().forget_archived(reader.archived_below());
-    Ok((state, snapshot_rows, writer, reader))
+    Ok(Recovered {
+        head: match source.journal_reader.head() {
+            height if height == source.head.height => source.head,
+            // History proved a block final that the journal had not yet shown as final.
+            height => Head::from_block(&source.journal_reader.read(height)?),
+        },
+        state,
+        last_snapshot: rebuild.last_snapshot(),
+        replayed_blocks,
+        history_writer: rebuild.writer,
+        history_reader: reader,
+    })
 }
 
-/// Applies every block from `from` to the head and compares the results. `on_block` receives each block and
-/// its outcomes.
-///
-/// # Errors
-/// [`NodeError::ReplayDiffers`], [`NodeError::UnknownRules`], and errors from the journal or from `on_block`.
-pub fn replay(
+/// A node with a full disk must still start and serve reads.
+fn tolerate_full_disk(result: Result<(), NodeError>) -> Result<(), NodeError> {
+    match result {
+        Err(error) if is_index_disk_full(&error) => Ok(()),
+        result => result,
+    }
+}
+
+fn for_each_block(
     blocks: &dyn BlockReader,
     from: Height,
     read_mode: ReadMode,
-    state: &mut State,
-    history: &Reader,
-    mut on_block: impl FnMut(&Block, &mut Vec<Outcome>) -> Result<(), NodeError>,
+    mut on_block: impl FnMut(&Block) -> Result<(), NodeError>,
 ) -> Result<(), NodeError> {
-    let mut outcomes: Vec<Outcome> = Vec::new();
-    let mut replay_block = |block: Result<Block, JournalError>| {
-        let block = block?;
-        apply_block(state, history, &block, &mut outcomes)?;
-        on_block(&block, &mut outcomes)?;
-        state.ledger_mut().forget_archived(history.archived_below());
-        Ok(())
-    };
+    let mut replay_block = |block: Result<Block, JournalError>| on_block(&block?);
     if read_mode == ReadMode::Inline {
         return blocks.scan(from).try_for_each(replay_block);
     }
@@ -357,7 +375,7 @@ pub fn replay(
 /// Applies one block and compares its results. `outcomes` holds one per entry afterwards.
 ///
 /// # Errors
-/// As [`replay`].
+/// [`NodeError::ReplayDiffers`], [`NodeError::UnknownRules`], or a failed lookup in `history`.
 pub fn apply_block<A: ledger::Archive>(
     state: &mut State,
     history: &A,
@@ -385,45 +403,6 @@ pub fn apply_block<A: ledger::Archive>(
         })?;
     }
     Ok(())
-}
-
-/// Flushes the index on the calling thread. Merges are skipped so that they delay neither startup nor
-/// shutdown.
-///
-/// # Errors
-/// The index's error. Data that could not be flushed stays in memory.
-pub fn run_flushes(writer: &mut Writer) -> Result<(), HistoryError> {
-    while let Some(job) = writer.next_flush_job() {
-        let job_id = job.id();
-        let result = job
-            .run(&history::Unthrottled)
-            .and_then(|job_result| writer.install(job_result));
-        if result.is_err() {
-            writer.job_failed(job_id);
-            return result;
-        }
-    }
-    Ok(())
-}
-
-/// Runs all pending index jobs on the calling thread.
-///
-/// # Errors
-/// The index's error.
-pub fn run_jobs(writer: &mut Writer) -> Result<(), HistoryError> {
-    while let Some(job) = writer.next_job() {
-        writer.install(job.run(&history::Unthrottled)?)?;
-    }
-    Ok(())
-}
-
-/// Flushes the index, but leaves data in memory if the disk is full, so that the node can still start and
-/// serve reads.
-fn flush_unless_disk_full(writer: &mut Writer) -> Result<(), HistoryError> {
-    match run_flushes(writer) {
-        Err(HistoryError::Io { source, .. }) if source.kind() == std::io::ErrorKind::StorageFull => Ok(()),
-        result => result,
-    }
 }
 
 fn open_history(

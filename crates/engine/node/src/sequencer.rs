@@ -12,6 +12,7 @@ mod audit_intents;
 mod batch;
 mod cross_shard;
 mod dedicated_blocks;
+mod due_work;
 mod erased_accounts;
 mod job;
 mod order;
@@ -37,33 +38,24 @@ use crate::reads::{DeferredReply, StateRead};
 use crate::recovery::apply_block;
 use crate::reply::ReplySender;
 use crate::shared::SharedState;
+use crate::snapshots::{SnapshotMark, SnapshotPolicy};
 use crate::{NodeError, NodeOptions, Preconditions, Reply, SubmitError};
 use access::{Access, ChangeResult};
 use actions::{RequestAction, action_for};
 use controls::Controls;
 use cross_shard::{CrossShard, Route};
 use dedicated_blocks::DedicatedEntry;
+use due_work::SCHEDULED_PER_COMMAND;
 use journal::{Block, Draft};
-use ledger::{AccountNumber, ActorId, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
+use ledger::{AccountNumber, Archive, CommandBody, Height, Outcome, RowNumber, TimestampNs};
 use records::Records;
-use shards::{Placement, Refusal, ShardId};
+use shards::{Placement, ShardId};
 use state::{Command, Snapshot, State};
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use waiting_reads::ABANDONED_READ_SWEEP_MIN;
 use waiting_writes::Place;
-
-/// Pending transfers released by one command.
-const EXPIRIES_PER_COMMAND: u32 = 8_190;
-/// Scheduled transfers applied by one command. Small enough that other requests are served during a payroll
-/// run.
-const SCHEDULED_PER_COMMAND: usize = 2_048;
-/// The age, in ledger time, at which a snapshot counts as old.
-const OLD_SNAPSHOT_AGE_NS: u64 = 5_000_000_000;
-/// Once the last snapshot is old, the row threshold is divided by this. A lightly loaded node then replays
-/// seconds of blocks at restart, not an hour.
-const OLD_SNAPSHOT_DIVISOR: u64 = 16;
 
 /// The result of applying another writer's final block.
 pub struct AppliedBlock {
@@ -73,6 +65,12 @@ pub struct AppliedBlock {
     pub snapshot: Option<Snapshot>,
     /// Next row of history after this block.
     pub next_row: RowNumber,
+}
+
+/// The state after the last block of a node that has stopped.
+pub struct FinalState {
+    pub height: Height,
+    pub snapshot: Snapshot,
 }
 
 pub struct Sequencer<A: Archive> {
@@ -111,24 +109,18 @@ pub struct Sequencer<A: Archive> {
     pins: pins::Pins,
     /// Whether this writer is refused, or has not caught up with shard 0.
     pub(crate) is_gate_closed: bool,
-    rows_at_snapshot: RowNumber,
-    /// The ledger time from which the last snapshot counts as old. A snapshot taken by an earlier process is
-    /// always old.
-    snapshot_old_at: TimestampNs,
+    snapshot_policy: SnapshotPolicy,
     block_events_max: usize,
     block_bytes_max: usize,
-    snapshot_interval_rows: u64,
 }
 
 impl<A: Archive> Sequencer<A> {
-    /// Continues from a state at height `durable_height` that was restored from a snapshot with `snapshot_rows`
-    /// rows. Counting from that snapshot keeps replay bounded even if the process restarts before it reaches
-    /// the threshold itself. The first command of the term is `BeginEpoch`.
+    /// Continues from a state at height `durable_height`. The first command of the term is `BeginEpoch`.
     pub fn new(
         state: State,
         history: A,
         durable_height: Height,
-        snapshot_rows: RowNumber,
+        last_snapshot: SnapshotMark,
         options: &NodeOptions,
     ) -> Self {
         let hold_ages = HoldAgeTracker::from_ledger(state.ledger());
@@ -157,11 +149,9 @@ impl<A: Archive> Sequencer<A> {
             outages: outages::Outages::default(),
             pins: pins::Pins::default(),
             is_gate_closed: false,
-            rows_at_snapshot: snapshot_rows,
-            snapshot_old_at: TimestampNs(0),
+            snapshot_policy: SnapshotPolicy::new(options, last_snapshot),
             block_events_max: options.block_events_max,
             block_bytes_max: options.block_bytes_max,
-            snapshot_interval_rows: options.snapshot_rows,
         }
     }
 
@@ -385,51 +375,6 @@ impl<A: Archive> Sequencer<A> {
         ))
     }
 
-    /// Applies scheduled transfers that are due. Returns true if there may be more.
-    ///
-    /// # Errors
-    /// [`NodeError::Archive`], which is fatal.
-    pub fn apply_scheduled(&mut self, now: TimestampNs) -> Result<bool, NodeError> {
-        if self.apply_next_stop(now)? {
-            return Ok(true);
-        }
-        let ledger = self.state.ledger();
-        if self.next_scheduled().is_none_or(|due| due > now) {
-            self.pins.of_schedule = None;
-            return Ok(false);
-        }
-        if self.state.uses_pins() {
-            return self.apply_due_with_pins(now);
-        }
-        // Use the timestamp that the command will be assigned.
-        let command_timestamp = self.state.next_timestamp(now);
-        let body =
-            CommandBody::ApplyScheduled(ledger.due_transfers(command_timestamp, SCHEDULED_PER_COMMAND));
-        let actor = ActorId(0);
-        let command = ledger::Command { actor, body }.into();
-        if self.state.shard_refusal(&self.history, now, &command)? == Some(Refusal::Busy) {
-            return Ok(false);
-        }
-        self.apply(now, command)?;
-        Ok(true)
-    }
-
-    /// Releases expired pending transfers. Returns true if there may be more.
-    ///
-    /// # Errors
-    /// [`NodeError::Archive`], which is fatal.
-    pub fn expire_holds(&mut self, now: TimestampNs) -> Result<bool, NodeError> {
-        if self.next_expiry().is_none_or(|due| due > now) {
-            return Ok(false);
-        }
-        let body = CommandBody::ExpirePending {
-            limit: EXPIRIES_PER_COMMAND,
-        };
-        let actor = ActorId(0);
-        self.apply(now, ledger::Command { actor, body }.into())?;
-        Ok(true)
-    }
-
     /// The current access-control state.
     pub fn access(&self) -> &Access {
         self.state.access()
@@ -480,29 +425,9 @@ impl<A: Archive> Sequencer<A> {
             .store(scheduled, Ordering::Relaxed);
     }
 
-    /// When the next pending or scheduled transfer is due.
-    pub fn next_due_at(&self) -> Option<TimestampNs> {
-        let next_stop = self.state.next_stop().map(|_| TimestampNs(0));
-        [self.next_expiry(), self.next_scheduled(), next_stop]
-            .into_iter()
-            .flatten()
-            .min()
-    }
-
-    fn next_expiry(&self) -> Option<TimestampNs> {
-        // No control stops an expiry, but a restore may suspend it.
-        let awaits_restore = self.state.controls().recovery().is_paused();
-        self.state.ledger().next_expiry().filter(|_| !awaits_restore)
-    }
-
     /// Whether this shard may lack restrictions of shard 0, after a restart or a restore.
     fn is_paused(&self) -> bool {
         self.is_gate_closed || self.state.controls().recovery().is_paused()
-    }
-
-    /// Whether a pending or scheduled transfer is due.
-    pub fn has_due_work(&self, now: TimestampNs) -> bool {
-        self.next_due_at().is_some_and(|due| due <= now)
     }
 
     /// Whether the open block is full and must be committed before the next write.
@@ -551,7 +476,7 @@ impl<A: Archive> Sequencer<A> {
         );
         let mut batch = std::mem::replace(&mut self.open_block, next_block);
         batch.next_row = self.state.ledger().rows();
-        batch.snapshot = self.snapshot_if_due();
+        batch.snapshot = self.snapshot_policy.take_if_due(&mut self.state, height);
         let access = self.state.access();
         batch.access = (access.revision() != self.sealed_access_revision).then(|| access.clone());
         self.sealed_access_revision = access.revision();
@@ -614,26 +539,18 @@ impl<A: Archive> Sequencer<A> {
             .draft
             .set_rules_version(self.state.rules_version());
         Ok(AppliedBlock {
-            snapshot: self.snapshot_if_due(),
+            snapshot: self.snapshot_policy.take_if_due(&mut self.state, block.height),
             next_row: self.state.ledger().rows(),
             outcomes,
         })
     }
 
-    fn snapshot_if_due(&mut self) -> Option<Snapshot> {
-        let (rows, now) = (self.state.ledger().rows(), self.state.last_timestamp());
-        let threshold_rows = match now < self.snapshot_old_at {
-            true => self.snapshot_interval_rows,
-            false => self.snapshot_interval_rows / OLD_SNAPSHOT_DIVISOR,
-        };
-        // A snapshot copies every account, so enough rows must have accumulated to justify the cost.
-        let threshold_rows = threshold_rows
-            .max(2 * u64::from(self.state.ledger().accounts_len()))
-            .max(1);
-        (rows.0 - self.rows_at_snapshot.0 >= threshold_rows).then(|| {
-            self.rows_at_snapshot = rows;
-            self.snapshot_old_at = TimestampNs(now.0.saturating_add(OLD_SNAPSHOT_AGE_NS));
-            self.state.snapshot()
+    /// The state at shutdown, unless it holds something that is not durable.
+    pub(crate) fn final_state(&mut self) -> Option<FinalState> {
+        let is_durable = !self.open_block_has_entries() && !self.is_committing();
+        (is_durable && self.durable_height > Height(0)).then(|| FinalState {
+            height: self.durable_height,
+            snapshot: self.state.snapshot(),
         })
     }
 

@@ -6,7 +6,7 @@ use crate::committer::Committer;
 use crate::inbox::{CommittedBlock, InboxBatch};
 use crate::priority::Priority;
 use crate::reads::StateRead;
-use crate::sequencer::{Batch, Sequencer};
+use crate::sequencer::{Batch, FinalState, Sequencer};
 use crate::shared::SharedState;
 use crate::shares::FairQueue;
 use crate::{NodeError, SubmitError};
@@ -135,7 +135,7 @@ pub fn run_sequencer(
     clock: &dyn Clock,
     committer: &Committer,
     batches: &Sender<Batch>,
-) -> Result<(), NodeError> {
+) -> Result<Option<FinalState>, NodeError> {
     Priority::Critical.apply();
     loop {
         let timeout = sequencer.poll_timeout(shared, clock);
@@ -148,7 +148,7 @@ pub fn run_sequencer(
             batches.send(batch).expect("the committer outlives the sequencer");
         }
         if finished {
-            return Ok(());
+            return Ok(sequencer.sequencer.final_state());
         }
     }
 }

@@ -68,7 +68,7 @@ impl SteppedNode {
             recovered.state,
             recovered.history_reader,
             height,
-            recovered.snapshot_rows,
+            recovered.last_snapshot,
             options,
         );
         Self {
@@ -278,6 +278,20 @@ fn expired_hold_does_not_fail_a_transfer_in_the_same_step() {
         panic!("expected a reply to a transfer request")
     };
     assert_eq!(replies[0].result, CreateTransferResult::Created);
+}
+
+#[test]
+fn blocks_without_rows_make_a_snapshot_due() {
+    let options = NodeOptions {
+        snapshot_every_blocks: 3,
+        ..NodeOptions::new("/data")
+    };
+    let mut node = SteppedNode::with_options(&options);
+    for _ in 0..7 {
+        node.submit(create_two_accounts());
+        let batch = node.step().expect("the step seals a block");
+        assert_eq!(batch.snapshot.is_some(), batch.height.0.is_multiple_of(3));
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! the continuous check use this to check each account's totals after every row. The module is pure.
 
 use ledger::{
-    AccountNumber, Amount, Balances, Row, RowKind, Snapshot, TimestampNs, TransferFlags, TransferId,
+    AccountNumber, Amount, Balances, LedgerId, Row, RowKind, Snapshot, TimestampNs, TransferFlags, TransferId,
 };
 use std::collections::HashMap;
 
@@ -26,7 +26,11 @@ impl ShadowBalances {
                 .open_pendings()
                 .map(|hold| (hold.id, hold.amount))
                 .collect(),
-            ..Self::default()
+            last_row_timestamp: snapshot.last_row_timestamp(),
+            last_account_timestamp: snapshot
+                .accounts()
+                .last()
+                .map_or(TimestampNs(0), |it| it.timestamp),
         }
     }
 
@@ -34,6 +38,29 @@ impl ShadowBalances {
     pub fn grow_to(&mut self, count: u32) {
         self.accounts
             .resize(self.accounts.len().max(count as usize), Balances::default());
+    }
+
+    /// Sets the totals that an existing account had before the first applied row.
+    pub fn adopt_balances(&mut self, account: AccountNumber, balances: Balances) {
+        self.accounts[account.0 as usize] = balances;
+    }
+
+    /// Registers a hold that was created before the first applied row.
+    pub fn adopt_hold(&mut self, id: TransferId, amount: Amount) {
+        self.open_holds.insert(id, amount);
+    }
+
+    #[must_use]
+    pub fn has_hold(&self, id: TransferId) -> bool {
+        self.open_holds.contains_key(&id)
+    }
+
+    /// The ledgers whose debits differ from their credits. `ledgers` has the ledger of each account.
+    #[must_use]
+    pub fn unbalanced_ledgers(&self, ledgers: &[LedgerId]) -> Vec<LedgerId> {
+        let accounts = ledgers.iter().copied().zip(self.accounts.iter().copied());
+        let (.., unbalanced) = crate::trial_balance::summarize(accounts);
+        unbalanced
     }
 
     /// Registers a new account with zero balances.

@@ -148,6 +148,9 @@ impl SharedState {
     pub fn new(options: &NodeOptions, recovered: &Recovered) -> Self {
         let height = recovered.head.height;
         let metrics = Metrics::default();
+        metrics
+            .replayed_blocks
+            .store(recovered.replayed_blocks, Ordering::Relaxed);
         metrics.height.store(height.0, Ordering::Relaxed);
         metrics.indexed_height.store(height.0, Ordering::Relaxed);
         metrics

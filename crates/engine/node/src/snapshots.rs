@@ -9,18 +9,23 @@
 //! `length u32 · tag (16) · ciphertext`. The key is derived from the salt and the nonce is the chunk number.
 //! The header and a last-chunk flag are associated data.
 
+mod chunks;
+mod policy;
+
+pub use policy::{SnapshotMark, SnapshotPolicy};
+
 use crate::NodeError;
+use chunks::{ChunkReader, ChunkWriter};
 use history::Position;
 use ledger::{Height, RowNumber};
 use state::{Snapshot, State};
 use std::io;
 use std::path::{Path, PathBuf};
-use storage::{DataKey, KeyId, KeyRing, NONCE_BYTES, Nonce, Storage, TAG_BYTES};
+use storage::{DataKey, KeyId, KeyRing, Storage};
 
 const MAGIC: &[u8; 8] = b"SHQSNAP\0";
 const FORMAT_VERSION: u32 = 1;
 const HEADER_BYTES: usize = 8 + 4 + 4 + 8 + 32 + 8 + 4 + 16;
-const CHUNK_BYTES: usize = 1 << 20;
 /// The minimum number of snapshots to retain, because history may be behind the newest one.
 const RETAINED_MIN: usize = 3;
 
@@ -52,35 +57,25 @@ pub fn write(
     position: SnapshotPosition,
     snapshot: &Snapshot,
 ) -> Result<(), NodeError> {
-    let mut plaintext = Vec::new();
-    snapshot
-        .encode(&mut plaintext)
-        .expect("writing to a Vec cannot fail");
     let mut salt = [0; 16];
     aws_lc_rs::rand::fill(&mut salt).expect("the system's random generator works");
     let data_key = keys.current();
-    let mut file = encode_header(data_key.id(), position, snapshot.rules_version(), salt);
-    let header: [u8; HEADER_BYTES] = file[..].try_into().expect("the header has a fixed length");
-    let key = file_key(&data_key, &salt);
-    let chunks = plaintext.chunks_mut(CHUNK_BYTES);
-    let last_chunk = chunks.len().saturating_sub(1);
-    for (number, chunk) in chunks.enumerate() {
-        let tag = key.encrypt(
-            nonce(number),
-            &associated_data(&header, number == last_chunk),
-            chunk,
-        );
-        file.extend_from_slice(
-            &u32::try_from(chunk.len())
-                .expect("a chunk is at most 1 MiB")
-                .to_le_bytes(),
-        );
-        file.extend_from_slice(&tag);
-        file.extend_from_slice(chunk);
-    }
+    let header = encode_header(data_key.id(), position, snapshot.rules_version(), salt);
+    let header: [u8; HEADER_BYTES] = header[..].try_into().expect("the header has a fixed length");
     let path = directory.join(file_name(position.height));
-    storage
-        .replace(&path, &file)
+    let temporary = path.with_extension("tmp");
+    remove(storage, &temporary)?;
+    let written = storage.create(&temporary).and_then(|file| {
+        let mut chunks = ChunkWriter::new(file, header, file_key(&data_key, &salt))?;
+        snapshot.encode(&mut chunks)?;
+        chunks.finish()
+    });
+    if written.is_err() {
+        // Report the first error. If the removal fails, the next start removes the file.
+        let _ = storage.remove(&temporary);
+    }
+    written
+        .and_then(|()| storage.commit_temporary(&temporary, &path))
         .map_err(|source| NodeError::File { path, source })
 }
 
@@ -137,7 +132,7 @@ pub fn prune(
     }
     let is_usable = |path: &PathBuf| {
         read_position(storage, path).is_ok_and(|position| position.is_within(history))
-            && decrypt(storage, path, keys).is_ok()
+            && ChunkReader::open(storage, path, keys).is_ok_and(ChunkReader::is_intact)
     };
     let recovery_index = paths.iter().rposition(is_usable);
     for (index, path) in paths[..surplus].iter().enumerate() {
@@ -205,44 +200,13 @@ fn load(
     if !accept(position) {
         return Ok(None);
     }
-    let plaintext = decrypt(storage, path, keys)?;
-    let state = State::restore_with_hash_seed(&plaintext, hash_seed).map_err(|error| error.to_string())?;
+    let mut chunks = ChunkReader::open(storage, path, keys).map_err(|error| error.to_string())?;
+    let restored = State::restore_from(&mut chunks, hash_seed);
+    let state = restored.map_err(|error| chunks.failure.unwrap_or_else(|| error.to_string()))?;
     if state.ledger().rows() != position.next_row {
         return Err("the snapshot's row count differs from its header".to_owned());
     }
     Ok(Some((position, state)))
-}
-
-/// Decrypts and authenticates a whole snapshot.
-fn decrypt(storage: &dyn Storage, path: &Path, keys: &KeyRing) -> Result<Vec<u8>, String> {
-    let file = storage.read(path).map_err(|error| error.to_string())?;
-    let (header, mut rest) = file
-        .split_first_chunk::<HEADER_BYTES>()
-        .ok_or("the file is shorter than a snapshot header")?;
-    let (_, key_id, salt) = parse_header(header)?;
-    let key = file_key(&*keys.get(key_id).map_err(|error| error.to_string())?, &salt);
-    let mut plaintext = Vec::with_capacity(rest.len());
-    let mut chunk_number = 0;
-    while !rest.is_empty() {
-        let (length, remaining) = rest.split_first_chunk::<4>().ok_or("a chunk is truncated")?;
-        let (tag, remaining) = remaining
-            .split_first_chunk::<TAG_BYTES>()
-            .ok_or("a chunk is truncated")?;
-        let length = u32::from_le_bytes(*length) as usize;
-        let (chunk, remaining) = remaining.split_at_checked(length).ok_or("a chunk is truncated")?;
-        let start = plaintext.len();
-        plaintext.extend_from_slice(chunk);
-        key.decrypt(
-            nonce(chunk_number),
-            &associated_data(header, remaining.is_empty()),
-            &mut plaintext[start..],
-            tag,
-        )
-        .map_err(|error| error.to_string())?;
-        rest = remaining;
-        chunk_number += 1;
-    }
-    Ok(plaintext)
 }
 
 fn list_snapshots(storage: &dyn Storage, directory: &Path) -> Result<Vec<PathBuf>, NodeError> {
@@ -321,18 +285,6 @@ fn file_key(key: &DataKey, salt: &[u8; 16]) -> DataKey {
     let mut purpose = b"snapshot ".to_vec();
     purpose.extend_from_slice(salt);
     key.derive(&purpose)
-}
-
-fn nonce(chunk: usize) -> Nonce {
-    let mut nonce = [0; NONCE_BYTES];
-    nonce[..8].copy_from_slice(&(chunk as u64).to_le_bytes());
-    nonce
-}
-
-fn associated_data(header: &[u8; HEADER_BYTES], is_last_chunk: bool) -> [u8; HEADER_BYTES + 1] {
-    let mut bytes = [u8::from(is_last_chunk); HEADER_BYTES + 1];
-    bytes[..HEADER_BYTES].copy_from_slice(header);
-    bytes
 }
 
 #[cfg(test)]

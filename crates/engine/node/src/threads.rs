@@ -12,10 +12,12 @@ use crate::error::stop_process;
 use crate::follower::{Follower, run_follower};
 use crate::inbox::Promotion;
 use crate::indexer::{INDEXER_ALIVE, IndexerMessage, run_indexer};
-use crate::recovery::{DataLayout, Recovered, discard_damaged_index, run_flushes};
-use crate::sequencer::Sequencer;
+use crate::rebuild::run_flushes;
+use crate::recovery::{DataLayout, Recovered, discard_damaged_index};
+use crate::sequencer::{FinalState, Sequencer};
 use crate::sequencing::{SequencerLoop, run_sequencer};
 use crate::shared::{INDEX_BACKLOG_MAX, MERGE_BACKLOG_MAX, SharedState};
+use crate::snapshots::SnapshotPosition;
 use crate::throttle::BacklogThrottle;
 use crate::{NodeError, NodeOptions};
 use crossbeam_channel::Sender;
@@ -54,7 +56,9 @@ pub enum StartMode {
 /// The threads of a running node, in the order in which shutdown joins them.
 pub struct NodeThreads {
     /// This thread joins the committer, if there is one. `None` once it has been joined.
-    sequencer: Option<JoinHandle<()>>,
+    sequencer: Option<JoinHandle<Option<FinalState>>>,
+    final_state: Option<FinalState>,
+    snapshot_worker: BackgroundWorker,
     indexer: JoinHandle<history::Writer>,
     flusher: JoinHandle<()>,
     merger: JoinHandle<()>,
@@ -67,11 +71,11 @@ impl NodeThreads {
     /// Waits until all accepted requests are answered. The inbox must already be stopping.
     pub fn join_sequencer(&mut self) {
         if let Some(sequencer) = self.sequencer.take() {
-            sequencer.join().expect(THREADS_NEVER_PANIC);
+            self.final_state = sequencer.join().expect(THREADS_NEVER_PANIC);
         }
     }
 
-    /// Joins all threads and flushes the index.
+    /// Joins all threads, flushes the index and takes a snapshot, so that the next start replays nothing.
     pub fn join(mut self) {
         self.join_sequencer();
         let mut writer = self.indexer.join().expect(THREADS_NEVER_PANIC);
@@ -82,6 +86,20 @@ impl NodeThreads {
         writer.freeze();
         if let Err(error) = run_flushes(&mut writer) {
             tracing::warn!(%error, "cannot flush the index; the next start will replay more blocks");
+        }
+        let indexed = writer.durable_position();
+        if let Some(state) = self.final_state.filter(|state| state.height == indexed.height) {
+            let position = SnapshotPosition {
+                height: indexed.height,
+                hash: indexed.hash,
+                next_row: indexed.next_row,
+            };
+            if let Err(error) = self
+                .snapshot_worker
+                .write_snapshot(position, &state.snapshot, indexed)
+            {
+                tracing::warn!(%error, "cannot write a snapshot; the next start will replay more blocks");
+            }
         }
     }
 }
@@ -129,7 +147,7 @@ pub fn start_threads(
         recovered.state,
         recovered.history_reader.clone(),
         recovered.head.height,
-        recovered.snapshot_rows,
+        recovered.last_snapshot,
         options,
     );
     let (writer, history) = (recovered.history_writer, recovered.history_reader);
@@ -137,6 +155,7 @@ pub fn start_threads(
     let [indexer_shared, disk_shared, flusher_shared, merger_shared] = shared_clones;
     let (flusher_to_indexer, merger_to_indexer) = (to_indexer.clone(), to_indexer.clone());
     let flush_worker = merge_worker.clone();
+    let snapshot_worker = merge_worker.clone();
     let (hook_storage, hook_options) = (storage.clone(), options.clone());
     let on_lost_term = match &start_mode {
         StartMode::Follower { on_lost_term } => Some(on_lost_term.clone()),
@@ -173,7 +192,7 @@ pub fn start_threads(
     })?;
     let sequencer_on_fatal = on_fatal.clone();
     let sequencer = spawn("sequencer", &on_fatal, move || {
-        run_sequencer_thread(
+        let final_state = run_sequencer_thread(
             sequencer,
             history,
             start_mode,
@@ -183,10 +202,12 @@ pub fn start_threads(
             &sequencer_on_fatal,
         )?;
         to_indexer.send(IndexerMessage::Stop).expect(INDEXER_ALIVE);
-        Ok(())
+        Ok(final_state)
     })?;
     Ok(NodeThreads {
         sequencer: Some(sequencer),
+        final_state: None,
+        snapshot_worker,
         indexer,
         flusher,
         merger,
@@ -205,7 +226,7 @@ fn run_sequencer_thread(
     clock: &SystemClock,
     indexer: &Sender<IndexerMessage>,
     on_fatal: &FatalErrorHook,
-) -> Result<(), NodeError> {
+) -> Result<Option<FinalState>, NodeError> {
     let is_remote = matches!(start_mode, StartMode::Follower { .. });
     let (sequencer, journal, term) = match start_mode {
         StartMode::Writer { journal, term, .. } => {
@@ -218,9 +239,10 @@ fn run_sequencer_thread(
             )
         }
         StartMode::Follower { .. } => {
-            match run_follower(Follower::new(sequencer, history), shared, indexer)? {
-                Some((sequencer, Promotion { journal, term })) => (sequencer, journal, term),
-                None => return Ok(()),
+            let mut follower = Follower::new(sequencer, history);
+            match run_follower(&mut follower, shared, indexer)? {
+                Some(Promotion { journal, term }) => (follower.into_sequencer(), journal, term),
+                None => return Ok(follower.final_state()),
             }
         }
     };
@@ -233,10 +255,10 @@ fn run_sequencer_thread(
         thread_committer.run(&batch_receiver, &committer_shared)
     })?;
     shared.inbox.set_follower(false);
-    run_sequencer(sequencer, shared, clock, &committer, &batch_sender)?;
+    let final_state = run_sequencer(sequencer, shared, clock, &committer, &batch_sender)?;
     drop(batch_sender);
     committer_thread.join().expect(THREADS_NEVER_PANIC);
-    Ok(())
+    Ok(final_state)
 }
 
 /// Spawns a named thread. If it fails, calls `on_fatal` and terminates the process.

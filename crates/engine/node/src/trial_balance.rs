@@ -98,7 +98,7 @@ pub fn check(view: &LedgerView) -> BalanceCheck {
 }
 
 /// Returns the account count, the ledger count and the unbalanced ledgers.
-fn summarize(accounts: impl Iterator<Item = (LedgerId, Balances)>) -> (u64, u64, Vec<LedgerId>) {
+pub fn summarize(accounts: impl Iterator<Item = (LedgerId, Balances)>) -> (u64, u64, Vec<LedgerId>) {
     // Debits minus credits, modulo 2^128: the sum may overflow, but a balanced ledger still sums to zero.
     let mut ledgers: BTreeMap<LedgerId, (u128, u128)> = BTreeMap::new();
     let mut count = 0;

@@ -4,9 +4,15 @@
 //! history index, and compares the results with the recorded ones. It also recomputes balances from the rows
 //! alone, checks the invariants, and finally compares the directory's index with the scratch index row by
 //! row.
+//!
+//! After an interruption, the next run checks every block again, but resumes the replay from a snapshot in the scratch
+//! directory. Such a snapshot is taken only while everything before it has verified.
 
-use crate::recovery::{DataLayout, apply_block, run_jobs};
+use crate::background::BackgroundWorker;
+use crate::rebuild::Rebuild;
+use crate::recovery::{DataLayout, apply_block};
 use crate::shadow_balances::ShadowBalances;
+use crate::snapshots::{self, SnapshotMark, SnapshotPosition};
 use crate::{NodeError, NodeOptions};
 use history::{Filter, Order, Reader, Writer};
 use journal::{Block, ShardId};
@@ -19,6 +25,7 @@ use storage::{FileSystem, KeyRing, Storage};
 
 /// The most problems to list. Further ones are only counted.
 const LISTED_PROBLEMS_MAX: usize = 100;
+const OTHER_JOURNAL: &str = "the interrupted verification replayed another journal";
 
 /// What verification found.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +35,8 @@ pub struct VerifyReport {
     pub hash: [u8; 32],
     /// The number of valid blocks.
     pub blocks: u64,
+    /// The number of those that an interrupted verification had already replayed.
+    pub resumed_blocks: u64,
     pub events: u64,
     /// Accounts after the replay.
     pub accounts: u64,
@@ -107,20 +116,25 @@ pub fn verify_with_storage(
     let _lock = crate::node::lock_directory(&options.directory)?;
     let keys = KeyRing::read_file(&**storage, &layout.key_file)?;
     let scratch_directory = options.directory.join("verify.tmp");
-    remove_directory(&scratch_directory)?;
-    storage
-        .create_directory(&scratch_directory)
-        .map_err(|source| file_error(&scratch_directory, source))?;
-    let result = Verification::new(storage, &scratch_directory, &keys).and_then(|verification| {
+    let was_interrupted = scratch_directory.exists();
+    let mut attempt = || {
+        let verification = Verification::new(storage, options, &scratch_directory, &keys)?;
         verification.run(storage, &layout, (&keys, ShardId(options.shard)), &mut progress)
-    });
+    };
+    let mut result = attempt();
+    if was_interrupted && !result.as_ref().is_ok_and(VerifyReport::is_ok) {
+        // The scratch files may be damaged, or belong to another journal.
+        remove_directory(&scratch_directory)?;
+        result = attempt();
+    }
     remove_directory(&scratch_directory)?;
     result
 }
 
 struct Verification {
     state: State,
-    scratch_writer: Writer,
+    resumed_at: Option<SnapshotPosition>,
+    scratch: Rebuild,
     scratch_reader: Reader,
     shadow_balances: ShadowBalances,
     outcomes: Vec<Outcome>,
@@ -128,18 +142,37 @@ struct Verification {
 }
 
 impl Verification {
-    fn new(storage: &Arc<dyn Storage>, scratch_directory: &Path, keys: &KeyRing) -> Result<Self, NodeError> {
+    fn new(
+        storage: &Arc<dyn Storage>,
+        options: &NodeOptions,
+        scratch_directory: &Path,
+        keys: &KeyRing,
+    ) -> Result<Self, NodeError> {
+        // With a key of its own, the scratch directory cannot accept a node's unverified snapshot.
+        let keys = KeyRing::new(keys.current().derive(b"verify"));
         let (writer, reader) = Writer::open(
             storage.clone(),
             scratch_directory,
-            keys,
+            &keys,
             history::Options::default(),
         )?;
+        let seed = crate::node::random_u64();
+        let is_indexed = |position: SnapshotPosition| position.is_within(writer.durable_position());
+        let (resumed_at, state) =
+            snapshots::load_newest(&**storage, scratch_directory, &keys, seed, is_indexed)?.unzip();
+        let mut state = state.unwrap_or_else(|| State::with_hash_seed(seed));
+        let start = SnapshotMark::of(&state, resumed_at.map_or(Height(0), |position| position.height));
+        let worker = BackgroundWorker {
+            storage: storage.clone(),
+            snapshot_directory: scratch_directory.to_owned(),
+            keys,
+        };
         Ok(Self {
-            state: State::with_hash_seed(crate::node::random_u64()),
-            scratch_writer: writer,
+            shadow_balances: ShadowBalances::from_snapshot(&state.ledger_mut().snapshot()),
+            state,
+            resumed_at,
+            scratch: Rebuild::new(writer, worker, options, start),
             scratch_reader: reader,
-            shadow_balances: ShadowBalances::default(),
             outcomes: Vec::new(),
             report: VerifyReport::default(),
         })
@@ -180,6 +213,9 @@ impl Verification {
         self.report.torn_bytes = summary.torn_tail.map_or(0, |torn| torn.bytes);
         self.report.accounts = u64::from(self.state.ledger().accounts_len());
         self.report.rows = self.state.ledger().rows().0;
+        if self.report.is_ok() && self.scratch_reader.published_position().height > summary.head.height {
+            self.report.add_problem(OTHER_JOURNAL.to_owned());
+        }
         if self.report.is_ok() {
             self.report.shards = self.state.shards().cloned();
             self.check_totals();
@@ -189,6 +225,13 @@ impl Verification {
     }
 
     fn replay_block(&mut self, block: &Block) -> Result<(), NodeError> {
+        if let Some(resumed_at) = self.resumed_at.filter(|position| block.height <= position.height) {
+            if block.height == resumed_at.height && block.hash.0 != resumed_at.hash {
+                self.report.add_problem(OTHER_JOURNAL.to_owned());
+            }
+            self.report.resumed_blocks += 1;
+            return Ok(());
+        }
         match apply_block(&mut self.state, &self.scratch_reader, block, &mut self.outcomes) {
             Err(error @ (NodeError::ReplayDiffers { .. } | NodeError::UnknownRules { .. })) => {
                 self.report.add_problem(error.to_string());
@@ -212,10 +255,14 @@ impl Verification {
                 self.report
                     .add_problem(format!("block {}: {mismatch}", block.height));
             }
-            self.scratch_writer.append(outcome)?;
         }
-        self.scratch_writer.commit(block.height, block.hash.0)?;
-        run_jobs(&mut self.scratch_writer)?;
+        self.scratch.index_block(block, &self.outcomes)?;
+        if self.report.is_ok() && self.scratch.is_snapshot_due(&self.state, block.height) {
+            self.check_totals();
+            if self.report.is_ok() {
+                self.scratch.save(&mut self.state, block)?;
+            }
+        }
         self.state
             .ledger_mut()
             .forget_archived(self.scratch_reader.archived_below());

@@ -18,7 +18,7 @@ const TRIAL_BALANCE_SAMPLES: usize = 150;
 /// The number of concurrent clients.
 const CLIENT_COUNT: u128 = 64;
 
-fn options(directory: &Path) -> NodeOptions {
+pub fn options(directory: &Path) -> NodeOptions {
     NodeOptions {
         snapshot_rows: 100,
         index_flush_rows: 64,
@@ -32,7 +32,7 @@ fn open(directory: &Path) -> Node {
     Node::open(&options(directory), |_, _| {}).expect("the node opens")
 }
 
-async fn call(node: &Node, body: RequestBody) -> Reply {
+pub async fn call(node: &Node, body: RequestBody) -> Reply {
     let request = Request {
         actor: ActorId(0),
         body,
@@ -41,7 +41,7 @@ async fn call(node: &Node, body: RequestBody) -> Reply {
     node.submit_and_wait(request).await.expect("the node replies")
 }
 
-fn transfers(first_id: u128, count: u128) -> RequestBody {
+pub fn transfers(first_id: u128, count: u128) -> RequestBody {
     let transfer = |id| Transfer {
         id: TransferId(id),
         debit_account_id: AccountId(1),
@@ -57,7 +57,7 @@ fn transfers(first_id: u128, count: u128) -> RequestBody {
     })
 }
 
-async fn open_with_accounts(directory: &Path) -> Node {
+pub async fn open_with_accounts(directory: &Path) -> Node {
     let node = open(directory);
     let account = |id| Account {
         id: AccountId(id),
@@ -73,7 +73,7 @@ async fn open_with_accounts(directory: &Path) -> Node {
     node
 }
 
-fn stop(node: &Node) {
+pub fn stop(node: &Node) {
     tokio::task::block_in_place(|| node.stop());
 }
 
@@ -219,10 +219,8 @@ fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
-/// Until history is durable up to a new snapshot, recovery can use only the one from which this process
-/// started.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_readable_snapshot_is_not_pruned_for_a_new_one() {
+async fn damaged_snapshots_are_replaced() {
     let directory = TempDir::new().unwrap();
     let node = open_with_accounts(directory.path()).await;
     for round in 0..5 {
@@ -230,7 +228,6 @@ async fn only_readable_snapshot_is_not_pruned_for_a_new_one() {
     }
     stop(&node);
     let old_snapshots = snapshot_names(directory.path());
-    let oldest = old_snapshots.first().unwrap();
     for newer in old_snapshots.iter().skip(1) {
         std::fs::write(directory.path().join("snapshots").join(newer), [7; 1_000]).unwrap();
     }
@@ -240,10 +237,10 @@ async fn only_readable_snapshot_is_not_pruned_for_a_new_one() {
         new_snapshots.last() > old_snapshots.last(),
         "expected a new snapshot: {new_snapshots:?}"
     );
-    assert!(
-        new_snapshots.contains(oldest),
-        "{oldest} of {old_snapshots:?} is not in {new_snapshots:?}"
-    );
+    let node = Node::open(&options(directory.path()), |height, _| {
+        panic!("replayed block {height}")
+    });
+    stop(&node.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]

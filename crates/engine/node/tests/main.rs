@@ -4,5 +4,6 @@ mod following;
 mod healing;
 mod keys;
 mod node;
+mod replay;
 mod simulation;
 mod verify;

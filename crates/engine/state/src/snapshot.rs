@@ -14,7 +14,7 @@ use ledger::{
 };
 use records::Records;
 use shards::Shards;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 
 const MAGIC: [u8; 4] = *b"SHST";
 const FORMAT_VERSION: u32 = 1;
@@ -60,9 +60,20 @@ impl State {
     ///
     /// # Errors
     /// [`RestoreError`] if the bytes are not valid output of [`Snapshot::encode`].
-    pub fn restore_with_hash_seed(bytes: &[u8], seed: u64) -> Result<Self, RestoreError> {
-        let Some(rest) = bytes.strip_prefix(&MAGIC) else {
-            let ledger = Ledger::restore_with_hash_seed(bytes, seed)?;
+    pub fn restore_with_hash_seed(mut bytes: &[u8], seed: u64) -> Result<Self, RestoreError> {
+        Self::restore_from(&mut bytes, seed)
+    }
+
+    /// Like [`State::restore_with_hash_seed`], from a stream that ends with the snapshot. The ledger is decoded as it
+    /// is read, and the other sections are buffered one at a time.
+    ///
+    /// # Errors
+    /// [`RestoreError`]. A failed read is [`RestoreError::Length`].
+    pub fn restore_from(stream: &mut dyn Read, seed: u64) -> Result<Self, RestoreError> {
+        let mut input = SnapshotReader(stream);
+        let magic = input.take::<4>()?;
+        if magic != MAGIC {
+            let ledger = Ledger::restore_from(&mut Read::chain(&magic[..], input.0), seed)?;
             return match ledger.rules_version() {
                 RULES_VERSION_FIRST => Ok(Self {
                     ledger,
@@ -72,8 +83,7 @@ impl State {
                     "the rules version does not match the format",
                 )),
             };
-        };
-        let mut input = SnapshotReader(rest);
+        }
         let (format_version, rules_version, stored_section_count) =
             (input.u32()?, input.u32()?, input.u32()?);
         if format_version != FORMAT_VERSION {
@@ -87,36 +97,35 @@ impl State {
         if stored_section_count != section_count(rules_version) + u32::from(has_shards) {
             return Err(RestoreError::Contradiction("the number of sections is wrong"));
         }
-        let ledger_section = input.section(LEDGER_SECTION)?;
+        let mut ledger = input.ledger(seed)?;
         let access = match rules_version >= ACCESS_SINCE {
-            true => Access::decode(input.section(ACCESS_SECTION)?)
+            true => Access::decode(&input.section(ACCESS_SECTION)?)
                 .map_err(|_| RestoreError::Contradiction("the access control section is invalid"))?,
             false => Access::default(),
         };
         let records = match rules_version >= RECORDS_SINCE {
-            true => Records::decode(input.section(RECORDS_SECTION)?)
+            true => Records::decode(&input.section(RECORDS_SECTION)?)
                 .map_err(|_| RestoreError::Contradiction("the records section is invalid"))?,
             false => Records::default(),
         };
         let controls = match rules_version >= CONTROLS_SINCE {
-            true => Controls::decode(input.section(CONTROLS_SECTION)?)
+            true => Controls::decode(&input.section(CONTROLS_SECTION)?)
                 .map_err(|_| RestoreError::Contradiction("the controls section is invalid"))?,
             false => Controls::default(),
         };
-        let mut ledger = Ledger::restore_with_hash_seed(ledger_section, seed)?;
         let counters = match rules_version >= COMPLIANCE_SINCE {
-            true => Counters::decode(input.section(COUNTERS_SECTION)?, ledger.accounts_len())
+            true => Counters::decode(&input.section(COUNTERS_SECTION)?, ledger.accounts_len())
                 .map_err(|_| RestoreError::Contradiction("the counters section is invalid"))?,
             false => Counters::default(),
         };
         let shards = match has_shards {
             true => Some(
-                Shards::decode(input.section(SHARDS_SECTION)?)
+                Shards::decode(&input.section(SHARDS_SECTION)?)
                     .map_err(|_| RestoreError::Contradiction("the shards section is invalid"))?,
             ),
             false => None,
         };
-        if !input.0.is_empty() {
+        if !input.is_at_end() {
             return Err(RestoreError::Length);
         }
         if ledger.rules_version() > rules_version {
@@ -160,15 +169,18 @@ impl Snapshot {
         if self.rules_version() == RULES_VERSION_FIRST {
             return self.ledger.encode(out);
         }
-        let mut ledger_section = Vec::new();
-        self.ledger.encode(&mut ledger_section)?;
+        // The length precedes the section. Encoding twice avoids a copy of all accounts in memory.
+        let mut ledger_bytes = ByteCounter(0);
+        self.ledger.encode(&mut ledger_bytes)?;
         out.write_all(&MAGIC)?;
         let rules_version = self.rules_version();
         let sections = section_count(rules_version) + u32::from(self.shards.is_some());
         for number in [FORMAT_VERSION, rules_version, sections] {
             out.write_all(&number.to_le_bytes())?;
         }
-        write_section(out, LEDGER_SECTION, &ledger_section)?;
+        out.write_all(&LEDGER_SECTION.to_le_bytes())?;
+        out.write_all(&ledger_bytes.0.to_le_bytes())?;
+        self.ledger.encode(out)?;
         if rules_version >= ACCESS_SINCE {
             write_section(out, ACCESS_SECTION, &self.access.encode())?;
         }
@@ -202,24 +214,56 @@ fn write_section(out: &mut impl Write, section_id: u32, bytes: &[u8]) -> io::Res
     out.write_all(bytes)
 }
 
-struct SnapshotReader<'a>(&'a [u8]);
+struct ByteCounter(u64);
 
-impl<'a> SnapshotReader<'a> {
-    /// Reads the next section, which must belong to the given state machine.
-    fn section(&mut self, section_id: u32) -> Result<&'a [u8], RestoreError> {
+impl Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct SnapshotReader<'a>(&'a mut dyn Read);
+
+impl SnapshotReader<'_> {
+    /// Reads the header of the next section, which must belong to the given state machine.
+    fn section_length(&mut self, section_id: u32) -> Result<u64, RestoreError> {
         if self.u32()? != section_id {
             return Err(RestoreError::Contradiction("a section has an unexpected id"));
         }
-        let length = usize::try_from(self.u64()?).map_err(|_| RestoreError::Length)?;
-        let (section, rest) = self.0.split_at_checked(length).ok_or(RestoreError::Length)?;
-        self.0 = rest;
-        Ok(section)
+        self.u64()
+    }
+
+    fn ledger(&mut self, seed: u64) -> Result<Ledger, RestoreError> {
+        let length = self.section_length(LEDGER_SECTION)?;
+        let mut section = Read::take(&mut *self.0, length);
+        let ledger = Ledger::restore_from(&mut section, seed)?;
+        (section.limit() == 0)
+            .then_some(ledger)
+            .ok_or(RestoreError::Length)
+    }
+
+    fn section(&mut self, section_id: u32) -> Result<Vec<u8>, RestoreError> {
+        let length = self.section_length(section_id)?;
+        let mut bytes = Vec::new();
+        match Read::take(&mut *self.0, length).read_to_end(&mut bytes) {
+            Ok(count) if count as u64 == length => Ok(bytes),
+            _ => Err(RestoreError::Length),
+        }
+    }
+
+    fn is_at_end(&mut self) -> bool {
+        self.0.read(&mut [0]).is_ok_and(|count| count == 0)
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], RestoreError> {
-        let (head, rest) = self.0.split_first_chunk::<N>().ok_or(RestoreError::Length)?;
-        self.0 = rest;
-        Ok(*head)
+        let mut bytes = [0; N];
+        self.0.read_exact(&mut bytes).or(Err(RestoreError::Length))?;
+        Ok(bytes)
     }
 
     fn u32(&mut self) -> Result<u32, RestoreError> {

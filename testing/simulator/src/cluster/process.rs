@@ -92,7 +92,7 @@ impl NodeProcess {
             recovered.state,
             recovered.history_reader,
             recovered.head.height,
-            recovered.snapshot_rows,
+            recovered.last_snapshot,
             options,
         );
         Self {

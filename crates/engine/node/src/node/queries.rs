@@ -203,7 +203,7 @@ impl Node {
     }
 
     /// Like [`Node::query_history`], for a query that reads many rows. It runs below commit priority.
-    pub(super) async fn scan_history<T: Send + 'static>(
+    pub async fn scan_history<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Reader) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ReadError> {

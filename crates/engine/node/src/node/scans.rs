@@ -3,7 +3,7 @@
 
 use super::Node;
 use crate::ReadError;
-use crate::reads::{LedgerView, StateRead};
+use crate::reads::{AccountRange, LedgerView, StateRead};
 use history::Filter;
 use ledger::{AccountNumber, Balances, Row, RowNumber, TimestampNs};
 use std::ops::Range;
@@ -15,6 +15,16 @@ impl Node {
     /// [`ReadError::Unavailable`].
     pub async fn ledger_view(&self) -> Result<LedgerView, ReadError> {
         self.read_state(StateRead::Snapshot).await
+    }
+
+    /// At most `limit` accounts from the number `first`. Unlike [`Node::ledger_view`], its cost to the sequencer does
+    /// not grow with the ledger.
+    ///
+    /// # Errors
+    /// [`ReadError::Unavailable`].
+    pub async fn account_range(&self, first: u32, limit: usize) -> Result<AccountRange, ReadError> {
+        self.inspect(move |state, _| AccountRange::of(state.ledger(), first, limit))
+            .await
     }
 
     /// One page of matching transfers and expiries, without their metadata.

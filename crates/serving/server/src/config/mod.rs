@@ -165,6 +165,8 @@ pub struct NodeConfig {
     pub overload_retry_ms: u64,
     /// Rows between snapshots, or a sixteenth of this once the last snapshot is 5 s old. Default: 262,144.
     pub snapshot_rows: u64,
+    /// The most blocks between snapshots, however few rows they add. Default: 500,000.
+    pub snapshot_every_blocks: u64,
     /// How many rows and accounts the history index may lag before writes wait for it. Default: 262,144.
     pub index_lag_rows_max: u64,
     /// Blocks that take longer than this to become durable, in milliseconds, are logged. Default: 100.
@@ -210,6 +212,7 @@ impl Default for NodeConfig {
             queue_events_max: options.queue_events_max,
             overload_retry_ms: options.overload_retry_ms,
             snapshot_rows: options.snapshot_rows,
+            snapshot_every_blocks: options.snapshot_every_blocks,
             index_lag_rows_max: options.index_lag_rows_max,
             slow_block_ms: options.slow_block_ms,
             index_flush_rows: options.index_flush_rows,
@@ -303,6 +306,7 @@ impl Config {
             ("node.queue_events_max", self.node.queue_events_max as u64),
             ("node.overload_retry_ms", self.node.overload_retry_ms),
             ("node.snapshot_rows", self.node.snapshot_rows),
+            ("node.snapshot_every_blocks", self.node.snapshot_every_blocks),
             ("node.index_lag_rows_max", self.node.index_lag_rows_max),
             ("server.slow_write_ms", self.server.slow_write_ms),
             ("server.slow_read_ms", self.server.slow_read_ms),
@@ -399,6 +403,7 @@ impl Config {
             queue_events_max: node.queue_events_max,
             overload_retry_ms: node.overload_retry_ms,
             snapshot_rows: node.snapshot_rows,
+            snapshot_every_blocks: node.snapshot_every_blocks,
             index_lag_rows_max: node.index_lag_rows_max,
             slow_block_ms: node.slow_block_ms,
             index_flush_rows: node.index_flush_rows,

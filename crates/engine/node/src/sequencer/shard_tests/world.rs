@@ -6,7 +6,7 @@ use crate::reply::{PendingReply, ReplySender};
 use crate::sequencer::Sequencer;
 use crate::{NodeOptions, Reply, Request, RequestBody, Share, SubmitError};
 use journal::{Journal, Term};
-use ledger::{ActorId, Height, NoArchive, RowNumber, TimestampNs};
+use ledger::{ActorId, Height, NoArchive, TimestampNs};
 use shards::{Command, Prefix, ShardId};
 use state::State;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ fn recover(journal: &dyn Journal, options: &NodeOptions) -> Sequencer<NoArchive>
     if let Some(shards) = state.shards() {
         assert_eq!(shards::Shards::decode(&shards.encode()).as_ref(), Ok(shards));
     }
-    Sequencer::new(state, NoArchive, head, RowNumber(0), options)
+    Sequencer::new(state, NoArchive, head, Default::default(), options)
 }
 
 impl World {

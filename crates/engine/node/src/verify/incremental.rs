@@ -1,10 +1,12 @@
 //! Verifies the blocks after one checkpoint, and compares the result with later checkpoints.
 
 use super::{Verification, VerifyReport};
-use crate::{NodeError, ShadowBalances, StagedCheckpoint};
-use history::{Filter, Order, Reader};
+use crate::rebuild::Rebuild;
+use crate::{NodeError, ShadowBalances, StagedCheckpoint, StagedSnapshot};
+use history::{Filter, Order, Reader, Writer};
 use journal::Block;
 use ledger::{EVENTS_PER_REQUEST_MAX, Height, RowNumber, Snapshot, Transfer};
+use state::State;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -20,10 +22,16 @@ pub struct IncrementalVerification {
 impl IncrementalVerification {
     /// Starts before the first block, with an index in an empty directory.
     pub fn new(storage: &Arc<dyn Storage>, directory: &Path, keys: &KeyRing) -> Result<Self, NodeError> {
-        Ok(Self {
-            inner: Verification::new(storage, directory, keys)?,
-            compared_rows: RowNumber(0),
-        })
+        let (writer, reader) = Writer::open(storage.clone(), directory, keys, history::Options::default())?;
+        let snapshot = StagedSnapshot {
+            height: Height(0),
+            state: State::with_hash_seed(crate::node::random_u64()),
+        };
+        Ok(Self::resume(StagedCheckpoint {
+            snapshot,
+            writer,
+            reader,
+        }))
     }
 
     /// Starts from a checkpoint that was verified before, and extends its index.
@@ -35,7 +43,8 @@ impl IncrementalVerification {
             inner: Verification {
                 shadow_balances: ShadowBalances::from_snapshot(state.snapshot().ledger()),
                 state,
-                scratch_writer: checkpoint.writer,
+                resumed_at: None,
+                scratch: Rebuild::without_snapshots(checkpoint.writer),
                 scratch_reader: checkpoint.reader,
                 outcomes: Vec::new(),
                 report: VerifyReport {

@@ -8,6 +8,10 @@
 //! After an interruption, the next run checks every block again, but resumes the replay from a snapshot in the scratch
 //! directory. Such a snapshot is taken only while everything before it has verified.
 
+mod incremental;
+
+pub use incremental::IncrementalVerification;
+
 use crate::background::BackgroundWorker;
 use crate::rebuild::Rebuild;
 use crate::recovery::{DataLayout, apply_block};

@@ -3,7 +3,7 @@
 
 use crate::session::BlockingSession;
 use crate::{ConnectOptions, ProjectionError};
-use journal::{Block, BlockReader, ShardId};
+use journal::{Block, BlockReader, PrunedBlocks, ShardId};
 use journal_postgres::{Durability, PostgresError, PostgresReader};
 use ledger::Height;
 use std::sync::Arc;
@@ -153,6 +153,13 @@ impl PostgresSource {
             primary: None,
             newest_seen: None,
         })
+    }
+
+    /// Sets where the blocks that have left PostgreSQL are read from.
+    #[must_use]
+    pub fn with_archives(mut self, archives: Option<Arc<dyn PrunedBlocks>>) -> Self {
+        self.reader = self.reader.with_archives(archives);
+        self
     }
 
     /// Takes the session with the primary, or opens one. That discards saved positions, which may be from

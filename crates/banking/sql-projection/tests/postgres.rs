@@ -67,6 +67,7 @@ impl Cluster {
     fn start_writer(&self, drafts: &mut DraftGenerator, id: u128) -> (PostgresJournal, Term) {
         let options = PostgresOptions {
             compresses: false,
+            archives: None,
             connect: self.user_options("test_writer"),
             durability: self.durability(),
             shard: SHARD,

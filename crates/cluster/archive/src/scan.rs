@@ -51,17 +51,25 @@ pub(crate) struct Scan<'a> {
 #[derive(Default)]
 struct ObjectQueue {
     entries: VecDeque<CatalogEntry>,
-    /// `None` for the read of a single block, which downloads on demand.
+    /// `None` if objects are downloaded on demand.
     prefetched: Option<Prefetched>,
 }
 
 impl ObjectQueue {
-    fn new(store: &Store, entries: &[CatalogEntry], from: Height, until: Height) -> Self {
+    fn on_demand(entries: &[CatalogEntry], from: Height, until: Height) -> Self {
         let in_range = entries.iter().take_while(|entry| entry.first_height <= until);
         let entries: VecDeque<CatalogEntry> = in_range
             .filter(|entry| entry.last_height >= from)
             .cloned()
             .collect();
+        Self {
+            entries,
+            prefetched: None,
+        }
+    }
+
+    fn new(store: &Store, entries: &[CatalogEntry], from: Height, until: Height) -> Self {
+        let entries = Self::on_demand(entries, from, until).entries;
         let prefetched = (from < until).then(|| {
             let names: Vec<String> = entries.iter().map(|entry| entry.object.clone()).collect();
             store.prefetch(names.into_iter())
@@ -101,6 +109,21 @@ impl<'a> Scan<'a> {
             next_height: from,
             until,
             previous_head: None,
+        }
+    }
+
+    /// Like [`Scan::new`], without prefetching, for a caller that may stop early.
+    pub(crate) fn on_demand(
+        store: &'a Store,
+        catalog: &'a Catalog,
+        scan_state: &'a SharedScanState,
+        from: Height,
+        until: Height,
+    ) -> Self {
+        Self {
+            planned: ObjectQueue::on_demand(catalog.plan(), from, until),
+            until,
+            ..Self::new(store, catalog, scan_state, from, Height(0))
         }
     }
 

@@ -33,6 +33,8 @@ pub enum ScrubEvent<'a> {
     },
     /// The gap is closed.
     GapClosed,
+    /// The pass has checked its blocks below this height, and could resume there.
+    Reached(Height),
 }
 
 /// Checks and repairs one timeline, including the blocks that it shares with its ancestors.
@@ -69,14 +71,22 @@ impl Scrubber<'_> {
     /// [`ArchiveError::Store`] if an object cannot be read or written, `Damaged` if a fresh copy fails
     /// verification, and `Journal`.
     pub fn run(&mut self, until: Height) -> Result<bool, ArchiveError> {
-        match self.run_pass(until) {
+        self.resume(Height(1), until)
+    }
+
+    /// Like [`Scrubber::run`], but below block `from` it checks only the names of objects.
+    ///
+    /// # Errors
+    /// See [`Scrubber::run`].
+    pub fn resume(&mut self, from: Height, until: Height) -> Result<bool, ArchiveError> {
+        match self.run_pass(from.max(Height(1)), until) {
             Ok(()) => Ok(true),
             Err(Interrupted::Stopped) => Ok(false),
             Err(Interrupted::Failed(error)) => Err(error),
         }
     }
 
-    fn run_pass(&mut self, until: Height) -> Result<(), Interrupted> {
+    fn run_pass(&mut self, from: Height, until: Height) -> Result<(), Interrupted> {
         let (store, timeline) = (self.store, self.timeline);
         let list_catalog = || store.lineage_catalog(timeline, &store.timelines(&timeline.ledger)?);
         let mut catalog = list_catalog()?;
@@ -89,11 +99,16 @@ impl Scrubber<'_> {
         if !gaps.is_empty() {
             catalog = list_catalog()?;
         }
-        self.verify_and_repair(catalog.plan(), until)
+        self.verify_and_repair(catalog.plan(), from, until)
     }
 
-    fn verify_and_repair(&mut self, plan: &[CatalogEntry], until: Height) -> Result<(), Interrupted> {
-        let (mut next_height, mut read_error, mut consecutive_failures) = (Height(1), None, 0);
+    fn verify_and_repair(
+        &mut self,
+        plan: &[CatalogEntry],
+        from: Height,
+        until: Height,
+    ) -> Result<(), Interrupted> {
+        let (mut next_height, mut read_error, mut consecutive_failures) = (from, None, 0);
         for entry in plan.iter().take_while(|entry| entry.first_height <= until) {
             if entry.last_height < next_height {
                 continue;
@@ -121,6 +136,9 @@ impl Scrubber<'_> {
             };
             self.repair(next_height, Height(entry.first_height.0 - 1))?;
             next_height = next_height.max(Height(last.0.saturating_add(1)));
+            if read_error.is_none() {
+                self.report(ScrubEvent::Reached(next_height))?;
+            }
             self.report(ScrubEvent::ObjectRead(entry.bytes))?;
         }
         self.repair(next_height, until)?;

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 use support::{append_blocks, block_hashes, open_journal, test_keys};
 
-const BLOCK_COUNT: u64 = 24;
+pub const BLOCK_COUNT: u64 = 24;
 const FORK_HEIGHT: u64 = 10;
 const REGRESSION_SEEDS: [u64; 2] = [171, 601];
 
@@ -41,13 +41,13 @@ fn forked_journals(directory: &Path) -> (LocalJournal, LocalJournal) {
     (original, restored)
 }
 
-fn open_store(root: &Path) -> Arc<Store> {
+pub fn open_store(root: &Path) -> Arc<Store> {
     fs::create_dir_all(root).unwrap();
     Arc::new(Store::open(&ArchiveLocation::from_url(&format!("file://{}", root.display()))).unwrap())
 }
 
 /// Archives the blocks after `from` in objects of random sizes, and returns their timeline.
-fn archive_in_random_steps(
+pub fn archive_in_random_steps(
     store: &Arc<Store>,
     blocks: &dyn BlockReader,
     mut from: u64,
@@ -96,7 +96,7 @@ fn count_readable_blocks(store: &Arc<Store>, timeline: &Timeline, blocks: &dyn B
     count
 }
 
-fn scrub(store: &Store, timeline: &Timeline, blocks: &dyn BlockReader) -> u64 {
+pub fn scrub(store: &Store, timeline: &Timeline, blocks: &dyn BlockReader) -> u64 {
     let mut repaired = 0;
     let observer = &mut |event: ScrubEvent<'_>| {
         if let ScrubEvent::Repaired { blocks, .. } = event {

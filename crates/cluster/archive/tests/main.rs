@@ -3,5 +3,6 @@
 mod archive;
 mod base_backups;
 mod damage;
+mod pruned;
 mod s3;
 mod support;

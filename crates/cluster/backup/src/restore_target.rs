@@ -103,6 +103,7 @@ impl DurabilityArgs {
         durability.check().map_err(PostgresError::from)?;
         Ok(JournalLocation::Postgres(Box::new(PostgresOptions {
             compresses: false,
+            archives: None,
             connect,
             durability,
             shard: ShardId(0),

@@ -471,7 +471,7 @@ pub fn open_reader(postgres: &PostgresOptions, keys: &KeyRing) -> PostgresReader
     let mut last_error = String::new();
     loop {
         match PostgresReader::open(postgres.connect.clone(), postgres.shard, keys.clone()) {
-            Ok(reader) => return reader,
+            Ok(reader) => return reader.with_archives(postgres.archives.clone()),
             Err(error) => {
                 log_once(&mut last_error, &error);
                 std::thread::sleep(RETRY_DELAY);

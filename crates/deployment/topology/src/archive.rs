@@ -51,6 +51,11 @@ pub struct Archive {
     /// Default: one drill per day. A manually configured node runs none by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<Drills>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prune_after: Option<Interval>,
+    /// Only a location and its connection settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second: Option<Box<Archive>>,
 }
 
 impl Archive {
@@ -96,10 +101,20 @@ impl Archive {
         args
     }
 
+    pub(crate) fn has_more_than_a_location(&self) -> bool {
+        self.interval.is_some()
+            || self.scrub_bytes_per_second.is_some()
+            || self.allow_other_ledgers
+            || self.keep.is_some()
+            || self.drill.is_some()
+            || self.prune_after.is_some()
+            || self.second.is_some()
+    }
+
     /// Finds mistakes at render time that would otherwise stop every node.
-    pub(crate) fn check(&self) -> Result<(), TopologyError> {
+    pub(crate) fn check_table(&self, table: &'static str) -> Result<(), TopologyError> {
         let reject =
-            |name: &str, problem: &str| Err(TopologyError::field(format!("archive.{name}"), problem));
+            |name: &str, problem: &str| Err(TopologyError::field(format!("{table}.{name}"), problem));
         let uses_role = self.role_arn.is_some() || self.web_identity_token_file.is_some();
         if uses_role && self.credentials_file.is_some() {
             return reject(
@@ -121,7 +136,7 @@ impl Archive {
             );
         }
         let endpoint = self.endpoint.as_deref().unwrap_or("https://");
-        check_proxy("archive", self.proxy.as_deref(), endpoint)
+        check_proxy(table, self.proxy.as_deref(), endpoint)
     }
 
     /// Requires an STS endpoint for a custom store, so that a token meant for that store is not sent to

@@ -99,6 +99,7 @@ fn shared_directories(topology: &Topology) -> impl Iterator<Item = PathBuf> {
     let stores = archive
         .map(|it| &it.url)
         .into_iter()
+        .chain(archive.and_then(|it| it.second.as_ref()).map(|it| &it.url))
         .chain(topology.privacy.iter().map(|it| &it.key_store));
     let stores = stores.map(|url| PathBuf::from(url.strip_prefix("file://").unwrap_or(url)));
     stores.filter(|path| path.is_absolute()).chain(drills)

@@ -37,6 +37,7 @@ mod regions;
 mod reload;
 mod render;
 mod scram;
+mod second_archive;
 mod secrets;
 mod shards;
 mod sizing;
@@ -77,6 +78,7 @@ pub use render::{
     chart, firewall_rules, initdb_options, link_settings, manifests, objects, probe_increase, quorum_loss,
     render, server_settings,
 };
+pub use second_archive::ArchiveAddress;
 pub use secrets::{ETCD_PASSWORD_FILE, Secrets};
 pub use sizing::{DiskSpace, Machine, available_memory_bytes, measure_disk};
 pub use topology::{

@@ -133,6 +133,9 @@ pub fn process_spec(
             arguments.push(path_string(&host.directories.run));
             arguments.extend(["--port".to_owned(), topology.ports.postgres.to_string()]);
             arguments.extend(["--every", MAINTENANCE_INTERVAL_S, "--log-format", "ecs"].map(str::to_owned));
+            if let Some(age) = topology.archive.as_ref().and_then(|it| it.prune_after) {
+                arguments.extend(["--allow-pruning-after".to_owned(), String::from(age)]);
+            }
             if manager != ServiceManager::Supervisor {
                 // The local supervisor does this step itself and waits for it.
                 arguments.push("--fill-log".to_owned());

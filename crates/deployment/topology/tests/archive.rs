@@ -47,6 +47,25 @@ fn node_config(extra_toml: &str) -> Result<toml::Table, String> {
     Ok(node.unwrap().text.parse().unwrap())
 }
 
+#[test]
+fn pruning_needs_two_independent_archives() {
+    let config = |second: &str| {
+        node_config(&format!(
+            "[archive]\nurl = 's3://bank/a'\nprune_after = '90d'\n{second}"
+        ))
+    };
+    let node = config("second = { url = 's3://vault' }").unwrap();
+    assert_eq!(node["archive"]["prune_after"].as_str(), Some("90d"));
+    assert_eq!(node["archive"]["second"]["url"].as_str(), Some("s3://vault"));
+    for second in [
+        "",
+        "second = { url = 's3://bank/b' }",
+        "second = { url = 's3://vault', drill = false }",
+    ] {
+        assert!(config(second).unwrap_err().contains("archive.second"), "{second}");
+    }
+}
+
 const ARCHIVE_TOML: &str = "[archive]\nurl = \"s3://bank\"\nendpoint = \"https://localhost:9000\"\n";
 
 #[test]

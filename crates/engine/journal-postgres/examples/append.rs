@@ -133,6 +133,7 @@ fn open_journal(servers: &Servers) -> PostgresJournal {
     let keys = KeyRing::new(DataKey::new(KeyId(1), [42; 32]));
     let options = PostgresOptions {
         compresses: false,
+        archives: None,
         connect,
         durability,
         shard,

@@ -3,7 +3,7 @@
 //!
 //! Invariant: reassembly fails unless the rows are complete, in order and from one block.
 
-use journal::{BODY_BYTES_MAX, BlockHash, Damage, HEADER_BYTES, Header, ShardId, WriterId};
+use journal::{BODY_BYTES_MAX, BlockHash, Damage, EncryptedBlock, HEADER_BYTES, Header, ShardId, WriterId};
 use ledger::Height;
 
 /// The size of every chunk but the last. One such row fits in an 8 KiB page, so it is never moved out of line
@@ -47,6 +47,22 @@ pub(crate) struct ChunkRow {
     pub(crate) epoch: u64,
     pub(crate) writer: WriterId,
     pub(crate) bytes: Vec<u8>,
+}
+
+/// The rows in which a block would be stored.
+pub(crate) fn split(block: EncryptedBlock) -> Vec<ChunkRow> {
+    let mut buffer = [&[0; PREFIX_BYTES][..], &block.bytes[..]].concat();
+    write_prefix(&mut buffer, block.header.hash);
+    let chunks = buffer.chunks(CHUNK_BYTES).enumerate();
+    chunks
+        .map(|(number, bytes)| ChunkRow {
+            height: block.header.height,
+            chunk: number as i16,
+            epoch: block.header.epoch,
+            writer: block.header.writer,
+            bytes: bytes.to_vec(),
+        })
+        .collect()
 }
 
 /// The number of chunks in a block, read from its first row.

@@ -109,6 +109,8 @@ pub(crate) struct Connection {
     abort: AbortHandle,
     /// The inactivity timeout for queries; `None` for maintenance, which may be slow.
     idle_timeout: Option<Duration>,
+    /// The number of heights per partition, once it has been read. It never changes.
+    pub(crate) partition_heights: Option<u64>,
 }
 
 /// The inactivity timeout for queries. A frozen server keeps its connections open, and another server can be
@@ -154,6 +156,7 @@ impl Connection {
             abort,
             idle_timeout: (!matches!(purpose, ConnectionPurpose::Maintain | ConnectionPurpose::Migrate))
                 .then_some(IDLE_TIMEOUT),
+            partition_heights: None,
         };
         let purpose_settings = match purpose {
             // These append-only tables have no statistics, and an index scan on the key is always the right

@@ -116,6 +116,17 @@ pub enum PostgresError {
          `drop schema shanraq cascade` and `shanraq journal migrate`"
     )]
     ImportIncomplete,
+    /// The block is only in the archives, and this process does not know them.
+    #[error(
+        "PGJ-0017: block {0} was pruned from PostgreSQL; add the nodes' [archive] table to this configuration, \
+         or pass --from-config to `shanraq migrate`"
+    )]
+    Pruned(Height),
+    /// The schema's owner has not allowed pruning.
+    #[error(
+        "PGJ-0018: this database does not allow pruning; run `shanraq journal maintain --allow-pruning-after AGE`"
+    )]
+    PruningNotAllowed,
 }
 
 impl PostgresError {
@@ -139,6 +150,8 @@ impl PostgresError {
             Self::Unconfirmed(_) => "PGJ-0014",
             Self::TooManyWaitingSessions(_) => "PGJ-0015",
             Self::ImportIncomplete => "PGJ-0016",
+            Self::Pruned(_) => "PGJ-0017",
+            Self::PruningNotAllowed => "PGJ-0018",
         }
     }
 

@@ -3,8 +3,9 @@
 use crate::PostgresError;
 use connect::Secret;
 use connect::postgres::{ConnectOptions, Durability};
-use journal::ShardId;
+use journal::{PrunedBlocks, ShardId};
 use std::path::Path;
+use std::sync::Arc;
 
 /// Options for the writer's journal.
 #[derive(Clone, Debug)]
@@ -17,6 +18,8 @@ pub struct PostgresOptions {
     pub shard: ShardId,
     /// Whether large blocks are compressed before they are encrypted.
     pub compresses: bool,
+    /// Where the blocks of dropped partitions are read from.
+    pub archives: Option<Arc<dyn PrunedBlocks>>,
 }
 
 /// The connection options for a `postgresql://` URL and an optional file that holds the password.

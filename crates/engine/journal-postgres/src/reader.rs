@@ -3,6 +3,7 @@
 
 use crate::claim::require_complete;
 use crate::connection::{AbortHandle, Connection, ConnectionPurpose};
+use crate::pruning::{self, Remains};
 use crate::schema::check_version;
 use crate::tables::{
     BlockMarker, decode_block, group_into_blocks, highest_visible_marker, last_final_marker, read_block,
@@ -11,16 +12,23 @@ use crate::tables::{
 use crate::{ConnectOptions, PostgresError, PostgresOptions, error::damaged_block_error};
 use journal::{
     Block, BlockDecryptor, BlockHash, BlockReader, BlockScan, Damage, EncryptedBlock, EncryptedBlockScan,
-    Head, Header, JournalError, ShardId,
+    Head, Header, JournalError, PrunedBlocks, ShardId,
 };
-use ledger::Height;
+use ledger::{Height, TimestampNs};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use storage::KeyRing;
 
 /// Fetched blocks, each as the list of its rows.
 type FetchedBlocks = VecDeque<Vec<crate::chunks::ChunkRow>>;
+
+/// What a server has of a range of blocks.
+enum Found {
+    Blocks(FetchedBlocks),
+    Pruned(Remains),
+}
 
 /// The number of rows that a scan fetches at once: 16 MB.
 const SCAN_ROWS: i64 = 2_048;
@@ -71,6 +79,9 @@ pub struct PostgresReader {
     consecutive_failures: AtomicUsize,
     /// How often the reader was told to switch away from a responsive server.
     server_switches: AtomicUsize,
+    archives: Option<Arc<dyn PrunedBlocks>>,
+    /// The highest block that was found pruned. It spares the server queries for dropped partitions.
+    known_pruned_height: AtomicU64,
 }
 
 impl PostgresReader {
@@ -92,10 +103,18 @@ impl PostgresReader {
             idle_connections: Mutex::default(),
             consecutive_failures: AtomicUsize::new(0),
             server_switches: AtomicUsize::new(0),
+            archives: None,
+            known_pruned_height: AtomicU64::new(0),
         };
         reader.with_connection(|connection| require_complete(connection, shard))?;
         reader.refresh()?;
         Ok(reader)
+    }
+
+    /// Sets where the blocks of dropped partitions are read from.
+    #[must_use]
+    pub fn with_archives(self, archives: Option<Arc<dyn PrunedBlocks>>) -> Self {
+        Self { archives, ..self }
     }
 
     /// Creates the writer's reader, which shares its final head.
@@ -111,6 +130,8 @@ impl PostgresReader {
             idle_connections: Mutex::default(),
             consecutive_failures: AtomicUsize::new(0),
             server_switches: AtomicUsize::new(0),
+            archives: options.archives.clone(),
+            known_pruned_height: AtomicU64::new(0),
         }
     }
 
@@ -292,8 +313,36 @@ impl PostgresReader {
         to: Height,
         final_marker: Option<BlockMarker>,
     ) -> Result<FetchedBlocks, PostgresError> {
+        let remains = match self.find(from, to, final_marker)? {
+            Found::Blocks(blocks) => return Ok(blocks),
+            Found::Pruned(remains) => remains,
+        };
+        self.known_pruned_height.fetch_max(from.0, Ordering::Relaxed);
+        let mut range = match remains {
+            Remains::Kept(rows) => return Ok(VecDeque::from([rows])),
+            Remains::Archived(range) => range,
+        };
+        self.known_pruned_height
+            .fetch_max(range.anchor.height.0, Ordering::Relaxed);
+        range.until = range.until.min(Height(from.0 + SCAN_ROWS as u64));
+        let archives = self.archives.as_ref().ok_or(PostgresError::Pruned(from))?;
+        let blocks = archives.read(&range, &self.keys)?;
+        Ok(blocks.into_iter().map(crate::chunks::split).collect())
+    }
+
+    fn find(
+        &self,
+        from: Height,
+        to: Height,
+        final_marker: Option<BlockMarker>,
+    ) -> Result<Found, PostgresError> {
         let shard = self.shard;
         self.with_connection(|connection| {
+            if from.0 <= self.known_pruned_height.load(Ordering::Relaxed)
+                && let Some(remains) = pruning::locate(connection, shard, from, to)?
+            {
+                return Ok(Found::Pruned(remains));
+            }
             let to = match final_marker {
                 Some(final_marker) => to.min(proven_final_height(connection, shard, final_marker, from)?),
                 None => to,
@@ -306,6 +355,9 @@ impl PostgresReader {
                 blocks = group_into_blocks(read_rows(connection, shard, from, from, i64::MAX)?, false);
             }
             if blocks.is_empty() {
+                if let Some(remains) = pruning::locate(connection, shard, from, to)? {
+                    return Ok(Found::Pruned(remains));
+                }
                 let visible_height =
                     highest_visible_marker(connection, shard)?.map_or(Height(0), |mark| mark.height);
                 return Err(if visible_height < from {
@@ -320,7 +372,7 @@ impl PostgresReader {
                     damaged_block_error("shanraq.journal", from, Damage::Hole)
                 });
             }
-            Ok(blocks.into())
+            Ok(Found::Blocks(blocks.into()))
         })
     }
 }
@@ -353,6 +405,13 @@ impl BlockReader for PostgresReader {
                 .advance(BlockMarker::from_head(&Head::from_block(&block)));
         }
         Ok(block.hash == hash)
+    }
+
+    fn search_bounds(&self, at: TimestampNs) -> Option<RangeInclusive<Height>> {
+        self.archives.as_ref()?;
+        // The search itself reports a server that fails.
+        self.with_connection(|connection| pruning::search_bounds(connection, self.shard, at))
+            .ok()?
     }
 
     fn scan(&self, from: Height) -> BlockScan<'_> {

@@ -8,6 +8,7 @@ use crate::{ConnectOptions, PostgresError};
 use journal::ShardId;
 use ledger::Height;
 use std::num::NonZeroU64;
+use std::time::Duration;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
@@ -22,7 +23,7 @@ pub(crate) const PARTITIONS_AHEAD: i32 = 2;
 
 const MIGRATIONS: [&str; 1] = [include_str!("schema/0001.sql")];
 /// An advisory lock that serializes migrations, which would otherwise both see the same version.
-const MIGRATION_LOCK: i64 = 7_236_284_021_843_206;
+pub(crate) const MIGRATION_LOCK: i64 = 7_236_284_021_843_206;
 
 /// Migrates a database to [`SCHEMA_VERSION`], recording each migration in `shanraq.schema_version` in the
 /// same transaction. Does nothing if the schema is current. Returns the previous version. The user must be
@@ -101,9 +102,12 @@ pub(crate) fn check_version(connection: &mut Connection) -> Result<(), PostgresE
 
 /// The number of heights per partition.
 pub(crate) fn partition_heights(connection: &mut Connection) -> Result<u64, PostgresError> {
+    if let Some(heights) = connection.partition_heights {
+        return Ok(heights);
+    }
     let heights: i64 =
         connection.query_scalar("read the layout", "select partition_heights from shanraq.layout")?;
-    Ok(heights as u64)
+    Ok(*connection.partition_heights.insert(heights as u64))
 }
 
 /// Creates any missing partitions for `height` and the next ones. Returns the first height without a
@@ -199,14 +203,27 @@ impl Maintainer {
     /// # Errors
     /// [`PostgresError`]; open a new maintainer afterwards.
     pub fn maintain(&mut self, shard: ShardId) -> Result<Option<MaintenanceReport>, PostgresError> {
-        let is_standby: bool = self
-            .connection
-            .query_scalar("check the server's role", "select pg_is_in_recovery()")?;
-        if is_standby {
+        if self.is_standby()? {
             return Ok(None);
         }
         let head = highest_visible_marker(&mut self.connection, shard)?.map_or(Height(0), |mark| mark.height);
         self.maintain_up_to(head).map(Some)
+    }
+
+    /// Lets writers drop the partitions whose blocks are all older than `age_min`. Does nothing on a standby.
+    ///
+    /// # Errors
+    /// [`PostgresError`]; open a new maintainer afterwards.
+    pub fn allow_pruning(&mut self, age_min: Duration) -> Result<(), PostgresError> {
+        if self.is_standby()? {
+            return Ok(());
+        }
+        crate::pruning::allow(&mut self.connection, age_min)
+    }
+
+    fn is_standby(&mut self) -> Result<bool, PostgresError> {
+        self.connection
+            .query_scalar("check the server's role", "select pg_is_in_recovery()")
     }
 
     /// Preallocates WAL segments for a server on this machine, unless the ledger is in use. Returns how many

@@ -1,15 +1,19 @@
 //! All read queries on the journal table and on the server's state. This module must not write.
+//!
+//! Each query names one partition, so that its cost and its locks do not depend on their number.
 
 use crate::PostgresError;
 use crate::chunks::{ChunkRow, chunk_count, reassemble};
 use crate::connection::Connection;
 use crate::error::damaged_block_error;
 use crate::finality::{Lsn, ReplicationStatus, Standby};
-use crate::schema::PARTITIONS_AHEAD;
+use crate::schema::{PARTITIONS_AHEAD, partition_heights, partition_name};
 use futures::future::try_join_all;
 use journal::{Block, BlockDecryptor, Damage, Head, ShardId, WriterId};
 use ledger::Height;
 use std::error::Error;
+use std::ops::RangeInclusive;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{
     FromSql, IsNull, PgLsn, ToSql, Type, accepts, private::BytesMut, to_sql_checked,
 };
@@ -78,13 +82,18 @@ pub(crate) fn highest_visible_marker(
     shard: ShardId,
 ) -> Result<Option<BlockMarker>, PostgresError> {
     let action = "find the head";
-    let sql = "select inhrelid::regclass::text from pg_inherits join pg_class on pg_class.oid = inhrelid \
-               where inhparent = 'shanraq.journal'::regclass order by relname desc";
-    let partitions: Vec<String> = connection.query(action, async |client| {
-        let rows = client.query_typed(sql, &[]).await?;
-        rows.iter().map(|row| row.try_get(0)).collect()
-    })?;
-    for partitions in partitions.chunks(PARTITIONS_PER_QUERY) {
+    let sql = format!(
+        "select relname::text as partition from pg_class where relname > 'journal_0' and relname < $1::name \
+         and relnamespace = 'shanraq'::regnamespace and relkind = 'r' and relispartition \
+         order by relname desc limit {PARTITIONS_PER_QUERY}"
+    );
+    // A letter sorts after every digit.
+    let mut below = "journal_a".to_owned();
+    loop {
+        let mut partitions: Vec<String> = connection.query(action, async |client| {
+            let rows = client.query_typed(&sql, &[(&below, Type::TEXT)]).await?;
+            rows.iter().map(|row| row.try_get(0)).collect()
+        })?;
         // A block may be committed between two statements, which is equivalent to querying later.
         let markers = connection.query(action, async |client| {
             try_join_all(
@@ -95,11 +104,22 @@ pub(crate) fn highest_visible_marker(
             .await
         })?;
         // The highest partition comes first; within a pipeline the lower ones are queried later.
-        if let Some(marker) = markers.into_iter().flatten().next() {
-            return Ok(Some(marker));
+        let highest = markers.into_iter().flatten().next();
+        match partitions.pop() {
+            Some(lowest) if highest.is_none() => below = lowest,
+            _ => return Ok(highest),
         }
     }
-    Ok(None)
+}
+
+/// A partition that was pruned, or does not exist yet, has no rows.
+fn empty_if_missing<T: Default>(
+    result: Result<T, tokio_postgres::Error>,
+) -> Result<T, tokio_postgres::Error> {
+    match result {
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => Ok(T::default()),
+        result => result,
+    }
 }
 
 /// The highest visible block in a partition.
@@ -109,12 +129,15 @@ async fn highest_in_partition(
     shard: ShardId,
 ) -> Result<Option<BlockMarker>, tokio_postgres::Error> {
     let sql = format!(
-        "select height, epoch, writer from {partition} where shard = $1 and chunk = 0 order by height desc limit 1"
+        "select height, epoch, writer from shanraq.{partition} where shard = $1 and chunk = 0 order by height desc limit 1"
     );
     let found = client
         .query_typed_opt(&sql, &[(&(shard.0 as i32), Type::INT4)])
-        .await?;
-    found.as_ref().map(BlockMarker::from_row).transpose()
+        .await;
+    empty_if_missing(found)?
+        .as_ref()
+        .map(BlockMarker::from_row)
+        .transpose()
 }
 
 /// The highest block that the table proves final. A writer sends a block only when the previous one is final,
@@ -162,15 +185,18 @@ pub(crate) fn read_marker(
     Ok(read_markers(connection, shard, height, height)?.pop())
 }
 
-/// Block markers from `top` down to `bottom`, at most [`MARKERS_PER_QUERY`].
+/// Block markers from `top` down to `bottom`, at most [`MARKERS_PER_QUERY`], and only from the partition of `top`.
 fn read_markers(
     connection: &mut Connection,
     shard: ShardId,
     top: Height,
     bottom: Height,
 ) -> Result<Vec<BlockMarker>, PostgresError> {
-    let sql = "select height, epoch, writer from shanraq.journal \
-               where shard = $1 and height between $2 and $3 and chunk = 0 order by height desc limit $4";
+    let partition = partition_name(top, partition_heights(connection)?);
+    let sql = format!(
+        "select height, epoch, writer from {partition} \
+         where shard = $1 and height between $2 and $3 and chunk = 0 order by height desc limit $4"
+    );
     let from = top
         .0
         .saturating_sub(MARKERS_PER_QUERY as u64 - 1)
@@ -184,12 +210,12 @@ fn read_markers(
             (&to, Type::INT8),
             (&MARKERS_PER_QUERY, Type::INT8),
         ];
-        let rows = client.query_typed(sql, &parameters).await?;
+        let rows = empty_if_missing(client.query_typed(&sql, &parameters).await)?;
         rows.iter().map(BlockMarker::from_row).collect()
     })
 }
 
-/// At most `limit` rows in a range of heights, in order.
+/// At most `limit` rows in a range of heights, in order, and only from the partition of `from`.
 pub(crate) fn read_rows(
     connection: &mut Connection,
     shard: ShardId,
@@ -197,9 +223,22 @@ pub(crate) fn read_rows(
     to: Height,
     limit: i64,
 ) -> Result<Vec<ChunkRow>, PostgresError> {
-    let sql = "select height, chunk, epoch, writer, bytes from shanraq.journal \
-               where shard = $1 and height between $2 and $3 order by height, chunk limit $4";
-    let (shard, from, to) = (shard.0 as i32, from.0 as i64, to.0 as i64);
+    let partition = partition_name(from, partition_heights(connection)?);
+    read_rows_of(connection, &partition, shard, from..=to, limit)
+}
+
+pub(crate) fn read_rows_of(
+    connection: &mut Connection,
+    table: &str,
+    shard: ShardId,
+    heights: RangeInclusive<Height>,
+    limit: i64,
+) -> Result<Vec<ChunkRow>, PostgresError> {
+    let sql = format!(
+        "select height, chunk, epoch, writer, bytes from {table} \
+         where shard = $1 and height between $2 and $3 order by height, chunk limit $4"
+    );
+    let (shard, from, to) = (shard.0 as i32, heights.start().0 as i64, heights.end().0 as i64);
     connection.query("read blocks", async |client| {
         let parameters: [(&(dyn ToSql + Sync), Type); 4] = [
             (&shard, Type::INT4),
@@ -207,7 +246,7 @@ pub(crate) fn read_rows(
             (&to, Type::INT8),
             (&limit, Type::INT8),
         ];
-        let rows = client.query_typed(sql, &parameters).await?;
+        let rows = empty_if_missing(client.query_typed(&sql, &parameters).await)?;
         rows.iter()
             .map(|row| {
                 let Uuid(writer) = row.try_get(3)?;

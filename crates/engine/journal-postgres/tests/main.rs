@@ -5,6 +5,7 @@ mod encrypted;
 mod import;
 mod journal;
 mod plans;
+mod pruning;
 mod reading;
 mod schema;
 mod terms;

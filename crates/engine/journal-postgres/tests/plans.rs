@@ -102,16 +102,10 @@ fn journal_queries_use_indexes_and_scan_only_relevant_partitions() {
             "the index should provide the order: {sql}\n{plan}"
         );
         let partitions = statement.partitions();
-        let partitions_max = match kind {
-            "append" | "append of several" | "highest of a partition" => 1,
-            // Sixteen heights, at eight per partition.
-            "who wrote" => 3,
-            // As many as the requested range covers.
-            _ => usize::MAX,
-        };
+        assert!(partitions.len() <= 1, "{partitions:?}: {sql}\n{plan}");
         assert!(
-            partitions.len() <= partitions_max,
-            "{partitions:?}: {sql}\n{plan}"
+            kind.starts_with("append") || sql.contains("from shanraq.journal_"),
+            "{sql}"
         );
     }
     assert_eq!(

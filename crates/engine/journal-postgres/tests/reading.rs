@@ -192,6 +192,7 @@ fn final_blocks_are_not_read_from_a_diverged_server() {
     let new_primary = fixture.user_options_at(standby, "reader");
     let new_writer = PostgresOptions {
         compresses: false,
+        archives: None,
         connect: fixture.user_options_at(standby, "writer"),
         durability: Durability::Local,
         shard: SHARD,

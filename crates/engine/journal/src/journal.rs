@@ -4,6 +4,7 @@
 use crate::{AppendError, Block, BlockHash, Draft, EncryptedBlock, Header, JournalError, WriterId};
 use ledger::{Height, Outcome, TimestampNs};
 use state::Command;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -146,6 +147,12 @@ pub trait BlockReader: Send + Sync {
             return Ok(false);
         }
         Ok(self.read(height)?.hash == hash)
+    }
+
+    /// The heights among which the last block that begins at or before `at` lies, if the reader knows any
+    /// bounds. A search within them reads no pruned block needlessly.
+    fn search_bounds(&self, _at: TimestampNs) -> Option<RangeInclusive<Height>> {
+        None
     }
 
     /// Iterates over the blocks from `from` (at least 1) to the current head, checking each against its

@@ -18,6 +18,7 @@ mod journal;
 mod local;
 mod merkle;
 mod plain;
+mod pruned;
 mod read_only;
 mod walk;
 
@@ -34,6 +35,7 @@ pub use local::{
     LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentPreparer, TornTail, has_segments,
 };
 pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
+pub use pruned::{PrunedBlocks, PrunedRange};
 pub use read_only::{ReadOnlyJournal, shard_of};
 pub use shards::StepRecord;
 pub use state::{Command, Results};

@@ -18,6 +18,8 @@ pub struct Checkpoint {
     pub height: Height,
     /// The hash of that block.
     pub hash: [u8; 32],
+    /// The last block covered by the snapshot.
+    pub snapshot_height: Height,
     /// The files, named relative to the data directory.
     pub files: Vec<(String, Arc<dyn StorageFile>)>,
 }
@@ -60,7 +62,8 @@ fn try_open(
     let Some((position, index_file_names)) = read_manifest()? else {
         return Ok(None);
     };
-    let Some((_, snapshot_path)) = snapshots::newest_within(&**storage, &layout.snapshots, position)? else {
+    let Some((snapshot, snapshot_path)) = snapshots::newest_within(&**storage, &layout.snapshots, position)?
+    else {
         return Ok(None);
     };
     let index_paths = index_file_names.iter().map(|name| layout.history.join(name));
@@ -76,6 +79,7 @@ fn try_open(
     Ok(Some(Checkpoint {
         height: position.height,
         hash: position.hash,
+        snapshot_height: snapshot.height,
         files,
     }))
 }

@@ -22,6 +22,7 @@ pub fn run(
     connect: &ConnectOptions,
     interval: Duration,
     preallocate_wal: bool,
+    prune_age_min: Option<Duration>,
     log_format: LogFormat,
     postmaster: Option<PostmasterAccess>,
 ) -> Result<Infallible> {
@@ -43,17 +44,25 @@ pub fn run(
         sentinel::watch::serve_postmaster_socket(&socket, data_directory, node_uid)
             .with_context(|| format!("cannot listen on {}", socket.display()))?;
     }
-    maintain_forever(connect, interval, preallocate_wal)
+    maintain_forever(connect, interval, preallocate_wal, prune_age_min)
 }
 
 /// Retries after a failure, and logs a repeated error only once.
-fn maintain_forever(connect: &ConnectOptions, interval: Duration, preallocate_wal: bool) -> ! {
+fn maintain_forever(
+    connect: &ConnectOptions,
+    interval: Duration,
+    preallocate_wal: bool,
+    prune_age_min: Option<Duration>,
+) -> ! {
     let mut last_error = String::new();
     loop {
         let run_once = |mut maintainer: Maintainer| {
             let shard = maintainer.longest_shard()?;
             if preallocate_wal {
                 maintainer.preallocate_wal(shard)?;
+            }
+            if let Some(age) = prune_age_min {
+                maintainer.allow_pruning(age)?;
             }
             maintainer.maintain(shard)
         };

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
+use backup::archiving::ArchiveConfig;
 use connect::Tls;
 use connect::tls::TlsTable;
 use journal::Journal;
@@ -40,6 +41,8 @@ pub struct ProjectionConfig {
     key_file: Option<PathBuf>,
     /// The source journal.
     pub journal: JournalSource,
+    /// The nodes' `[archive]` table, if the journal is pruned.
+    archive: Option<ArchiveConfig>,
     /// The target database.
     pub target: TargetConfig,
     /// How often and how much the tables are updated.
@@ -159,6 +162,7 @@ impl ProjectionConfig {
             self.loaded_tls
                 .require_tls_or_loopback("metrics", address, self.plain_network)?;
         }
+        self.archive.iter().try_for_each(ArchiveConfig::check)?;
         self.target.options().context("target")?;
         Ok(())
     }
@@ -183,13 +187,14 @@ impl ProjectionConfig {
             .postgres_options_and_keys()
             .map_err(|error| invalid_option("journal.postgres", &error))?;
         let source = PostgresSource::open(options.connect, options.durability, options.shard, keys)?;
-        Ok(Box::new(source))
+        Ok(Box::new(source.with_archives(options.archives)))
     }
 
     pub fn postgres_options_and_keys(&self) -> Result<(PostgresOptions, KeyRing)> {
         let postgres = self.journal.postgres.as_ref().context("is missing")?;
         let options = PostgresOptions {
             shard: journal::ShardId(self.journal.shard.into()),
+            archives: self.archive.as_ref().map(ArchiveConfig::pruned_blocks),
             ..postgres.options()?
         };
         Ok((options, self.keys()?))

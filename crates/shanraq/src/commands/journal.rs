@@ -9,6 +9,7 @@ use server::config::Config;
 use server::maintenance;
 use service::log_config::LogFormat;
 use service::tls_config::TlsArgs;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -46,6 +47,9 @@ enum Action {
         /// Use the server and user from `[journal.postgres]` in this configuration file, instead of --url.
         #[arg(long, required_unless_present_any = ["url", "socket"])]
         config: Option<PathBuf>,
+        /// The number of blocks in each partition. Only for a new schema. Default: 1,000,000.
+        #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(2..=1_000_000_000))]
+        partition_heights: Option<u64>,
     },
     /// Create upcoming partitions, freeze full ones and report the transaction id age.
     ///
@@ -70,6 +74,9 @@ enum Action {
         /// one.
         #[arg(long, alias = "fill-log", requires = "every")]
         preallocate_wal: bool,
+        /// Let nodes with `archive.prune_after` drop partitions, but none with a block younger than this, such as 90d.
+        #[arg(long, value_name = "AGE", value_parser = parse_age)]
+        allow_pruning_after: Option<Duration>,
         /// Keep running, with this many seconds between runs.
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         every: Option<u64>,
@@ -98,13 +105,14 @@ pub fn run(args: &JournalArgs) -> Result<bool> {
             socket,
             port,
             config,
+            partition_heights,
         } => {
             let connect = match (url, socket) {
                 (Some(url), _) => args.connect_options(url, password_file.as_deref())?,
                 (None, Some(socket)) => ConnectOptions::new(socket, *port, "postgres"),
                 (None, None) => connect_options_from_config(config.as_deref())?,
             };
-            migrate(&connect).map(|()| true)
+            migrate(&connect, partition_heights.and_then(NonZeroU64::new)).map(|()| true)
         }
         Action::Maintain {
             url,
@@ -112,6 +120,7 @@ pub fn run(args: &JournalArgs) -> Result<bool> {
             socket,
             port,
             preallocate_wal,
+            allow_pruning_after,
             every,
             json,
             log_format,
@@ -138,12 +147,16 @@ pub fn run(args: &JournalArgs) -> Result<bool> {
                     &connect,
                     Duration::from_secs(*seconds),
                     *preallocate_wal,
+                    *allow_pruning_after,
                     *log_format,
                     postmaster,
                 )
                 .map(|never| match never {}),
                 None => {
                     let mut maintainer = Maintainer::open(&connect)?;
+                    if let Some(age) = allow_pruning_after {
+                        maintainer.allow_pruning(*age)?;
+                    }
                     let shard = maintainer.longest_shard()?;
                     let report = maintainer.maintain(shard)?;
                     print_report(report.as_ref(), *json);
@@ -167,8 +180,12 @@ fn connect_options_from_config(path: Option<&Path>) -> Result<ConnectOptions> {
     Ok(postgres.options()?.connect)
 }
 
-fn migrate(connect: &ConnectOptions) -> Result<()> {
-    let previous_version = journal_postgres::migrate(connect, None)?;
+fn parse_age(text: &str) -> Result<Duration, String> {
+    topology::Interval::try_from(text.to_owned()).map(|age| Duration::from_secs(age.0))
+}
+
+fn migrate(connect: &ConnectOptions, partition_heights: Option<NonZeroU64>) -> Result<()> {
+    let previous_version = journal_postgres::migrate(connect, partition_heights)?;
     match previous_version {
         SCHEMA_VERSION => println!("the schema is already at version {previous_version}"),
         previous_version => {

@@ -41,6 +41,9 @@ pub struct MigrateArgs {
     /// A file with the password of the user in `--from`.
     #[arg(long)]
     from_password_file: Option<PathBuf>,
+    /// For a pruned source: a node's configuration file, whose archives hold the old blocks.
+    #[arg(long, value_name = "FILE")]
+    from_config: Option<PathBuf>,
     /// A file with the password of the user in `--to`.
     #[arg(long)]
     to_password_file: Option<PathBuf>,
@@ -80,10 +83,7 @@ enum Comparison {
 /// Runs the command.
 pub fn run(args: &MigrateArgs) -> Result<()> {
     let started_at = Instant::now();
-    let source_location = args
-        .durability
-        .parse_location(&args.from, args.from_password_file.as_deref())
-        .context("--from")?;
+    let source_location = args.source_location()?;
     let target_location = args
         .durability
         .parse_location(&args.to, args.to_password_file.as_deref())
@@ -189,6 +189,22 @@ fn print_report(args: &MigrateArgs, source: &SourceLedger, first_compared: Heigh
 }
 
 impl MigrateArgs {
+    fn source_location(&self) -> Result<JournalLocation> {
+        let mut location = self
+            .durability
+            .parse_location(&self.from, self.from_password_file.as_deref())
+            .context("--from")?;
+        if let (JournalLocation::Postgres(options), Some(path)) = (&mut location, &self.from_config) {
+            let archive = server::config::Config::read(path)?.archive;
+            options.archives = Some(
+                archive
+                    .context("--from-config: has no [archive]")?
+                    .pruned_blocks(),
+            );
+        }
+        Ok(location)
+    }
+
     fn key_file(&self, source_location: &JournalLocation) -> Result<PathBuf> {
         match (&self.key_file, source_location) {
             (Some(path), _) => Ok(path.clone()),
@@ -218,7 +234,8 @@ impl SourceLedger {
         let JournalLocation::Postgres(options) = location else {
             bail!("--ahead needs PostgreSQL as the source, because a running node locks its directory");
         };
-        let reader = PostgresReader::open(options.connect.clone(), ShardId(shard), keys.clone())?;
+        let reader = PostgresReader::open(options.connect.clone(), ShardId(shard), keys.clone())?
+            .with_archives(options.archives.clone());
         let height = reader.head();
         let hash = match height {
             Height(0) => BlockHash::default(),

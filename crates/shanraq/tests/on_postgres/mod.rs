@@ -11,6 +11,7 @@ mod pgbackrest;
 mod plaintext;
 mod privacy;
 mod projection;
+mod pruning;
 mod readers;
 mod released;
 mod rewind;

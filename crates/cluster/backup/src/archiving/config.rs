@@ -1,12 +1,15 @@
 //! The `[archive]` table of a node's configuration.
 
-use archive::{ArchiveLocation, Retention};
+use anyhow::{Context as _, ensure};
+use archive::{ArchiveLocation, ArchiveSet, Retention};
 use jiff::SignedDuration;
+use journal::PrunedBlocks;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::Duration;
-use topology::DrillPlan;
+use topology::{ArchiveAddress, DrillPlan, Interval};
 
 /// A node's archive settings.
 #[derive(Clone, Debug, Deserialize)]
@@ -30,6 +33,40 @@ pub struct ArchiveConfig {
     pub keep: Retention,
     /// Schedule for restore drills. No drills run if unset.
     pub drill: Option<DrillPlan>,
+    /// An independent archive that receives the same blocks and base backups.
+    pub second: Option<ArchiveLocation>,
+    /// The age at which blocks leave PostgreSQL. They stay forever if unset.
+    pub prune_after: Option<Interval>,
+}
+
+impl ArchiveConfig {
+    /// The first archive, and the second if there is one.
+    pub fn locations(&self) -> impl Iterator<Item = &ArchiveLocation> {
+        std::iter::once(&self.place).chain(&self.second)
+    }
+
+    /// A reader of the blocks that have left PostgreSQL.
+    pub fn pruned_blocks(&self) -> Arc<dyn PrunedBlocks> {
+        Arc::new(ArchiveSet::new(self.locations().cloned()))
+    }
+
+    /// Validates the settings without contacting a store.
+    pub fn check(&self) -> anyhow::Result<()> {
+        self.place.check().context("archive")?;
+        let Some(second) = &self.second else {
+            ensure!(
+                self.prune_after.is_none(),
+                "archive.prune_after: needs [archive.second]"
+            );
+            return Ok(());
+        };
+        second.check().context("archive.second")?;
+        let [first, second] = [&self.place, second].map(|it| ArchiveAddress {
+            url: &it.url,
+            endpoint: it.endpoint.as_deref(),
+        });
+        Ok(first.check_independent(&second)?)
+    }
 }
 
 fn default_upload_interval() -> Duration {

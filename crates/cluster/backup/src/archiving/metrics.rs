@@ -4,8 +4,8 @@ use super::lock;
 use jiff::Timestamp;
 use ledger::{Height, TimestampNs};
 use metrics::{Collector, Exposition};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 #[derive(Debug, Default)]
@@ -26,12 +26,19 @@ pub struct ArchiveMetrics {
     pub behind_since: Mutex<Option<Instant>>,
     /// The height and timestamp of the first block known to have no intact copy.
     pub first_gap: Mutex<Option<(Height, TimestampNs)>>,
+    /// The metrics of the second archive, if there is one.
+    pub second: OnceLock<Arc<ArchiveMetrics>>,
 }
 
 impl ArchiveMetrics {
     pub fn count_object(&self, bytes: u64) {
         self.objects.fetch_add(1, Relaxed);
         self.bytes.fetch_add(bytes, Relaxed);
+    }
+
+    /// The sum of a counter over both archives.
+    fn total(&self, counter: fn(&Self) -> &AtomicU64) -> u64 {
+        counter(self).load(Relaxed) + self.second.get().map_or(0, |second| second.total(counter))
     }
 
     /// The last restorable block, its Unix time in seconds, and the archive's lag in seconds.
@@ -78,25 +85,25 @@ impl Collector for ArchiveMetrics {
                 "shanraq_archive_objects_total",
                 "Block objects that this node wrote to the archive.",
             )
-            .value(self.objects.load(Relaxed));
+            .value(self.total(|it| &it.objects));
         exposition
             .counter(
                 "shanraq_archive_bytes_total",
                 "Bytes of block objects that this node wrote to the archive.",
             )
-            .value(self.bytes.load(Relaxed));
+            .value(self.total(|it| &it.bytes));
         exposition
             .counter(
                 "shanraq_archive_failures_total",
                 "Uploads, merges and scrubs that failed.",
             )
-            .value(self.failures.load(Relaxed));
+            .value(self.total(|it| &it.failures));
         exposition
             .counter(
                 "shanraq_archive_repaired_blocks_total",
                 "Missing or damaged blocks that this node uploaded again.",
             )
-            .value(self.repaired_blocks.load(Relaxed));
+            .value(self.total(|it| &it.repaired_blocks));
         exposition
             .gauge(
                 "shanraq_archive_scrub_timestamp_seconds",

@@ -3,7 +3,10 @@
 pub mod base_backups;
 mod config;
 mod metrics;
+mod pruning;
+mod scrub_position;
 mod scrubbing;
+mod second;
 mod uploading;
 
 pub use self::config::ArchiveConfig;
@@ -58,6 +61,19 @@ struct ArchivingState {
 }
 
 impl ArchivingState {
+    fn new(config: ArchiveConfig, node: &Node) -> Self {
+        Self {
+            config,
+            node: node.clone(),
+            store: OnceLock::new(),
+            metrics: Arc::default(),
+            last_uploaded: Mutex::default(),
+            settled_time: Mutex::default(),
+            needs_scrub: AtomicBool::new(false),
+            base_backups: Mutex::default(),
+        }
+    }
+
     /// Opens the store on first use, because its disk may be mounted after the node starts.
     fn store(&self) -> Result<Arc<Store>, ArchiveError> {
         if let Some(store) = self.store.get() {
@@ -84,21 +100,13 @@ impl Archiving {
         members: Option<Arc<dyn ClusterView>>,
         tasks: &mut TaskRunner,
     ) -> Result<Self> {
-        let shared = Arc::new(ArchivingState {
-            config: settings.archive.clone(),
-            node: node.clone(),
-            store: OnceLock::new(),
-            metrics: Arc::default(),
-            last_uploaded: Mutex::default(),
-            settled_time: Mutex::default(),
-            needs_scrub: AtomicBool::new(false),
-            base_backups: Mutex::default(),
-        });
+        let shared = Arc::new(ArchivingState::new(settings.archive.clone(), node));
         let (merge_sender, merge_receiver) = mpsc::channel();
         // A weak reference lets the member be dropped on the main thread.
         let members = members.as_ref().map(Arc::downgrade);
+        second::start(settings, &shared, members.clone(), tasks)?;
         tasks.spawn(uploading::SettledTimeTask::new(shared.clone(), members))?;
-        tasks.spawn(scrubbing::ScrubTask::new(shared.clone()))?;
+        tasks.spawn(scrubbing::ScrubTask::new(shared.clone(), "scrub-position"))?;
         tasks.spawn(base_backups::BaseBackupTask::new(
             shared.clone(),
             settings.node_options.clone(),
@@ -142,7 +150,7 @@ pub fn require_own_archive(settings: &BackupSettings, is_empty: impl Fn() -> Res
     if archive.allow_other_ledgers || !is_empty()? {
         return Ok(());
     }
-    match require_empty_archive(&archive.place) {
+    match archive.locations().try_for_each(require_empty_archive) {
         // Another member may have started the ledger meanwhile.
         Err(_) if !is_empty()? => Ok(()),
         Err(error @ ArchiveError::OtherLedger { .. }) => Err(error).context("archive"),

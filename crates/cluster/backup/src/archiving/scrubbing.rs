@@ -1,11 +1,13 @@
 //! Schedules the scrubs of a writing node and limits their rate.
 
+use super::scrub_position::ScrubPosition;
 use super::{ArchivingState, lock};
 use archive::{ArchiveError, ScrubEvent, Scrubber, Timeline};
 use jiff::Timestamp;
 use ledger::Height;
 use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::ops::ControlFlow;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -23,13 +25,16 @@ const PAUSE_AFTER_FAILURE_MAX: Duration = Duration::from_mins(10);
 /// Reads the archive back in passes, and repairs what is missing or damaged.
 pub struct ScrubTask {
     shared: Arc<ArchivingState>,
+    position_file: PathBuf,
     next_pass_at: Instant,
     last_pass_failed: bool,
 }
 
 impl ScrubTask {
-    pub fn new(shared: Arc<ArchivingState>) -> Self {
+    /// `position_file` is a name in the data directory.
+    pub fn new(shared: Arc<ArchivingState>, position_file: &str) -> Self {
         Self {
+            position_file: shared.node.directory().join(position_file),
             shared,
             next_pass_at: Instant::now(),
             last_pass_failed: false,
@@ -38,7 +43,12 @@ impl ScrubTask {
 
     fn scrub(&mut self, timeline: &Timeline, last_height: Height) {
         let started_at = Instant::now();
-        let result = scrub_pass(&self.shared, timeline, last_height);
+        let subject = format!("{} {}", self.shared.config.place.url, timeline.name);
+        let mut position = ScrubPosition::new(self.position_file.clone(), subject);
+        if self.shared.needs_scrub.swap(false, Relaxed) {
+            position.reset();
+        }
+        let result = scrub_pass(&self.shared, timeline, last_height, &mut position);
         let pause_max = if result.is_ok() {
             PAUSE_MAX
         } else {
@@ -76,7 +86,7 @@ impl BackgroundTask for ScrubTask {
                 self.last_pass_failed = false;
             }
             Some((timeline, last_height))
-                if self.shared.needs_scrub.swap(false, Relaxed) || self.next_pass_at <= Instant::now() =>
+                if self.shared.needs_scrub.load(Relaxed) || self.next_pass_at <= Instant::now() =>
             {
                 self.scrub(&timeline, last_height);
             }
@@ -86,10 +96,19 @@ impl BackgroundTask for ScrubTask {
     }
 }
 
-fn scrub_pass(shared: &ArchivingState, timeline: &Timeline, last_height: Height) -> Result<(), ArchiveError> {
+fn scrub_pass(
+    shared: &ArchivingState,
+    timeline: &Timeline,
+    last_height: Height,
+    position: &mut ScrubPosition,
+) -> Result<(), ArchiveError> {
+    let first_height = position.load();
     let (store, blocks) = (shared.store()?, shared.node.journal_reader());
     let mut other_ledger_error = None;
     let observer = &mut |event: ScrubEvent<'_>| {
+        if let ScrubEvent::Reached(height) = event {
+            position.advance(height, Instant::now());
+        }
         handle_scrub_event(shared, &event)?;
         // A disk that was mounted after the node started may hold the real ledger.
         if matches!(event, ScrubEvent::GapFound(Height(1))) && !shared.config.allow_other_ledgers {
@@ -107,7 +126,8 @@ fn scrub_pass(shared: &ArchivingState, timeline: &Timeline, last_height: Height)
         keys: shared.node.keys(),
         observer,
     };
-    if scrubber.run(last_height)? {
+    if scrubber.resume(first_height, last_height)? {
+        position.reset();
         *lock(&shared.metrics.first_gap) = None;
         shared
             .metrics
@@ -145,6 +165,7 @@ fn handle_scrub_event(shared: &ArchivingState, event: &ScrubEvent<'_>) -> Contro
             metrics.count_object(bytes);
             metrics.repaired_blocks.fetch_add(blocks, Relaxed);
         }
+        ScrubEvent::Reached(_) => {}
         ScrubEvent::GapClosed => *lock(&metrics.first_gap) = None,
     }
     // A requested scrub starts over, because this pass may already be past the lost objects.

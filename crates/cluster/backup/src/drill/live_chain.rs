@@ -28,7 +28,7 @@ impl LiveChain {
     pub fn open(settings: &BackupSettings, keys: &KeyRing) -> Result<Self> {
         if let Some(options) = settings.postgres.clone() {
             let reader = PostgresReader::open(options.connect, options.shard, keys.clone())?;
-            return Ok(Self::Postgres(Box::new(reader)));
+            return Ok(Self::Postgres(Box::new(reader.with_archives(options.archives))));
         }
         let directory = DataLayout::new(&settings.node_options).journal;
         Ok(Self::Directory(ReadOnlyJournal::new(

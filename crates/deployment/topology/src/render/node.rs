@@ -131,7 +131,7 @@ fn monitors_line(topology: &Topology, host: &Host) -> String {
 }
 
 /// Copies an optional table from the topology into the node's configuration.
-fn optional_table(name: &str, settings: Option<&impl Serialize>) -> String {
+pub(super) fn optional_table(name: &str, settings: Option<&impl Serialize>) -> String {
     let Some(settings) = settings else {
         return String::new();
     };

@@ -1,10 +1,10 @@
 //! Renders the SQL projection's configuration and names its password file.
 
 use super::HEADER;
-use super::node::{KEYS_FILE, durability_settings, plain_network_line, postgres_hosts};
+use super::node::{KEYS_FILE, durability_settings, optional_table, plain_network_line, postgres_hosts};
 use super::tls::ServiceTls;
 use crate::address::listen_address;
-use crate::{Host, Topology};
+use crate::{Archive, Host, Topology};
 
 /// The projection's configuration file.
 pub const FILE: &str = "projection.toml";
@@ -23,6 +23,8 @@ password_file = \"{password}\"
         servers = postgres_hosts(topology, host),
         password = host.directories.config.join(PASSWORD_FILE).display(),
     );
+    // Only a ledger with two archives can have been pruned.
+    let archive = topology.archive.as_ref().filter(|it| it.second.is_some());
     format!(
         "# {HEADER}
 key_file = \"{keys}\"
@@ -35,7 +37,8 @@ metrics = \"{metrics}\"
 [log]
 level = \"info\"
 format = \"ecs\"
-{tls}",
+{archive}{tls}",
+        archive = optional_table("archive", archive.map(Archive::for_node).as_ref()),
         keys = host.directories.config.join(KEYS_FILE).display(),
         metrics = listen_address(topology, host, topology.ports.projection),
         plain = plain_network_line(topology, host),

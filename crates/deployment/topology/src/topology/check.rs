@@ -42,7 +42,8 @@ impl Topology {
         }
         self.pgbackrest.iter().try_for_each(PgBackRest::check)?;
         crate::monitor::check(self)?;
-        self.archive.iter().try_for_each(crate::Archive::check)?;
+        self.archive.iter().try_for_each(|it| it.check_table("archive"))?;
+        crate::second_archive::check(self)?;
         crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
         self.webhooks.as_ref().map(crate::Webhooks::check).transpose()?;
         self.logs.iter().try_for_each(LogStore::check)?;

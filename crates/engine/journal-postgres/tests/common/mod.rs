@@ -82,6 +82,7 @@ impl Fixture {
         let names = self.servers.standbys.iter().map(|it| it.name.as_str());
         PostgresOptions {
             compresses: false,
+            archives: None,
             connect: self.user_options("writer"),
             durability: if self.servers.standbys.is_empty() {
                 Durability::Local

@@ -31,7 +31,7 @@ pub(super) struct BlockSources {
     encrypted_cache: Arc<RecentBlocks<Arc<[u8]>>>,
     keys: KeyRing,
     /// Resolved for each block, because a promotion replaces the reader.
-    journal: Arc<JournalReaderSlot>,
+    pub(super) journal: Arc<JournalReaderSlot>,
 }
 
 impl Node {

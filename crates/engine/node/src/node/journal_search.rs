@@ -150,6 +150,12 @@ impl JournalSearch {
             .next()
             .map_or(self.head.0, |(_, height)| height.0 - 1);
         drop(cache);
+        if low < high
+            && let Some(bounds) = self.sources.journal.get().search_bounds(at)
+        {
+            low = low.max(bounds.start().0).min(high);
+            high = high.min(bounds.end().0);
+        }
         while low < high {
             let middle = low + (high - low).div_ceil(2);
             match self.read_block(Height(middle))?.timestamp <= at {

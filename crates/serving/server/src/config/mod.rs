@@ -283,9 +283,7 @@ impl Config {
                 self.server.listen
             );
         }
-        if let Some(archive) = &self.archive {
-            archive.place.check().context("archive")?;
-        }
+        self.check_archive()?;
         self.check_shard()?;
         self.key_store().context("privacy.key_store")?;
         if let Some(traces) = &self.traces {
@@ -357,6 +355,21 @@ impl Config {
         Ok(())
     }
 
+    fn check_archive(&self) -> Result<()> {
+        let Some(archive) = &self.archive else {
+            return Ok(());
+        };
+        if archive.prune_after.is_some() {
+            if self.journal.postgres.is_none() {
+                bail!("archive.prune_after: only a journal in PostgreSQL can be pruned");
+            }
+            if self.cluster.as_ref().is_some_and(|it| it.regions.is_some()) {
+                bail!("archive.prune_after: a cluster with regions cannot prune its journal");
+            }
+        }
+        archive.check()
+    }
+
     /// Opens the key store, without contacting it. Whatever backs up the ledger must not copy its keys.
     fn key_store(&self) -> Result<Option<Arc<dyn KeyStore>>> {
         let Some(privacy) = &self.privacy else {
@@ -367,16 +380,10 @@ impl Config {
             privacy.vault_ca_file.as_deref(),
         );
         let store = key_providers::open_key_store(&privacy.key_store, token_file, ca_file)?;
-        let archive = self
-            .archive
-            .as_ref()
-            .and_then(|it| it.place.url.strip_prefix("file://"));
+        let locations = self.archive.iter().flat_map(|it| it.locations());
+        let archives = locations.filter_map(|it| it.url.strip_prefix("file://"));
         let directory = absolute_path(Path::new(&privacy.key_store));
-        for backed_up in archive
-            .map(Path::new)
-            .into_iter()
-            .chain([self.node.directory.as_path()])
-        {
+        for backed_up in archives.map(Path::new).chain([self.node.directory.as_path()]) {
             if !privacy.key_store.contains("://") && directory.starts_with(absolute_path(backed_up)) {
                 bail!(
                     "must be outside {}, because no backup of the ledger may hold the keys",
@@ -412,8 +419,14 @@ impl Config {
     pub fn postgres_options(&self) -> Result<Option<PostgresOptions>> {
         let options = self.journal.postgres.as_ref().map(PostgresConfig::options);
         let shard = journal::ShardId(self.shard_number());
-        Ok((options.transpose().context("journal.postgres")?)
-            .map(|options| PostgresOptions { shard, ..options }))
+        let archives = self.archive.as_ref().map(ArchiveConfig::pruned_blocks);
+        Ok(
+            (options.transpose().context("journal.postgres")?).map(|options| PostgresOptions {
+                shard,
+                archives,
+                ..options
+            }),
+        )
     }
 
     /// The settings for archiving and drills, if the node has an archive.

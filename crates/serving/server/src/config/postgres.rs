@@ -93,6 +93,7 @@ impl PostgresConfig {
             durability,
             shard: journal::ShardId(0),
             compresses: self.compression,
+            archives: None,
         })
     }
 }

@@ -4,7 +4,9 @@
 //! concurrent change.
 
 use crate::PaymentsError;
+use crate::accounts::AccountCache;
 use crate::calendar::{encode_date, to_ledger_time};
+use crate::id_prefix::{IdPrefix, IndependentPayments};
 use crate::identity::failure_marker_id;
 use crate::import::{ImportContext, check_result_count, split_requests};
 use crate::metadata::build_metadata;
@@ -37,10 +39,30 @@ impl Booking<'_> {
     /// Books the rows in the given order.
     pub(crate) fn book(
         mut self,
-        submissions: Vec<Submission>,
+        submissions: &[Submission],
+        accounts: &AccountCache,
         ledger: &mut dyn LedgerPort,
     ) -> Result<(), PaymentsError> {
-        let conflicting_rows = self.send(&submissions, ledger)?;
+        let (mut group, mut start) = (IndependentPayments::default(), 0);
+        for (index, submission) in submissions.iter().enumerate() {
+            if let Some(row) = &self.rows[submission.row].bookable
+                && row.future_due.is_none()
+                && let Ok([payer, payee]) = accounts.usable_pair(&row.plan.debit, &row.plan.credit)
+                && group.add(row.identity.prefix, &payer, &payee)
+            {
+                self.book_group(&submissions[start..index], ledger)?;
+                start = index;
+            }
+        }
+        self.book_group(&submissions[start..], ledger)
+    }
+
+    fn book_group(
+        &mut self,
+        submissions: &[Submission],
+        ledger: &mut dyn LedgerPort,
+    ) -> Result<(), PaymentsError> {
+        let conflicting_rows = self.send(submissions, ledger)?;
         // The id of a row's first attempt may have been taken by another payer's concurrent import, or by a
         // transfer hidden from this caller.
         let candidates = conflicting_rows
@@ -106,13 +128,11 @@ impl Booking<'_> {
                         conflicting_rows.push(submission.row)
                     }
                     (result, _) => {
-                        markers.extend(
-                            result
-                                .burns_id()
-                                .then(|| failure_marker(&new_transfer.transfer))
-                                .into_iter()
-                                .flatten(),
-                        );
+                        if result.burns_id()
+                            && let Some(bookable) = &row.bookable
+                        {
+                            markers.extend(failure_marker(bookable.identity.prefix, &new_transfer.transfer));
+                        }
                         let (reason, text) =
                             rejection_reason(result).unwrap_or((Reason::Narrative, String::new()));
                         row.refuse("", reason, text);
@@ -148,8 +168,8 @@ impl Booking<'_> {
 
 /// Builds a marker for a failed id: a zero-amount hold and its void. Under rules version 1 the ledger does
 /// not record why an id failed, so the marker distinguishes this failure from one left by release `790cf8f`.
-fn failure_marker(failed: &Transfer) -> [NewTransfer; 2] {
-    let id = failure_marker_id(failed.id);
+fn failure_marker(prefix: IdPrefix, failed: &Transfer) -> [NewTransfer; 2] {
+    let id = failure_marker_id(prefix, failed.id);
     let hold = Transfer {
         id,
         amount: Amount(0),
@@ -161,7 +181,7 @@ fn failure_marker(failed: &Transfer) -> [NewTransfer; 2] {
         ..*failed
     };
     let void = Transfer {
-        id: failure_marker_id(id),
+        id: failure_marker_id(prefix, id),
         pending_id: id,
         flags: TransferFlags::VOID_PENDING_TRANSFER,
         ..hold

@@ -6,6 +6,7 @@
 
 use crate::AccountRef;
 use crate::calendar::{self, Calendar, Day, IMMEDIATE_DATE, encode_date};
+use crate::id_prefix::IdPrefix;
 use crate::ids;
 use crate::iso20022::to_timestamp;
 use crate::mapping::{Currency, Mapping};
@@ -336,9 +337,9 @@ pub(crate) const DATELESS_SCHEDULE_ATTEMPT: u32 = u32::MAX - 1;
 #[derive(Clone, Debug)]
 pub(crate) struct RowIdentity {
     pub(crate) attributes: PaymentAttributes,
-    /// The id derived from the row's references alone. Many payers use the same references, so it may be
-    /// taken.
-    pub(crate) primary_id: TransferId,
+    pub(crate) prefix: IdPrefix,
+    /// The primary id without the prefix.
+    reference_id: TransferId,
     /// Whether no earlier row of the file has the same primary id.
     pub(crate) may_use_primary_id: bool,
     /// The row's rank, from 0, among the rows with the same references and content.
@@ -359,7 +360,8 @@ impl RowIdentity {
         };
         Some(Self {
             attributes: PaymentAttributes::from_row(mapping, calendar, view)?,
-            primary_id: plan::transfer_id(view),
+            prefix: IdPrefix::NONE,
+            reference_id: plan::transfer_id(view),
             may_use_primary_id: true,
             repeat_rank: 0,
             stated_day: view
@@ -383,16 +385,22 @@ impl RowIdentity {
         &self.account_keys[1]
     }
 
+    /// The id derived from the row's references. Many payers use the same references, so it may be taken.
+    pub(crate) fn primary_id(&self) -> TransferId {
+        self.id_for_attempt(0)
+    }
+
     /// Returns the id for an attempt. Attempt 0 is the primary id; the others also depend on the row's
     /// content.
     pub(crate) fn id_for_attempt(&self, attempt: u32) -> TransferId {
-        match (attempt, self.attributes.execution_date) {
-            (0, _) => self.primary_id,
-            (SCHEDULE_ATTEMPT, _) => self.schedule_id(self.stated_day),
-            (DATELESS_SCHEDULE_ATTEMPT, _) => self.schedule_id(0),
-            (_, Some(_)) => self.derive_id(self.stated_day, "", attempt),
-            (_, None) => self.derive_id(0, &self.attributes.remittance, attempt),
-        }
+        self.prefix
+            .apply(match (attempt, self.attributes.execution_date) {
+                (0, _) => self.reference_id,
+                (SCHEDULE_ATTEMPT, _) => self.schedule_id(self.stated_day),
+                (DATELESS_SCHEDULE_ATTEMPT, _) => self.schedule_id(0),
+                (_, Some(_)) => self.derive_id(self.stated_day, "", attempt),
+                (_, None) => self.derive_id(0, &self.attributes.remittance, attempt),
+            })
     }
 
     /// The id used by releases up to `3974bf1`, which treated the "execute immediately" date as a real date.
@@ -428,7 +436,7 @@ impl RowIdentity {
         let PaymentContent { amount, ledger, .. } = self.attributes.content;
         ids::transfer_id(&[
             "another",
-            &self.primary_id.0.to_string(),
+            &self.reference_id.0.to_string(),
             &self.account_keys[0],
             &self.account_keys[1],
             &amount.0.to_string(),
@@ -442,6 +450,6 @@ impl RowIdentity {
 }
 
 /// The id of the marker that allows an import to retry a failed id under its next attempt.
-pub(crate) fn failure_marker_id(id: TransferId) -> TransferId {
-    ids::transfer_id(&["burnt", &id.0.to_string()])
+pub(crate) fn failure_marker_id(prefix: IdPrefix, id: TransferId) -> TransferId {
+    prefix.apply(ids::transfer_id(&["burnt", &id.0.to_string()]))
 }

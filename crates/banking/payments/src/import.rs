@@ -26,7 +26,7 @@ use crate::resolve::{Resolution, RowToResolve, resolve_ids};
 use crate::run::BookingPass;
 use crate::sorter::SortedRecords;
 use crate::walk::PaymentFile;
-use crate::{PaymentsError, cancellations, history, reversals, rows};
+use crate::{PaymentsError, cancellations, history, id_prefix, reversals, rows};
 use jiff::Timestamp;
 use ledger::{DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerId};
 use std::fmt;
@@ -228,6 +228,13 @@ fn find_existing_payments(
         history
             .schedule_ids
             .resolve(context, &bookables, &mut resolutions, port)?;
+        id_prefix::check_unprefixed_ids(
+            context,
+            &mut history.schedule_ids,
+            &bookables,
+            &mut resolutions,
+            port,
+        )?;
         cancellations::check_markers(&bookables, &mut resolutions, port)?;
         for ((row_number, bookable), resolution) in bookable_rows().zip(resolutions) {
             let is_stored = matches!(resolution, Resolution::AlreadyStored(_));
@@ -248,7 +255,7 @@ fn find_existing_payments(
             if !is_history_loaded || history.comparison.has_transfers() {
                 let mut fingerprint = Fingerprint::new(
                     &bookable.identity.attributes,
-                    bookable.identity.primary_id,
+                    bookable.identity.primary_id(),
                     outline.undated_day,
                     &context.calendar,
                 );

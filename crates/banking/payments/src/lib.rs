@@ -26,6 +26,7 @@ mod fingerprint;
 mod fuzz;
 mod history;
 mod holds;
+mod id_prefix;
 mod identifiers;
 mod identity;
 mod ids;

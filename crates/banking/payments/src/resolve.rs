@@ -100,12 +100,13 @@ impl LookupCache {
 
     fn conflict_for_failed_id(
         &self,
+        identity: &RowIdentity,
         id: TransferId,
         reason: Option<CreateTransferResult>,
     ) -> Result<Option<IdConflict>, TransferId> {
         Ok(match reason {
             Some(CreateTransferResult::ScheduledTransferCancelled) => Some(IdConflict::Cancelled),
-            None if self.state(failure_marker_id(id))? == IdState::Unused => {
+            None if self.state(failure_marker_id(identity.prefix, id))? == IdState::Unused => {
                 Some(IdConflict::LegacyRejection)
             }
             _ => None,
@@ -124,7 +125,7 @@ impl LookupCache {
                 is_scheduled,
             }))
         };
-        let primary_id = (identity.repeat_rank == 0).then_some(identity.primary_id);
+        let primary_id = (identity.repeat_rank == 0).then_some(identity.primary_id());
         let mut unused_id = UnusedId::default();
         for id in primary_id.into_iter().chain(identity.legacy_id()) {
             if let IdState::Applied(timestamp) = self.state(id)?
@@ -141,7 +142,7 @@ impl LookupCache {
                 unused_id.conflict = Some(IdConflict::DifferentEndToEndId);
             }
         }
-        let primary_state = self.state(identity.primary_id)?;
+        let primary_state = self.state(identity.primary_id())?;
         match primary_state {
             IdState::Failed(reason) if identity.may_use_primary_id => {
                 // Only dated rows are scheduled, so an undated row cannot be the cancelled one.
@@ -149,7 +150,7 @@ impl LookupCache {
                     *conflict != IdConflict::Cancelled || identity.attributes.execution_date.is_some()
                 };
                 unused_id.conflict = self
-                    .conflict_for_failed_id(identity.primary_id, reason)?
+                    .conflict_for_failed_id(identity, identity.primary_id(), reason)?
                     .filter(applies);
             }
             IdState::Applied(_) => unused_id.is_primary_id_taken = true,
@@ -175,7 +176,9 @@ impl LookupCache {
                 }
                 IdState::Applied(timestamp) => return already_stored(id, timestamp, false),
                 IdState::Scheduled(timestamp) => return already_stored(id, timestamp, true),
-                IdState::Failed(reason) => unused_id.conflict = self.conflict_for_failed_id(id, reason)?,
+                IdState::Failed(reason) => {
+                    unused_id.conflict = self.conflict_for_failed_id(identity, id, reason)?
+                }
                 IdState::Unused if unused_id.attempt < row.min_attempt => {}
                 IdState::Unused => break,
             }
@@ -200,7 +203,7 @@ pub(crate) fn resolve_ids(
     let mut cache = LookupCache::default();
     let mut ids_to_fetch: Vec<TransferId> = rows
         .iter()
-        .flat_map(|row| [row.identity.primary_id, row.identity.id_for_attempt(1)])
+        .flat_map(|row| [row.identity.primary_id(), row.identity.id_for_attempt(1)])
         .collect();
     let mut resolutions: Vec<Option<Resolution>> = vec![None; rows.len()];
     while !ids_to_fetch.is_empty() {

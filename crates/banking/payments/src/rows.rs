@@ -3,6 +3,7 @@
 
 use crate::PaymentsError;
 use crate::calendar::DueTime;
+use crate::id_prefix::IdPrefix;
 use crate::identity::RowIdentity;
 use crate::import::{FuturePaymentPolicy, ImportContext};
 use crate::model::{Batch, Issue, Payment, Reason, SourceFormat};
@@ -38,6 +39,7 @@ pub(crate) struct PaymentRow {
 }
 
 /// A row that may be booked.
+#[derive(Clone)]
 pub(crate) struct BookableRow {
     pub(crate) plan: PlannedTransfer,
     pub(crate) identity: RowIdentity,
@@ -96,6 +98,7 @@ impl PaymentRow {
         let identity = RowIdentity::from_row(context.mapping, calendar, view);
         let mut identity =
             identity.ok_or_else(|| issue("amount", Reason::InvalidAmount, "is missing".to_owned()))?;
+        identity.prefix = IdPrefix::of_debtor(plan.debit.number_state);
         if let Some((rank, first_line)) = repeat {
             // An `EndToEndId` is reused too often to be treated as unique.
             let references = &identity.attributes.references;

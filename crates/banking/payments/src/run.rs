@@ -370,7 +370,7 @@ impl<'a> BookingPass<'a> {
             rows,
             has_booked: &mut self.has_started_booking,
         }
-        .book(submissions, port)
+        .book(&submissions, &self.accounts, port)
     }
 
     fn report_row(&mut self, row: PaymentRow, sink: &mut dyn ReportSink) -> Result<(), PaymentsError> {

@@ -5,16 +5,17 @@
 //! so requests with the same key never race. The journal and the index need no special support.
 //!
 //! A request that runs later or on another shard has its markers recorded ahead, as a claim. A claim names the request's
-//! first transfer, so that a replay list can connect the two.
+//! first transfer, so that a replay list can connect the two. Its extensions name the other chains, which may be booked apart.
 
 use crate::{IdempotencyMarkers, Reply};
 use ledger::{
     AccountId, ActorId, Archive, ArchiveFault, Code, Command, CommandBody, CreateAccountResult,
-    CreateTransferResult, Events, Ledger, LedgerId, Transfer, TransferId,
+    CreateTransferResult, EVENTS_PER_REQUEST_MAX, Events, Ledger, LedgerId, NoArchive, TimestampNs, Transfer,
+    TransferFlags, TransferId,
 };
 
 /// The rules version from which a claim differs from other markers.
-const CLAIMS_SINCE: u32 = 9;
+pub const CLAIMS_SINCE: u32 = 9;
 
 /// How an idempotency key was used before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +102,47 @@ pub fn claim_command(
     command
 }
 
+/// Builds the requests that tie each chain to a claim that is already recorded. They use no further id.
+#[must_use]
+pub fn claim_extensions(markers: &IdempotencyMarkers, transfers: &[Transfer]) -> Vec<Events<Transfer>> {
+    let named: Vec<Transfer> = shards::transfer_chains(transfers)
+        .filter(|chain| chain[0].id.0 != 0)
+        .map(|chain| Transfer {
+            user_data_128: chain[0].id.0,
+            ..marker_transfer(markers.key, markers)
+        })
+        .collect();
+    let requests = named.chunks(EVENTS_PER_REQUEST_MAX - 1).map(|chunk| {
+        let mut events = chunk.to_vec();
+        events.insert(1, marker_transfer(markers.request, markers));
+        Events {
+            events,
+            metadata: Vec::new(),
+        }
+    });
+    requests.collect()
+}
+
+/// Whether every chain has a transfer that no ledger accepts, whatever its state and time. Such a request needs no claim.
+#[must_use]
+pub fn fails_validation(transfers: &[Transfer], rules_version: u32) -> bool {
+    let mut empty = Ledger::new();
+    empty.follow_rules(rules_version);
+    let mut is_invalid = |transfer: &Transfer| {
+        let alone = Events {
+            events: vec![*transfer],
+            metadata: Vec::new(),
+        };
+        !transfer
+            .flags
+            .intersects(TransferFlags::SCHEDULED | TransferFlags::IMPORTED)
+            && empty
+                .preview(&NoArchive, TimestampNs(0), &alone)
+                .is_ok_and(|replies| replies.iter().any(|it| !uses_id(it.result)))
+    };
+    !transfers.is_empty() && shards::transfer_chains(transfers).all(|chain| chain.iter().any(&mut is_invalid))
+}
+
 /// The markers of a claim or of its replay, and the transfer that it names.
 #[must_use]
 pub fn claim_in(command: &state::Command) -> Option<(IdempotencyMarkers, TransferId)> {
@@ -136,13 +178,17 @@ pub fn markers_in(command: &state::Command) -> Option<IdempotencyMarkers> {
     let CommandBody::CreateTransfers(Events { events, .. }) = command.ledger_body()? else {
         return None;
     };
-    let [key, request] = &events[..] else { return None };
+    let [key, request, extension @ ..] = &events[..] else {
+        return None;
+    };
     let markers = IdempotencyMarkers {
         key: key.id,
         request: request.id,
     };
-    (is_key_marker(key, &markers) && *request == marker_transfer(markers.request, &markers))
-        .then_some(markers)
+    (is_key_marker(key, &markers)
+        && *request == marker_transfer(markers.request, &markers)
+        && extension.iter().all(|it| is_key_marker(it, &markers)))
+    .then_some(markers)
 }
 
 fn marker_transfer(id: TransferId, markers: &IdempotencyMarkers) -> Transfer {

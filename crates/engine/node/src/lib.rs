@@ -54,7 +54,10 @@ pub use clock_agreement::{
 pub use cluster::{ClusterView, MemberAddress, WriterLocation};
 pub use error::{NodeError, STEPPED_DOWN_EXIT_CODE};
 pub use health::HealthFailure;
-pub use idempotency::{claim_command, claim_in, is_marker_command, marker_command, markers_in};
+pub use idempotency::{
+    CLAIMS_SINCE, claim_command, claim_extensions, claim_in, fails_validation, is_marker_command,
+    marker_command, markers_in,
+};
 pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;
 pub use messages::*;

@@ -131,7 +131,9 @@ pub enum NotAcrossShards {
     Chain,
     #[error("{}", shards::Refusal::ReservedId)]
     ReservedId,
-    #[error("a request with an idempotency key, and an import, can only create ids of shard 0")]
+    #[error(
+        "before rules version 9, a batch with an idempotency key, and an import, can only create ids of shard 0"
+    )]
     FirstShardOnly,
     #[error(
         "a preview across shards needs rules version 9, and only new plain, pending or scheduled transfers"

@@ -173,3 +173,24 @@ fn a_payment_across_shards_is_found_whole_after_a_restart_and_a_replay() {
     assert_eq!(bank.replay().code, 0);
     check(&bank);
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn no_shard_replays_its_part_of_a_batch_whose_key_was_reused() {
+    let mut bank = Bank::start(2);
+    let [on_last, replacement] = attempts::<2>(&mut bank, 7);
+    let on_first = Payment {
+        id: bank.id_beside(1),
+        ..on_last
+    };
+    let batch = json!({ "transfers": [on_first.json(), on_last.json()] });
+    let (_, response) = request_with_key(&bank, "POST", "/v1/transfers", &batch, "batch");
+    assert_eq!(response["results"][1]["result"], "created", "{response}");
+    bank.restore(0, "");
+    assert_eq!(put(&bank, replacement, "batch").0, 201);
+    bank.replay().assert_fails(2, &["idempotency key"]);
+    assert_eq!(
+        [on_first, on_last, replacement].map(|it| bank.state_of(it.id)),
+        ["unused", "unused", "applied"]
+    );
+}

@@ -249,7 +249,10 @@ fn lost_claims(blocks: &dyn BlockReader, cut: Cut) -> Result<Claims> {
                 continue;
             };
             let maker = entry.command.actor().0;
-            claims.insert((maker, first_id), markers);
+            if let Some(CommandBody::CreateTransfers(claim)) = entry.command.ledger_body() {
+                let named = claim.events.iter().filter(|it| it.user_data_128 != 0);
+                claims.extend(named.map(|it| ((maker, TransferId(it.user_data_128)), markers)));
+            }
             if let Some(Command::Controls(previous)) = entries[..index].last().map(|it| &it.command)
                 && let controls::Action::Propose(proposal) = &previous.action
                 && let Some(proposed) = proposal.content.transfers()

@@ -10,7 +10,7 @@
 //! the ids of the first attempt.
 
 use crate::{AuthError, Gateway, Request, Write};
-use ledger::{AccountId, ActorId, CommandBody, RowNumber, TimestampNs, Transfer, TransferId};
+use ledger::{AccountId, ActorId, CommandBody, RowNumber, TimestampNs, Transfer, TransferFlags, TransferId};
 use node::{IdempotencyMarkers, Preconditions, RequestBody, SubmitError, TransferRecord};
 use std::time::Instant;
 use wire::keys::{self, Marks, RequestKind};
@@ -55,7 +55,7 @@ impl RequestKey {
         }
     }
 
-    /// Lets the request use ids of an added shard. Shard 0 then records the key first, in a step of its own.
+    /// Lets the request use ids of an added shard even before rules version 9.
     #[must_use]
     pub fn on_any_shard(self) -> Self {
         Self {
@@ -222,9 +222,44 @@ impl Gateway {
         })
     }
 
+    /// Binds a key on shard 0 to a request that has ids of other shards. `transfers` is empty if it creates accounts.
+    pub(super) async fn claim_key_for_write(
+        &self,
+        request: Request<'_>,
+        key: &RequestKey,
+        markers: IdempotencyMarkers,
+        transfers: &[Transfer],
+    ) -> Result<(), AuthError> {
+        let rules_version = self.node.rules_version();
+        if node::fails_validation(transfers, rules_version) {
+            let is_used = self.node.any_transfer_used(vec![markers.key]);
+            if !self.await_read(request.deadline, is_used).await? {
+                return Ok(());
+            }
+        }
+        let first_id = transfers.first().map(|it| it.id);
+        self.claim_key(request, markers, first_id).await?;
+        // The claim of a file names none of its payments.
+        let names_every_chain = key.file_markers.is_none()
+            && transfers
+                .iter()
+                .rev()
+                .skip(1)
+                .all(|it| it.flags.contains(TransferFlags::LINKED));
+        if names_every_chain || rules_version < node::CLAIMS_SINCE {
+            return Ok(());
+        }
+        for events in node::claim_extensions(&markers, transfers) {
+            let body = RequestBody::CreateTransfers(events);
+            let queued = self.enqueue(request, request.caller.actor_id(), body, Preconditions::default())?;
+            self.await_reply(queued, request.deadline).await?;
+        }
+        Ok(())
+    }
+
     /// Records markers ahead of a request that shard 0 cannot apply in one step with them. Fails if the key belongs to
     /// another request.
-    pub(super) async fn claim_key(
+    async fn claim_key(
         &self,
         request: Request<'_>,
         markers: IdempotencyMarkers,

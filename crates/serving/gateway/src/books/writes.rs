@@ -409,10 +409,9 @@ impl Gateway {
             .await
         {
             Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly)))
-                if key.allows_any_shard =>
+                if key.allows_any_shard || self.node.rules_version() >= node::CLAIMS_SINCE =>
             {
-                let first_id = write.transfers().first().map(|it| it.id);
-                match Box::pin(self.claim_key(request, markers, first_id)).await {
+                match Box::pin(self.claim_key_for_write(request, key, markers, write.transfers())).await {
                     Ok(()) => {
                         Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await
                     }

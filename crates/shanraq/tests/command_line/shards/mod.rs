@@ -4,6 +4,7 @@ mod controls;
 mod cuts;
 mod events;
 mod health;
+mod imports;
 mod isolation;
 mod money;
 mod outages;

@@ -231,4 +231,6 @@ reads! {
     41 => accept_rescreen(revision: u64, covered: Vec<ShardId>) -> bool;
     50 => rules_version() -> u32;
     51 => first_refusal(actor: ActorId, chain: Vec<Transfer>) -> Option<(u32, Control)>;
+    60 => lock_imports(holder: u128, keys: Vec<u16>) -> bool;
+    61 => renew_import_locks(holder: u128) -> bool;
 }

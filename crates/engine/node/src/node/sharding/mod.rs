@@ -9,6 +9,7 @@ mod channels;
 mod encoding;
 mod gate;
 mod growth;
+mod import_locks;
 mod originals;
 mod outages;
 mod own_shard;

@@ -5,12 +5,13 @@
 //! has succeeded, the outcome is unknown, and the caller retries with the same ids.
 
 use super::encoding::{Body, ControlsCommand, RemoteWrite, ReplayStep};
+use super::import_locks::SHARD_LOCKS_SINCE;
 use super::reads::in_order;
 use super::{AllShards, Node};
 use crate::reply::{PendingReply, ReplySender};
 use crate::{
-    Clock as _, NotAcrossShards, Preconditions, Reply, Request, RequestBody, Screened, Share, SubmitError,
-    TransferRecord,
+    Clock as _, LockRequest, NotAcrossShards, Preconditions, Reply, Request, RequestBody, Screened, Share,
+    SubmitError, TransferRecord,
 };
 use access::Change;
 use controls::compliance::{ComplianceAction, Target};
@@ -47,6 +48,7 @@ enum FollowUp {
     /// A leg that was prepared before the freeze is still booked.
     Freeze(AccountId),
     Approval(u64),
+    ImportLocks(LockRequest),
 }
 
 /// A login adds a session, which another shard asks shard 0 about until it knows it.
@@ -62,8 +64,11 @@ fn only_grants_credentials(changes: &[Change]) -> bool {
     })
 }
 
-fn follow_up_of(body: &RequestBody) -> Option<FollowUp> {
+fn follow_up_of(body: &RequestBody, node: &Node) -> Option<FollowUp> {
     match body {
+        RequestBody::LockImports(request) if node.rules_version() >= SHARD_LOCKS_SINCE => {
+            Some(FollowUp::ImportLocks(request.clone()))
+        }
         RequestBody::ChangeAccess(changes) if only_grants_credentials(changes) => None,
         RequestBody::ChangeAccess(_) => Some(FollowUp::Delivery),
         RequestBody::DescribeLedger(_) | RequestBody::PutDocuments(_) => Some(FollowUp::DeliveryIfQuick),
@@ -135,14 +140,19 @@ impl AllShards {
             return node.submit_here(share, request, preconditions);
         };
         let parts = self.split(&request.body)?;
-        let needs_first_shard = |it: &Preconditions| it.markers.is_some() || it.import_lock_holder.is_some();
+        let is_import = preconditions
+            .as_ref()
+            .is_some_and(|it| it.import_lock_holder.is_some());
+        let needs_first_shard = |it: &Preconditions| {
+            it.markers.is_some() || is_import && node.rules_version() < SHARD_LOCKS_SINCE
+        };
         if preconditions.as_ref().is_some_and(needs_first_shard) && !parts.keys().eq([&ShardId::FIRST]) {
             return Err(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly));
         }
         let is_here = parts.keys().eq([&node.shard()])
             && (node.shard() == ShardId::FIRST
-                || !self.is_above_approval_limit(request.actor, &request.body, &[]));
-        let follow_up = follow_up_of(&request.body).filter(|_| is_here);
+                || !is_import && !self.is_above_approval_limit(request.actor, &request.body, &[]));
+        let follow_up = follow_up_of(&request.body, &node).filter(|_| is_here);
         if is_here && follow_up.is_none() {
             return node.submit_here(share, request, preconditions);
         }
@@ -168,7 +178,7 @@ impl AllShards {
                 let queued = node.submit_here(share, request, preconditions)?;
                 Box::pin(async move {
                     let reply = queued.await.unwrap_or(Err(SubmitError::Unknown))?;
-                    self.follow_up(follow_up, origin).await.map(|()| reply)
+                    self.follow_up(follow_up, origin, reply).await
                 })
             }
             None => {
@@ -284,6 +294,12 @@ impl AllShards {
         body: RequestBody,
         parts: Parts,
     ) -> Result<Reply, SubmitError> {
+        if let Some(holder) = origin.preconditions.import_lock_holder
+            && !parts.keys().eq([&ShardId::FIRST])
+        {
+            let homes = parts.keys().copied().collect();
+            self.require_import_locks(holder, homes).await?;
+        }
         if let RequestBody::CreateTransfers(events) | RequestBody::Refund(events) = &body
             && self.is_above_approval_limit(origin.actor, &body, &[])
         {
@@ -372,7 +388,12 @@ impl AllShards {
         self.node.write_here(share, request, preconditions).await
     }
 
-    async fn follow_up(&self, follow_up: FollowUp, origin: Origin) -> Result<(), SubmitError> {
+    async fn follow_up(
+        &self,
+        follow_up: FollowUp,
+        origin: Origin,
+        reply: Reply,
+    ) -> Result<Reply, SubmitError> {
         let delivery = self.node.wait_for_other_shards();
         match follow_up {
             FollowUp::Delivery => delivery.await,
@@ -385,8 +406,13 @@ impl AllShards {
                     .await;
                 executed.map_err(|_| SubmitError::Unknown)?;
             }
+            FollowUp::ImportLocks(request) => {
+                let is_held =
+                    matches!(reply, Reply::ImportLocksHeld(true)) && self.lock_added_shards(request).await;
+                return Ok(Reply::ImportLocksHeld(is_held));
+            }
         }
-        Ok(())
+        Ok(reply)
     }
 
     /// Sends the transfers of an approved proposal to their shards in its maker's name, and records their results.

@@ -233,4 +233,6 @@ reads! {
     51 => first_refusal(actor: ActorId, chain: Vec<Transfer>) -> Option<(u32, Control)>;
     70 => account_page(cut: TimestampNs, ledger: Option<LedgerId>, first: u32) -> super::surveys::AccountPage;
     71 => late_copies(cut: TimestampNs) -> Vec<super::closing::LateCopy>;
+    60 => lock_imports(holder: u128, keys: Vec<u16>) -> bool;
+    61 => renew_import_locks(holder: u128) -> bool;
 }

@@ -10,6 +10,7 @@ mod closing;
 mod encoding;
 mod gate;
 mod growth;
+mod import_locks;
 mod originals;
 mod outages;
 mod own_shard;

@@ -22,10 +22,11 @@ use wire::v1 as proto;
 const SHARDS: usize = 4;
 const ROUNDS: usize = 3;
 /// Each layout's name, its shards, and its share of cross-shard transfers.
-const LAYOUTS: [(&str, usize, u32); 4] = [
+const LAYOUTS: [(&str, usize, u32); 5] = [
     ("one_shard", 1, 0),
     ("four_shards", SHARDS, 0),
     ("four_shards_10_percent_across", SHARDS, 10),
+    ("four_shards_random_payees", SHARDS, 75),
     ("four_shards_all_across", SHARDS, 100),
 ];
 /// The transfers in a request, and the requests in flight on each stream.

@@ -135,16 +135,16 @@ impl TrafficGenerator {
         (0..count).map(|_| self.next_transfer()).collect()
     }
 
-    /// A stranger pays a merchant, or a customer deals with a regular counterparty. Customers with odd numbers pay,
+    /// A first-time payer pays a merchant, or a customer deals with a regular counterparty. Customers with odd numbers pay,
     /// and the others are paid. A party above [`ACCOUNT_COUNT`] is at another bank.
     fn next_named_payment(&mut self) -> proto::Transfer {
         let customer: u64 = self.rng.random_range(LAST_MERCHANT + 1..=ACCOUNT_COUNT);
         let choice: u64 = self.rng.random_range(0..COUNTERPARTIES);
         let regular = customer + (choice + 1) * ACCOUNT_COUNT;
         let (debtor, creditor): (u64, u64) = if self.rng.random_ratio(1, 5) {
-            let stranger = self.rng.random_range(1_000_000..u64::MAX / 2);
+            let new_payer = self.rng.random_range(1_000_000..u64::MAX / 2);
             (
-                stranger,
+                new_payer,
                 self.rng.random_range(CLEARING_ACCOUNT + 1..=LAST_MERCHANT),
             )
         } else if customer.is_multiple_of(2) {

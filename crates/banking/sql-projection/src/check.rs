@@ -2,8 +2,10 @@
 //!
 //! A pass adds up every row of `ledger.transfers`. At the end, the number of rows and each account's sums must equal
 //! the replica's, which follows the journal, and so must the balances in `ledger.accounts`.
+//! With a retention window, the pass starts from the opening balances.
 
 use crate::replica::Replica;
+use crate::retention::opening_after;
 use crate::target::TableWriter;
 use crate::{Position, ProjectionError};
 use ledger::{AccountId, TransferFlags};
@@ -44,7 +46,16 @@ impl Pass {
         (position, replica): (&Position, &Replica),
         rows_max: usize,
     ) -> Result<Option<CheckResult>, ProjectionError> {
-        let rows = tables.transfers_between(self.last_timestamp_ns, position.timestamp, rows_max)?;
+        let rows = loop {
+            let rows = tables.transfers_between(self.last_timestamp_ns, position.timestamp, rows_max)?;
+            // Asked afterwards, because another projector may drop a partition at any time.
+            let Some(opening) = opening_after(&tables.session, self.last_timestamp_ns)? else {
+                break rows;
+            };
+            self.last_timestamp_ns = opening.last_timestamp_ns;
+            self.rows = opening.rows;
+            self.sums = opening.sums;
+        };
         for row in &rows {
             (self.last_timestamp_ns, self.rows) = (row.timestamp_ns, self.rows + 1);
             if !row

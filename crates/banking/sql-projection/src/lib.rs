@@ -14,6 +14,7 @@ mod metrics;
 mod options;
 mod projector;
 mod replica;
+mod retention;
 mod rows;
 mod schema;
 mod session;

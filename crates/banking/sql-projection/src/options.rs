@@ -1,8 +1,8 @@
-//! Pacing options for the projection. They must not be read from the environment.
+//! Options for the projection. They must not be read from the environment.
 
 use std::time::Duration;
 
-/// How quickly the tables follow the journal.
+/// How quickly the tables follow the journal, and what they keep.
 #[derive(Clone, Copy, Debug)]
 pub struct ProjectorOptions {
     /// The minimum time between the starts of two steps. A longer interval is cheaper, because an account
@@ -13,6 +13,8 @@ pub struct ProjectorOptions {
     /// Whether to stay on standby while another projector with this option is active. Running two at once is
     /// safe but duplicates the work. Default: false.
     pub waits_for_lock: bool,
+    /// For how long a transfer is kept, at least. Default: forever.
+    pub retention: Option<Duration>,
 }
 
 impl Default for ProjectorOptions {
@@ -21,6 +23,7 @@ impl Default for ProjectorOptions {
             interval: Duration::from_secs(2),
             step_rows_max: 65_536,
             waits_for_lock: false,
+            retention: None,
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::check::{CheckResult, Pass};
 use crate::replica::Replica;
+use crate::retention;
 use crate::rows::TableChanges;
 use crate::target::{CandidateSession, TableWriter, position, reset};
 use crate::throttle::WalThrottle;
@@ -170,6 +171,21 @@ impl Projector {
         })
     }
 
+    /// Removes up to `rows_max` transfers that are more than `window` older than the last projected event. Their
+    /// rows disappear a partition at a time.
+    ///
+    /// # Errors
+    /// [`ProjectionError`].
+    pub fn prune(&mut self, window: Duration, rows_max: usize) -> Result<(), ProjectionError> {
+        // Tables that were built from another journal must stay as they are.
+        if !self.is_lineage_checked {
+            return Ok(());
+        }
+        let (source, throttle, metrics) = (&mut *self.source, &mut self.throttle, &*self.metrics);
+        let mut reserve_rows = |wanted_rows| wait_for_capacity(wanted_rows, source, throttle, metrics);
+        retention::prune(&self.target.session, window, rows_max, &mut reserve_rows)
+    }
+
     /// Compares up to `rows_max` further rows of the tables with the ledger. Returns the outcome after the last row;
     /// the next call then starts a new pass.
     ///
@@ -272,6 +288,8 @@ const FIRST_CHECK_DELAY: Duration = Duration::from_secs(60);
 /// The pause between two passes of the check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 const CHECK_ROWS_PER_STEP: usize = 20_000;
+/// Fewer than the check reads, so that pruning does not overtake a pass and restart it.
+const PRUNE_ROWS_PER_STEP: usize = CHECK_ROWS_PER_STEP / 2;
 /// The longest wait before another attempt.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -319,13 +337,15 @@ pub fn run(
                 let started = Instant::now();
                 let rows_before = projector.position.transfers;
                 let stepped = projector.step(options.step_rows_max).and_then(|step_result| {
+                    // Pruning and the check must gain on the new rows, or they would never finish.
+                    let new_rows = (step_result.position.transfers - rows_before) as usize;
+                    if let Some(window) = options.retention {
+                        projector.prune(window, PRUNE_ROWS_PER_STEP + new_rows)?;
+                    }
                     if started >= check_due_at {
-                        // The check must gain on the new rows, or it would never finish.
-                        let rows =
-                            CHECK_ROWS_PER_STEP + (step_result.position.transfers - rows_before) as usize;
                         metrics.set_watchdog(LOAD_TIMEOUT);
                         projector
-                            .check(rows)?
+                            .check(CHECK_ROWS_PER_STEP + new_rows)?
                             .inspect(|_| check_due_at = Instant::now() + CHECK_INTERVAL);
                     }
                     Ok(step_result)

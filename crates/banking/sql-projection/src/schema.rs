@@ -19,7 +19,7 @@ const MIGRATIONS: [&str; 3] = [
 /// An advisory lock that serializes migrations, which would otherwise both see the same version.
 const MIGRATION_LOCK: i64 = 7_236_284_021_843_208;
 
-/// Migrates a database to [`SCHEMA_VERSION`] in one transaction, or does nothing if it is current. Returns
+/// Migrates a database to [`SCHEMA_VERSION`] in one transaction, and adds the retention tables. Returns
 /// the previous version. The user must be allowed to create roles and schemas. `partition_s` applies only to
 /// a new schema.
 ///
@@ -50,6 +50,9 @@ pub fn migrate(options: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Res
         let partition_s = partition_s.unwrap_or(PARTITION_S_DEFAULT);
         let layout_sql = format!("insert into ledger.layout (partition_s) values ({partition_s})");
         session.execute_batch(action, &layout_sql)?;
+    }
+    if !crate::retention::is_installed(&session)? {
+        session.execute_batch(action, include_str!("schema/retention.sql"))?;
     }
     session.execute_batch(action, "commit")?;
     Ok(current_version)

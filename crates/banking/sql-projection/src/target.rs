@@ -35,7 +35,7 @@ pub struct Position {
     pub hash: BlockHash,
     /// The timestamp of its last event; 0 before the first block.
     pub timestamp: TimestampNs,
-    /// Rows of `transfers`.
+    /// Rows of `transfers`, including those that retention has removed.
     pub transfers: u64,
     /// Rows of `accounts`.
     pub accounts: u64,
@@ -88,7 +88,7 @@ impl CandidateSession {
 
 /// A session that updates the tables.
 pub(crate) struct TableWriter {
-    session: BlockingSession,
+    pub(crate) session: BlockingSession,
     statements: Statements,
     partition_ns: u64,
     /// The partitions known to exist, by number.
@@ -429,7 +429,7 @@ async fn load_state(client: &Client) -> Result<(Position, StoredState), Error> {
     Ok((position, state))
 }
 
-async fn query_rows<T>(
+pub(crate) async fn query_rows<T>(
     client: &Client,
     sql: &str,
     parse_row: impl Fn(&Row) -> Result<T, Error>,

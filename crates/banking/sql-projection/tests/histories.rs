@@ -128,3 +128,54 @@ fn metadata_is_never_projected() {
         "0"
     );
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn retention_removes_only_old_transfers_and_keeps_the_check_true() {
+    let (fixture, directory) = (Fixture::start(), tempfile::tempdir().unwrap());
+    fixture.create_database("complete", 10);
+    let mut history = RandomHistory::new(directory.path(), 1, 1);
+    let catch_up = |database: &str, history: &RandomHistory| {
+        let mut projector = fixture.open_projector(database, history);
+        while projector.step(1_000).unwrap().blocks > 0 {}
+        projector
+    };
+    for rows_max in [7, 1_000_000, 1_000_000] {
+        history.append_blocks(30);
+        let mut projector = catch_up(DATABASE, &history);
+        // Pruning overtakes a pass that has begun.
+        assert_eq!(projector.check(1).unwrap(), None);
+        projector
+            .prune(std::time::Duration::from_secs(15), rows_max)
+            .unwrap();
+        assert_eq!(check(&mut projector), CheckResult::Equal);
+    }
+    catch_up("complete", &history);
+    let start_ns = fixture.sql("select timestamp_ns - 15000000000 from ledger.position");
+    for rows in [
+        "ledger.accounts r".to_owned(),
+        "ledger.open_pendings r".to_owned(),
+        format!("ledger.transfers r where timestamp_ns >= {start_ns}"),
+        format!("ledger.accounts a, ledger.balance_at(a.id, ledger.at({start_ns})) r"),
+    ] {
+        let sql = format!("set role shanraq_projection_reader; select r::text from {rows} order by 1");
+        assert_eq!(fixture.sql(&sql), fixture.sql_in("complete", &sql), "{rows}");
+    }
+    let is_pruned_sql = "select transfers > (select count(*) from ledger.transfers) from ledger.position";
+    assert_eq!(fixture.sql(is_pruned_sql), "t");
+    for call in [
+        "balance_at(ledger.to_uuid(1), 'epoch')",
+        "statement(ledger.to_uuid(1), 'epoch', 'epoch')",
+    ] {
+        fixture.sql(&format!(
+            "do $$ begin perform from ledger.{call}; raise 'a time before the window was accepted'; \
+             exception when invalid_parameter_value then null; end $$"
+        ));
+    }
+
+    fixture.sql("update ledger.opening_balances set debits_posted = 1");
+    assert_ne!(check(&mut catch_up(DATABASE, &history)), CheckResult::Equal);
+    projection::reset(&fixture.user_options(DATABASE, "projection")).unwrap();
+    assert_eq!(check(&mut catch_up(DATABASE, &history)), CheckResult::Equal);
+    fixture.assert_tables_match(DATABASE, &history.drafts.expected, "after a rebuild");
+}

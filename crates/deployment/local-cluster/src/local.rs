@@ -523,6 +523,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         isolate_nodes: false,
         nodes: true,
         projection: true,
+        projection_retention_days: None,
         sentinel: true,
         pre_promote: None,
         tls12_issuers: Vec::new(),

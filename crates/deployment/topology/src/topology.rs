@@ -36,6 +36,9 @@ pub struct Topology {
     /// process at a time. Default: false; `shanraq cluster up` enables it in the file that it generates.
     #[serde(default)]
     pub projection: bool,
+    /// For how many days the SQL tables keep a transfer, at least. Default: forever.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection_retention_days: Option<std::num::NonZeroU32>,
     /// Whether the nodes monitor the PostgreSQL primary and trigger a failover long before Patroni's lease
     /// expires. Default: true.
     #[serde(default = "yes")]

@@ -198,6 +198,15 @@ fn adding_a_node_does_not_change_the_configuration_of_existing_nodes() {
 }
 
 #[test]
+fn projection_retention_is_rendered_as_a_top_level_key() {
+    let mut topology = three_hosts();
+    topology.projection_retention_days = std::num::NonZeroU32::new(90);
+    let config = rendered_text(&topology, "h1", "projection.toml").unwrap();
+    let (top_level, _) = config.split_once("\n[").unwrap();
+    assert!(top_level.contains("\nretention_days = 90\n"));
+}
+
+#[test]
 fn projection_host_gets_the_data_keys_but_not_the_writer_password() {
     let topology = with_fourth_host(topology::Role::Projection);
     let has = |host, path| rendered_text(&topology, host, path).is_some();

@@ -26,6 +26,7 @@ use service::tls_config::{ApiCallers, TlsConfig};
 use std::cell::Cell;
 use std::io::Write;
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, OnceLock};
@@ -45,6 +46,8 @@ pub struct ProjectionConfig {
     /// How often and how much the tables are updated.
     #[serde(default)]
     pace: PaceConfig,
+    /// For how many days the tables keep a transfer, at least. Default: forever.
+    retention_days: Option<NonZeroU32>,
     /// Address and port for `GET /metrics`. No metrics if unset. A non-loopback address requires `[tls]`.
     metrics: Option<SocketAddr>,
     /// Allows plaintext metrics beyond loopback, for a network that is private to the cluster. Default:
@@ -168,6 +171,9 @@ impl ProjectionConfig {
             interval: Duration::from_millis(self.pace.interval_ms),
             step_rows_max: self.pace.step_rows,
             waits_for_lock: true,
+            retention: self
+                .retention_days
+                .map(|days| Duration::from_secs(86_400) * days.get()),
         }
     }
 

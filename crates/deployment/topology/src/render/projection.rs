@@ -27,7 +27,7 @@ password_file = \"{password}\"
         "# {HEADER}
 key_file = \"{keys}\"
 metrics = \"{metrics}\"
-{plain}{shard}
+{retention}{plain}{shard}
 [journal.postgres]
 {server}{durability}
 [target]
@@ -38,6 +38,9 @@ format = \"ecs\"
 {tls}",
         keys = host.directories.config.join(KEYS_FILE).display(),
         metrics = listen_address(topology, host, topology.ports.projection),
+        retention = topology
+            .projection_retention_days
+            .map_or(String::new(), |days| format!("retention_days = {days}\n")),
         plain = plain_network_line(topology, host),
         shard = match host.shard {
             0 => String::new(),

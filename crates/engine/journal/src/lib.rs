@@ -2,7 +2,8 @@
 //!
 //! This crate defines the block format (`docs/reference/journal-format.md`), the [`Journal`] trait and its
 //! implementation on local segment files. It must not depend on the ledger's rules, read clocks or spawn
-//! threads. The caller decides when and on which thread the next segment is prepared ([`SegmentPreparer`]).
+//! threads. The caller decides when and on which thread the next segment is prepared ([`SegmentPreparer`]),
+//! and sealed ones are compacted ([`SegmentCompactor`]).
 
 #![deny(missing_docs)]
 
@@ -31,7 +32,8 @@ pub use header::{FORMAT_VERSION, HEADER_BYTES, Header, SALT_BYTES};
 pub use import::{BlockCopy, Import};
 pub use journal::*;
 pub use local::{
-    LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentPreparer, TornTail, has_segments,
+    CompactStatus, LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentCompactor, SegmentPreparer,
+    TornTail, has_segments,
 };
 pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
 pub use read_only::{ReadOnlyJournal, shard_of};

@@ -18,13 +18,13 @@ const READ_AHEAD_BYTES: u64 = 1 << 20;
 pub struct BlockReport<'a> {
     /// The segment file.
     pub file: &'a Path,
-    /// The byte offset in the file.
+    /// The byte offset in the file, before any compaction.
     pub offset: u64,
     /// The height expected at this position.
     pub expected_height: Height,
     /// The header, if it is readable.
     pub header: Option<&'a Header>,
-    /// The on-disk size including padding, or 0 if unknown.
+    /// The on-disk size including padding, or 0 if unknown. In a compacted segment, the block's share of the file.
     pub disk_bytes: u64,
     /// The block, if its content is valid. Its position in the chain may still be wrong.
     pub block: Option<&'a Block>,
@@ -88,7 +88,7 @@ pub fn walk(
     };
     for (i, (first, path)) in files.iter().enumerate() {
         let mut segment = Segment::open(storage, path, READ_AHEAD_BYTES)?;
-        walker.summary.disk_bytes += segment.length;
+        walker.summary.disk_bytes += segment.disk_bytes;
         let is_last = i + 1 == files.len();
         if walker.walk_segment(&mut segment, *first, is_last)?.is_break() {
             walker.summary.stopped = true;
@@ -198,7 +198,8 @@ impl Walker<'_> {
             offset,
             expected_height: expected,
             header: Some(header),
-            disk_bytes: disk_extent(header.stored_bytes()),
+            disk_bytes: disk_extent(header.stored_bytes()).saturating_mul(segment.disk_bytes)
+                / segment.length,
             block: block.as_ref(),
             problem: problem.as_ref(),
         };

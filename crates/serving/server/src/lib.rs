@@ -8,6 +8,7 @@ pub mod address;
 mod certificate_expiry;
 mod cluster;
 mod cluster_metrics;
+mod compaction;
 mod component_cpu;
 pub mod config;
 mod data_keys;

@@ -1,6 +1,7 @@
 //! The life cycle of a node's process: open the journal, start the background tasks, serve, and shut down in
 //! order.
 
+use crate::compaction::CompactionTask;
 use crate::config::Config;
 use crate::embedded_shards::EmbeddedServers;
 use crate::lost_blocks::{HeadFileTask, KnownHeads};
@@ -134,6 +135,9 @@ impl Server {
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.writer_refusal.is_none());
         tasks.spawn(HeadFileTask::new(&heads, &node))?;
+        if config.journal.postgres.is_none() {
+            tasks.spawn(CompactionTask::new(&config.node_options(), &node))?;
+        }
         let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
         api_config.collectors.push(key_metrics);
         data_keys::load_account_keys(&node);

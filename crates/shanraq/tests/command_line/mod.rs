@@ -9,6 +9,7 @@ mod backups;
 use harness::certificates;
 use harness::user_agent as browser;
 mod base_backups;
+mod compaction;
 mod compliance;
 #[path = "../../../cluster/archive/tests/support/damage.rs"]
 mod damage;

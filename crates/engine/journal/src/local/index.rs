@@ -1,9 +1,8 @@
 //! A sparse in-memory index of block locations, shared by the writer and readers. It holds the list of
-//! segments and the page of every 64th block.
+//! segments and the page of every 64th block. The pages of older segments are learned when they are read.
 
 use super::segment::PAGE_BYTES;
 use ledger::Height;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 
@@ -18,34 +17,48 @@ pub(crate) struct BlockIndex {
 }
 
 /// The index of one segment.
+#[derive(PartialEq, Eq)]
 pub(crate) struct SegmentIndex {
     pub(crate) first_height: Height,
-    pub(crate) path: PathBuf,
     /// The page numbers of blocks `first_height`, `first_height` + 64, `first_height` + 128 and so on.
-    indexed_pages: Vec<u32>,
+    pub(crate) indexed_pages: Vec<u32>,
 }
 
 /// The position from which to scan for a block.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct SearchStart {
-    pub(crate) path: PathBuf,
+    /// The first height of the segment.
+    pub(crate) first_height: Height,
     /// The height of the block at `offset`, which is at most the requested height.
     pub(crate) height: Height,
     pub(crate) offset: u64,
 }
 
-impl SegmentIndex {
-    pub(crate) fn new(first_height: Height, path: PathBuf) -> Self {
+impl SearchStart {
+    /// The last of a segment's indexed blocks at or below `height`, or else its first block.
+    pub(crate) fn nearest(first_height: Height, indexed_pages: &[u32], height: Height) -> Self {
+        let last_slot = indexed_pages.len().saturating_sub(1) as u64;
+        let slot = last_slot.min((height.0 - first_height.0) / INDEX_STRIDE);
+        let page = indexed_pages.get(slot as usize).copied().unwrap_or(0);
         Self {
             first_height,
-            path,
+            height: Height(first_height.0 + slot * INDEX_STRIDE),
+            offset: u64::from(page) * PAGE_BYTES,
+        }
+    }
+}
+
+impl SegmentIndex {
+    pub(crate) fn new(first_height: Height) -> Self {
+        Self {
+            first_height,
             indexed_pages: Vec::new(),
         }
     }
 
-    /// Records a block's location.
+    /// Records a block's location, if it is the next one to be indexed.
     pub(crate) fn record(&mut self, height: Height, offset: u64) {
-        if (height.0 - self.first_height.0).is_multiple_of(INDEX_STRIDE) {
+        if height.0 == self.first_height.0 + self.indexed_pages.len() as u64 * INDEX_STRIDE {
             self.indexed_pages
                 .push(u32::try_from(offset / PAGE_BYTES).expect("a segment has fewer than 2^32 pages"));
         }
@@ -65,13 +78,13 @@ impl BlockIndex {
         Height(self.head.load(Ordering::Acquire))
     }
 
-    /// Publishes a durable block to readers. `new_segment_path` is set if the block is the first in its segment.
-    pub(crate) fn publish_block(&self, height: Height, offset: u64, new_segment_path: Option<PathBuf>) {
+    /// Publishes a durable block to readers.
+    pub(crate) fn publish_block(&self, height: Height, offset: u64, begins_segment: bool) {
         let mut segments = self.segments.write().unwrap_or_else(PoisonError::into_inner);
-        if let Some(path) = new_segment_path {
+        if begins_segment {
             // An empty segment of that name may have been replaced by a larger one.
-            segments.retain(|other| other.first_height < height);
-            segments.push(SegmentIndex::new(height, path));
+            segments.pop_if(|last| last.first_height >= height);
+            segments.push(SegmentIndex::new(height));
         }
         segments
             .last_mut()
@@ -86,12 +99,22 @@ impl BlockIndex {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         let following_index = segments.partition_point(|segment| segment.first_height <= height);
         let segment = segments.get(following_index.checked_sub(1)?)?;
-        let slot = (height.0 - segment.first_height.0) / INDEX_STRIDE;
-        let page = segment.indexed_pages.get(usize::try_from(slot).ok()?)?;
-        Some(SearchStart {
-            path: segment.path.clone(),
-            height: Height(segment.first_height.0 + slot * INDEX_STRIDE),
-            offset: u64::from(*page) * PAGE_BYTES,
-        })
+        Some(SearchStart::nearest(
+            segment.first_height,
+            &segment.indexed_pages,
+            height,
+        ))
+    }
+
+    /// Records the location of a block that a reader passed on its way from `start`.
+    pub(crate) fn learn(&self, start: SearchStart, height: Height, offset: u64) {
+        if height == start.height || !(height.0 - start.height.0).is_multiple_of(INDEX_STRIDE) {
+            return;
+        }
+        let mut segments = self.segments.write().unwrap_or_else(PoisonError::into_inner);
+        if let Ok(position) = segments.binary_search_by_key(&start.first_height, |it| it.first_height) {
+            segments[position].record(start.first_height, 0);
+            segments[position].record(height, offset);
+        }
     }
 }

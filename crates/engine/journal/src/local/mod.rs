@@ -4,6 +4,8 @@
 //! ([`recover`]) relies on this. An import writes many blocks at once, so after a machine crash during an
 //! import, recovery may report damage instead of a torn tail.
 
+mod compact_file;
+mod compactor;
 mod index;
 mod prepare;
 mod reader;
@@ -15,6 +17,7 @@ use crate::{
     AppendError, BODY_BYTES_MAX, BlockCopy, BlockEncryptor, BlockReader, Draft, Head, Import, Journal,
     JournalError, ShardId, Term,
 };
+pub use compactor::{CompactStatus, SegmentCompactor};
 use index::BlockIndex;
 use ledger::Height;
 pub use prepare::{PrepareStatus, SegmentPreparer};
@@ -102,7 +105,7 @@ pub(crate) struct ActiveSegment {
 }
 
 impl LocalJournal {
-    /// Opens or creates the journal in a directory, verifies it and discards a torn tail.
+    /// Opens or creates the journal in a directory, verifies its newest segments and discards a torn tail.
     ///
     /// # Errors
     /// [`JournalError`] unless the directory holds a valid journal with at most one incomplete write at its
@@ -280,9 +283,8 @@ impl LocalJournal {
             tracing::warn!(%error, file = %self.watermark.path.display(), "failed to write the watermark");
         }
         for (head, disk_bytes) in blocks {
-            let new_segment_path = active.is_empty.then(|| active.path.clone());
             self.index
-                .publish_block(head.height, active.offset, new_segment_path);
+                .publish_block(head.height, active.offset, active.is_empty);
             active.offset += disk_bytes;
             active.is_empty = false;
         }
@@ -329,6 +331,7 @@ impl Journal for LocalJournal {
     fn reader(&self) -> Arc<dyn BlockReader> {
         Arc::new(LocalReader {
             storage: self.storage.clone(),
+            directory: self.directory.clone(),
             index: self.index.clone(),
             keys: self.keys.clone(),
             shard: self.options.shard,

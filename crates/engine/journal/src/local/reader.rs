@@ -1,13 +1,14 @@
 //! Reads durable blocks from segment files, individually or in sequence.
 
 use super::index::{BlockIndex, SearchStart};
-use super::segment::{PAGE_BYTES, PageContent, Segment, disk_extent};
+use super::segment::{PAGE_BYTES, PageContent, Segment, disk_extent, segment_file_name};
 use crate::header::Header;
 use crate::{
     Block, BlockDecryptor, BlockReader, BlockScan, Damage, EncryptedBlock, EncryptedBlockScan, Head,
     JournalError, ShardId,
 };
 use ledger::Height;
+use std::path::PathBuf;
 use std::sync::Arc;
 use storage::{KeyRing, Storage};
 
@@ -16,6 +17,7 @@ const SCAN_READ_AHEAD_BYTES: u64 = 256 << 10;
 
 pub(crate) struct LocalReader {
     pub(crate) storage: Arc<dyn Storage>,
+    pub(crate) directory: PathBuf,
     pub(crate) index: Arc<BlockIndex>,
     pub(crate) keys: KeyRing,
     pub(crate) shard: ShardId,
@@ -133,26 +135,26 @@ impl BlockCursor<'_> {
             self.check_shard_and_height(&segment, &header, self.next_height)?;
             return Ok((segment, *header));
         }
-        let SearchStart {
-            path,
-            mut height,
-            mut offset,
-        } = self.reader.index.find(self.next_height).ok_or_else(|| {
+        let mut start = self.reader.index.find(self.next_height).ok_or_else(|| {
             let head = self.reader.head();
             JournalError::NoBlock {
                 height: self.next_height,
                 head,
             }
         })?;
+        let path = self.reader.directory.join(segment_file_name(start.first_height));
         let mut segment = Segment::open(&*self.reader.storage, &path, self.read_ahead)?;
+        if segment.is_compacted() {
+            start = SearchStart::nearest(start.first_height, segment.stored_index(), self.next_height);
+        }
+        let (mut height, mut offset) = (start.height, start.offset);
         loop {
-            let PageContent::Block(header) = segment.page_at(offset, height)? else {
-                return Err(segment.damage_error(offset, height, Damage::Hole));
-            };
+            let header = segment.require_header(offset, height)?;
             self.offset = offset;
             self.check_shard_and_height(&segment, &header, height)?;
+            self.reader.index.learn(start, height, offset);
             if height == self.next_height {
-                return Ok((segment, *header));
+                return Ok((segment, header));
             }
             offset += disk_extent(header.stored_bytes());
             height = Height(height.0 + 1);

@@ -1,4 +1,4 @@
-//! Recovery on open: verifies the segments, finds the last block, and distinguishes a torn write from damage.
+//! Recovery on open: checks the newest segments, finds the last block, and tells a torn write from damage.
 //!
 //! A *torn tail* is left by a write that a machine or process crash interrupted. It was never acknowledged
 //! and is discarded. A tail counts as torn only if no valid block follows it, its height is above the
@@ -20,6 +20,9 @@ use storage::{KeyError, KeyRing, Storage};
 /// Read-ahead sizes for scanning only headers and for reading whole blocks.
 const HEADER_READ_AHEAD_BYTES: u64 = 64 << 10;
 const BLOCK_READ_AHEAD_BYTES: u64 = 1 << 20;
+/// Only this many segments are read, so that opening takes no longer as the journal grows. The compactor checks
+/// the older ones.
+const SCANNED_SEGMENTS_MAX: usize = 4;
 /// A sector that ends with this many zeros was not written completely.
 const UNWRITTEN_BYTES: usize = 8;
 
@@ -97,7 +100,8 @@ struct RecoveryScan<'a> {
 
 impl RecoveryScan<'_> {
     fn scan_segments(&mut self, files: &[(Height, std::path::PathBuf)]) -> Result<Recovery, JournalError> {
-        let mut segments = Vec::new();
+        let mut segments = self.skip_old_segments(files)?;
+        let files = &files[segments.len()..];
         let mut active = None;
         let mut torn_tail = None;
         let decrypt_from = self.first_segment_to_decrypt(files)?;
@@ -117,7 +121,7 @@ impl RecoveryScan<'_> {
                 HEADER_READ_AHEAD_BYTES
             };
             let mut segment = Segment::open(self.storage, path, read_ahead)?;
-            let mut index = SegmentIndex::new(*first_height, path.clone());
+            let mut index = SegmentIndex::new(*first_height);
             let (offset, scan_error) = self.scan_segment(&mut segment, &mut index, decrypt)?;
             let is_last = i + 1 == files.len();
             let tail = match scan_error {
@@ -142,7 +146,7 @@ impl RecoveryScan<'_> {
                 }
                 Tail::Damaged(error) => return Err(error),
             }
-            if is_last {
+            if is_last && !segment.is_compacted() {
                 let is_empty = self.head.height < *first_height;
                 let (file, length) = (segment.file.clone(), segment.length);
                 active = Some(ActiveSegment {
@@ -164,6 +168,24 @@ impl RecoveryScan<'_> {
             active,
             torn_tail,
         })
+    }
+
+    /// Moves the head past the segments that are not read, and returns their empty indexes.
+    fn skip_old_segments(
+        &mut self,
+        files: &[(Height, std::path::PathBuf)],
+    ) -> Result<Vec<SegmentIndex>, JournalError> {
+        let (old, newest) = files.split_at(files.len().saturating_sub(SCANNED_SEGMENTS_MAX));
+        // If the first segment is missing, the scan reports the gap.
+        if old
+            .first()
+            .is_none_or(|(first, _)| first.0 != self.head.height.0 + 1)
+        {
+            return Ok(Vec::new());
+        }
+        let (first_height, path) = &newest[0];
+        self.head = Segment::open(self.storage, path, PAGE_BYTES)?.head_before(0, *first_height)?;
+        Ok(old.iter().map(|(first, _)| SegmentIndex::new(*first)).collect())
     }
 
     /// Returns the index of the last segment that holds a block. From there on, blocks are decrypted; before
@@ -209,6 +231,7 @@ impl RecoveryScan<'_> {
         };
         if let Some((offset, length)) = last_block
             && decrypt
+            && !segment.is_compacted()
         {
             self.rewrite_block(segment, offset, length)?;
         }

@@ -1,8 +1,9 @@
 //! The on-disk layout of segment files: their names, page alignment and padding, and reading blocks from
 //! them.
 
+use super::compact_file::CompactFile;
 use crate::header::{HEADER_BYTES, Header};
-use crate::{Block, BlockDecryptor, Damage, EncryptedBlock, JournalError};
+use crate::{Block, BlockDecryptor, Damage, EncryptedBlock, Head, JournalError};
 use ledger::Height;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -82,11 +83,14 @@ pub(crate) fn erase(file: &dyn StorageFile, offset: u64, length: u64) -> io::Res
     file.write_all_at(&[0; SECTOR_BYTES][..header_sector_bytes as usize], offset)
 }
 
-/// An open segment with a window of its bytes in memory.
+/// An open segment with a window of its bytes in memory. A compacted segment has its original bytes,
+/// offsets and length here.
 pub(crate) struct Segment {
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn StorageFile>,
     pub(crate) length: u64,
+    pub(crate) disk_bytes: u64,
+    compacted: Option<Arc<CompactFile>>,
     window: Vec<u8>,
     window_offset: u64,
     /// The file offset from which the window still matches the file.
@@ -123,17 +127,58 @@ impl Segment {
         let file = storage
             .open(path)
             .map_err(|source| io_error("open", path, source))?;
-        let length = file
+        let disk_bytes = file
             .length()
             .map_err(|source| io_error("get the length of", path, source))?;
+        let compacted = CompactFile::open(&file, disk_bytes)
+            .map_err(|source| io_error("read", path, source))?
+            .map(Arc::new);
+        let file = match &compacted {
+            Some(view) => view.clone() as Arc<dyn StorageFile>,
+            None => file,
+        };
         Ok(Self {
             path: path.to_owned(),
             file,
-            length,
+            length: compacted.as_ref().map_or(disk_bytes, |view| view.original_bytes),
+            disk_bytes,
+            compacted,
             window: Vec::new(),
             window_offset: 0,
             valid_from: 0,
             read_ahead: read_ahead.max(PAGE_BYTES),
+        })
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.compacted.is_some()
+    }
+
+    /// The pages of every 64th block, which only a compacted segment stores.
+    pub(crate) fn stored_index(&self) -> &[u32] {
+        match &self.compacted {
+            Some(view) => view.indexed_pages.as_slice(),
+            None => &[],
+        }
+    }
+
+    /// Returns the header at `offset`, where a block must start.
+    pub(crate) fn require_header(&mut self, offset: u64, height: Height) -> Result<Header, JournalError> {
+        match self.page_at(offset, height)? {
+            PageContent::Block(header) => Ok(*header),
+            PageContent::Empty => Err(self.damage_error(offset, height, Damage::Hole)),
+        }
+    }
+
+    /// The head from which to check a chain that begins with block `height` at `offset`.
+    pub(crate) fn head_before(&mut self, offset: u64, height: Height) -> Result<Head, JournalError> {
+        let header = self.require_header(offset, height)?;
+        Ok(Head {
+            height: Height(height.0.saturating_sub(1)),
+            hash: header.previous_hash,
+            epoch: header.epoch,
+            writer: header.writer,
+            ..Head::default()
         })
     }
 
@@ -199,7 +244,7 @@ impl Segment {
     }
 
     /// Returns the on-disk size of the block at `offset`, after checking that it fits in the file.
-    fn checked_extent(&self, offset: u64, header: &Header) -> Result<u64, JournalError> {
+    pub(crate) fn checked_extent(&self, offset: u64, header: &Header) -> Result<u64, JournalError> {
         let body_bytes = header.stored_bytes();
         if body_bytes > crate::BODY_BYTES_MAX {
             return Err(self.damage_error(offset, header.height, Damage::CorruptHeader));

@@ -176,6 +176,8 @@ pub struct NodeConfig {
     pub block_cache_bytes: Option<usize>,
     /// Writes are rejected while free disk space is below this, in bytes. Default: 256 MiB.
     pub disk_reserve_bytes: u64,
+    /// The size of a local journal's new segment files, in bytes. Default: 64 MiB.
+    pub segment_bytes: u64,
 }
 
 impl Default for ServerConfig {
@@ -215,6 +217,7 @@ impl Default for NodeConfig {
             index_flush_rows: options.index_flush_rows,
             block_cache_bytes: None,
             disk_reserve_bytes: options.disk_reserve_bytes,
+            segment_bytes: options.segment_bytes,
         }
     }
 }
@@ -318,6 +321,11 @@ impl Config {
                 bail!("{name}: must be above 0");
             }
         }
+        if !(4096..=1 << 30).contains(&self.node.segment_bytes)
+            || !self.node.segment_bytes.is_multiple_of(4096)
+        {
+            bail!("node.segment_bytes: must be a multiple of 4096, from 4 KiB to 1 GiB");
+        }
         self.check_threads()?;
         if let Some(postgres) = &self.journal.postgres {
             if self.node.key_file.is_none() {
@@ -404,6 +412,7 @@ impl Config {
             index_flush_rows: node.index_flush_rows,
             block_cache_bytes: node.block_cache_bytes.unwrap_or_else(sizing::block_cache_bytes),
             disk_reserve_bytes: node.disk_reserve_bytes,
+            segment_bytes: node.segment_bytes,
             ..NodeOptions::new(&node.directory)
         }
     }

@@ -10,6 +10,7 @@ use harness::certificates;
 use harness::user_agent as browser;
 mod base_backup_starts;
 mod base_backups;
+mod compaction;
 mod compliance;
 #[path = "../../../cluster/archive/tests/support/damage.rs"]
 mod damage;

@@ -29,7 +29,7 @@ password_file = \"{password}\"
         "# {HEADER}
 key_file = \"{keys}\"
 metrics = \"{metrics}\"
-{plain}{shard}
+{retention}{plain}{shard}
 [journal.postgres]
 {server}{durability}
 [target]
@@ -41,6 +41,9 @@ format = \"ecs\"
         archive = optional_table("archive", archive.map(Archive::for_node).as_ref()),
         keys = host.directories.config.join(KEYS_FILE).display(),
         metrics = listen_address(topology, host, topology.ports.projection),
+        retention = topology
+            .projection_retention_days
+            .map_or(String::new(), |days| format!("retention_days = {days}\n")),
         plain = plain_network_line(topology, host),
         shard = match host.shard {
             0 => String::new(),

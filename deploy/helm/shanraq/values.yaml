@@ -83,7 +83,15 @@ keyProvider:
     key: ledger
     mount: transit
     namespace: ""
-    # An existing Secret with `token`, and with `authorities.pem` if `privateCa` is set.
+    # token, approle or kubernetes.
+    auth: token
+    # The role ID for approle, or the name of the role for kubernetes.
+    role: ""
+    # Empty: the method's name.
+    authMount: ""
+    # The audience of the service account token, for kubernetes.
+    audience: vault
+    # An existing Secret with `token` (`secret-id` for approle, neither for kubernetes), and with `authorities.pem` if `privateCa` is set.
     secret: ""
     privateCa: false
 

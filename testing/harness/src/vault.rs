@@ -2,7 +2,7 @@
 
 use crate::certificates::{CertificateSpec, TestCa};
 use crate::deadlines::TIMEOUT;
-use connect::http::{self, HttpRequest, Options};
+use connect::http::{self, HttpRequest, HttpResponse, Options};
 use connect::tls::{Credentials, TlsPaths};
 use connect::{Address, Secret, Tls, Token};
 use serde_json::{Value, json};
@@ -69,8 +69,13 @@ impl Vault {
         vault
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    /// A file in the server's directory, such as `token` or `authorities.pem`.
+    pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
+    }
+
+    pub fn address(&self) -> &Address {
+        &self.address
     }
 
     fn write_config(&self) {
@@ -168,7 +173,11 @@ impl Vault {
         response.unwrap_or_else(|error| panic!("{path}: {error}"))
     }
 
-    fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value, String> {
+    /// Sends a request with the root token.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub fn exchange(&self, path: &str, request: HttpRequest<'_>) -> Result<HttpResponse, String> {
         let credentials = Credentials::read(TlsPaths {
             authorities: Some(self.path("authorities.pem")),
             ..TlsPaths::default()
@@ -179,7 +188,11 @@ impl Vault {
             ..Options::new(TIMEOUT)
         };
         let response = http::send(&self.address, &format!("/v1/{path}"), request, &options);
-        let response = response.map_err(|error| error.to_string())?;
+        response.map_err(|error| error.to_string())
+    }
+
+    fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value, String> {
+        let response = self.exchange(path, request)?;
         match response.status {
             200 | 204 => Ok(serde_json::from_slice(&response.body).unwrap_or_default()),
             status => Err(format!(

@@ -56,9 +56,15 @@ impl KeySet {
             Ok(Some(_)) => Err("the new key set's id is taken; try again".to_owned()),
             Err(reason) => Err(reason),
         };
-        written
-            .map(|()| set)
-            .map_err(|reason| StoreError::new(store, reason))
+        written.map_err(|reason| StoreError::new(store, reason))?;
+        // Reading back only now waits for a lagging replica once, instead of once per object.
+        match Self::load(store, set.id)?.has_same_keys(&set) {
+            true => Ok(set),
+            false => Err(StoreError::new(
+                store,
+                "the key set differs from what was written".to_owned(),
+            )),
+        }
     }
 
     /// Reads the first tree, and those of the accounts.
@@ -90,8 +96,9 @@ impl KeySet {
         Ok(Self::new(id, salt, trees))
     }
 
-    /// Destroys keys in memory, and in the store if one is given. The store purges the trees of `unconfirmed` even
-    /// if they are already punctured, because an earlier attempt may have stopped in between.
+    /// Destroys keys in memory, and in the store if one is given. The trees of `unconfirmed` are rewritten even
+    /// if they are already punctured, because an earlier attempt may have stopped in between. All the accounts'
+    /// trees are purged, so that an earlier version that was missed does not stay.
     pub(crate) fn destroy(
         &mut self,
         accounts: &[u128],
@@ -100,20 +107,22 @@ impl KeySet {
         object_bytes_max: usize,
     ) -> Result<(), StoreError> {
         let mut changed: BTreeSet<usize> = unconfirmed.iter().map(|id| self.locate(*id).0).collect();
+        let mut punctured = BTreeSet::new();
         for account in accounts.iter().chain(unconfirmed) {
             let (index, leaf) = self.locate(*account);
+            punctured.insert(index);
             changed.extend(self.trees[index].puncture(leaf).then_some(index));
         }
         self.cache = RwLock::default();
         let Some(store) = store else {
             return Ok(());
         };
-        let written = changed.into_iter().try_for_each(|index| {
-            Object::root(store, object_name(self.id, index)).replace(
-                &self.salt,
-                &self.trees[index],
-                object_bytes_max,
-            )
+        let written = punctured.into_iter().try_for_each(|index| {
+            let object = Object::root(store, object_name(self.id, index));
+            match changed.contains(&index) {
+                true => object.replace(&self.salt, &self.trees[index], object_bytes_max),
+                false => object.purge(),
+            }
         });
         written.map_err(|reason| StoreError::new(store, reason))
     }

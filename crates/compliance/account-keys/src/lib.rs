@@ -19,4 +19,4 @@ mod tree;
 pub use cipher::{ACCOUNTS_MAX, AccountCipher, Header, UNREADABLE};
 pub use key_set::KeySet;
 pub use loaded::AccountKeys;
-pub use store::{DirectoryStore, KeyStore, StoreError};
+pub use store::{CredentialState, DirectoryStore, KeyStore, StoreError};

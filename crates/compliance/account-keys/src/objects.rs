@@ -80,11 +80,16 @@ impl<'a> Object<'a> {
         Ok((salt, tree))
     }
 
-    /// Writes the object, and reads it back.
-    fn write_content(&self, salt: &Salt, subtrees: &[u8]) -> Result<(), String> {
+    fn content(&self, salt: &Salt, subtrees: &[u8]) -> Vec<u8> {
         let mut bytes = [&MAGIC[..], &salt[..], subtrees].concat();
         let checksum = self.checksum(&bytes);
         bytes.extend_from_slice(checksum.as_ref());
+        bytes
+    }
+
+    /// Writes the object, and reads it back.
+    fn write_content(&self, salt: &Salt, subtrees: &[u8]) -> Result<(), String> {
+        let bytes = self.content(salt, subtrees);
         self.store.write(&self.name, &bytes)?;
         match self.store.read(&self.name)? == Some(bytes) {
             true => Ok(()),
@@ -99,7 +104,20 @@ impl<'a> Object<'a> {
     }
 
     pub(crate) fn create(&self, salt: &Salt, tree: &Tree) -> Result<(), String> {
-        self.write_content(salt, &self.encode(tree))
+        self.store
+            .write(&self.name, &self.content(salt, &self.encode(tree)))
+    }
+
+    /// Purges the earlier versions of the object and of its halves.
+    pub(crate) fn purge(&self) -> Result<(), String> {
+        for half in self.halves() {
+            // The lower half is written first.
+            if self.store.read(&half.name)?.is_none() {
+                break;
+            }
+            half.purge()?;
+        }
+        self.store.purge(&self.name)
     }
 
     /// Writes the tree, and purges its earlier versions.

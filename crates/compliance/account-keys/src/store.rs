@@ -28,6 +28,23 @@ pub trait KeyStore: fmt::Debug + Send + Sync {
     /// # Errors
     /// If some of it may be left.
     fn purge(&self, name: &str) -> Result<(), String>;
+
+    /// Keeps the credential for the store alive, if there is one.
+    ///
+    /// # Errors
+    /// If a starting process could not log in.
+    fn renew_credential(&self) -> Result<CredentialState, String> {
+        Ok(CredentialState::Lasting)
+    }
+}
+
+/// The state of a credential after an attempt to renew it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CredentialState {
+    /// It is not known to expire soon.
+    Lasting,
+    /// Somebody must replace it.
+    Expiring,
 }
 
 /// The key store cannot be used.

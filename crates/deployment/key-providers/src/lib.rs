@@ -4,6 +4,7 @@
 //! A key file names its provider and the provider's settings. [`install`] lets `storage::KeyRing` read such
 //! files. Errors never contain a key, a token or a PIN.
 
+mod backoff;
 mod key_store;
 mod pkcs11;
 mod settings;
@@ -12,10 +13,11 @@ mod vault;
 pub use key_store::open_key_store;
 pub use settings::with_overrides;
 
+use account_keys::CredentialState;
 use pkcs11::Pkcs11Token;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
-use storage::{DataKey, KeyError, KeyState, ProviderSettings, StoredKey};
+use storage::{DataKey, KeyError, KeyFile, KeyState, ProviderSettings, StoredKey};
 use vault::Vault;
 
 /// A service that encrypts data keys. An error is the reason for a failure.
@@ -27,6 +29,9 @@ trait KeyProvider {
     fn wrap(&self, key: &[u8; 32]) -> Result<String, String>;
 
     fn unwrap(&self, wrapped: &str) -> Result<Vec<u8>, String>;
+
+    /// Checks, as far as is safe, that a starting process could unwrap these keys.
+    fn probe(&self, keys: &[StoredKey]) -> Result<CredentialState, String>;
 }
 
 /// Validates the settings. It does not contact the provider.
@@ -70,6 +75,20 @@ fn unwrap_once(settings: &ProviderSettings, wrapped: &str) -> Result<[u8; 32], K
     let key = key.map_err(|reason| failure(&*provider, reason))?;
     unwrapped().insert(entry, key);
     Ok(key)
+}
+
+/// Renews the provider's credential, and checks that a starting process could use the provider.
+///
+/// # Errors
+/// [`KeyError::Setting`] or [`KeyError::Provider`].
+pub fn probe(file: &KeyFile) -> Result<CredentialState, KeyError> {
+    if file.provider.is_file() {
+        return Ok(CredentialState::Lasting);
+    }
+    let provider = open(&with_overrides(&file.provider))?;
+    provider
+        .probe(&file.keys)
+        .map_err(|reason| failure(&*provider, reason))
 }
 
 /// Wraps a key for a key file, and checks that the provider also unwraps it.
@@ -133,6 +152,11 @@ mod tests {
             ("vault", VAULT, "token_file=token", Some("token_file")),
             ("vault", VAULT, "token_file=/a\nb", Some("token_file")),
             ("vault", VAULT, "token=secret", Some("token")),
+            ("vault", VAULT, "auth=approle role=a auth_mount=b/c", None),
+            ("vault", VAULT, "auth=kubernetes", Some("role")),
+            ("vault", VAULT, "auth=ldap", Some("auth")),
+            ("vault", VAULT, "role=a", Some("auth")),
+            ("pkcs11", PKCS11, "mechanism=des", Some("mechanism")),
             ("vault", "", "", Some("address")),
             ("pkcs11", PKCS11, "", None),
             ("pkcs11", PKCS11, "module=module.so", Some("module")),

@@ -22,9 +22,19 @@ pub fn with_overrides(settings: &ProviderSettings) -> ProviderSettings {
         _ => &[],
     };
     let mut settings = settings.clone();
+    let prefix = format!("SHANRAQ_{}", settings.name);
+    let variable = |name: &str| {
+        let value = std::env::var(format!("{prefix}_{name}").to_uppercase());
+        value.ok().filter(|value| !value.is_empty())
+    };
+    // An operator's own token must not be presented as the secret of the nodes' role.
+    if variable("token_file").is_some() {
+        settings
+            .values
+            .retain(|name, _| !vault::LOGIN_SETTINGS.contains(&name.as_str()));
+    }
     for name in names {
-        let variable = format!("SHANRAQ_{}_{name}", settings.name).to_uppercase();
-        if let Some(value) = std::env::var(variable).ok().filter(|value| !value.is_empty()) {
+        if let Some(value) = variable(name) {
             settings.values.insert((*name).to_owned(), value);
         }
     }

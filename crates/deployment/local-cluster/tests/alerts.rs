@@ -225,6 +225,8 @@ const CASES: &[Case] = &[
     case("AuditRecordsAreMissing", 3, &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x5 9+0x20"], &["shanraq_audit_lost_records_total{host=\"h1\"} 9+0x20"]),
     case("AuditRecordsAreMissing", 5, &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x2 9+0x20", "ALERTS{alertname=\"NobodyWrites\", alertstate=\"firing\"} 1+0x5 stale"], &["shanraq_audit_lost_records_total{host=\"h1\"} 0+0x2 9+0x20", "ALERTS{alertname=\"NobodyWrites\", alertstate=\"firing\"} 1+0x40"]),
     case("KeyFileWasRejected", 6, &["shanraq_data_key_reload_failed{host=\"h1\", job=\"node\"} 1+0x40"], &["shanraq_data_key_reload_failed{host=\"h1\", job=\"node\"} 1+0x10 0+0x30"]),
+    case("KeyProviderIsFailing", 6, &["shanraq_key_provider_failing{host=\"h1\", job=\"node\"} 1+0x40"], &["shanraq_key_provider_failing{host=\"h1\", job=\"node\"} 1+0x10 0+0x30"]),
+    case("VaultTokenIsExpiring", 32, &["shanraq_vault_token_expiring{host=\"h1\", job=\"node\"} 1+0x160"], &["shanraq_vault_token_expiring{host=\"h1\", job=\"node\"} 1+0x10 0+0x150"]),
     case("ConfigurationWasRejected", 3, &["alertmanager_config_last_reload_successful{host=\"h1\"} 0+0x90"], &["alertmanager_config_last_reload_successful{host=\"h1\"} 1+0x90"]),
     case("RulesFail", 12, &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 0+1x90"], &["prometheus_rule_evaluation_failures_total{host=\"h1\"} 3+0x90"]),
 ];

@@ -1,6 +1,7 @@
 //! The `[privacy]` table, which a topology passes on to its nodes.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Where the nodes keep the account keys.
@@ -9,10 +10,38 @@ use std::path::PathBuf;
 pub struct Privacy {
     /// A directory that all nodes share, or `https://HOST:PORT/MOUNT/NAME` in Vault's key/value engine, version 2.
     pub key_store: String,
-    /// The file with the Vault token.
+    /// The file with the Vault token, or with the secret for `vault_auth`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vault_token_file: Option<PathBuf>,
     /// The CA of Vault's certificate. Default: the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vault_ca_file: Option<PathBuf>,
+    /// `token`, `approle` or `kubernetes`. Default: `token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vault_auth: Option<String>,
+    /// The role ID for `approle`, or the name of the role for `kubernetes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vault_role: Option<String>,
+    /// The path of the auth method. Default: the method's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vault_auth_mount: Option<String>,
+}
+
+impl Privacy {
+    /// The Vault settings that are set, named as in a key file.
+    #[must_use]
+    pub fn vault_settings(&self) -> BTreeMap<String, String> {
+        let text = |path: &PathBuf| path.display().to_string();
+        let settings = [
+            ("token_file", self.vault_token_file.as_ref().map(text)),
+            ("ca_file", self.vault_ca_file.as_ref().map(text)),
+            ("auth", self.vault_auth.clone()),
+            ("role", self.vault_role.clone()),
+            ("auth_mount", self.vault_auth_mount.clone()),
+        ];
+        settings
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect()
+    }
 }

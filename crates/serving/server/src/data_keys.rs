@@ -1,5 +1,7 @@
 //! Keeps a long-running process's data keys in step with its key file, and exports them as metrics.
 
+use crate::key_probe::{self, ProbeStatus};
+use account_keys::AccountKeys;
 use metrics::{Collector, Exposition};
 use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::{Path, PathBuf};
@@ -32,17 +34,22 @@ pub(crate) fn wait_for_provider(key_file: &Path) {
     }
 }
 
-/// Starts reloading `keys` whenever the key file changes, and returns their metrics.
+/// Starts reloading `keys` whenever the key file changes and probing their provider, and returns their metrics.
 pub(crate) fn follow_key_file(
     keys: &KeyRing,
     key_file: PathBuf,
+    account_keys: Option<Arc<AccountKeys>>,
     tasks: &mut TaskRunner,
 ) -> std::io::Result<Arc<dyn Collector>> {
+    let probe = key_probe::start(key_file.clone(), account_keys, tasks)?;
     tasks.spawn(ReloadTask {
         keys: keys.clone(),
         key_file,
     })?;
-    Ok(Arc::new(KeyMetrics(keys.clone())))
+    Ok(Arc::new(KeyMetrics {
+        keys: keys.clone(),
+        probe,
+    }))
 }
 
 struct ReloadTask {
@@ -75,12 +82,15 @@ impl BackgroundTask for ReloadTask {
 }
 
 #[derive(Debug)]
-struct KeyMetrics(KeyRing);
+struct KeyMetrics {
+    keys: KeyRing,
+    probe: Arc<ProbeStatus>,
+}
 
 impl Collector for KeyMetrics {
     fn write(&self, exposition: &mut Exposition) {
         // The revision is read first, so that it is never newer than the keys that are reported with it.
-        let (revision, status) = (self.0.revision(), self.0.status());
+        let (revision, status) = (self.keys.revision(), self.keys.status());
         exposition
             .gauge("shanraq_data_key_file_info", "The key file that is loaded.")
             .labelled(&[("provider", &status.provider), ("revision", &revision)], 1);
@@ -98,6 +108,7 @@ impl Collector for KeyMetrics {
                 "1 while the key file cannot be loaded. The loaded keys stay in use.",
             )
             .value(u8::from(status.reload_error.is_some()));
+        self.probe.write(exposition);
     }
 }
 

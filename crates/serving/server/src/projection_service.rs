@@ -213,7 +213,12 @@ impl ProjectionConfig {
         let keys = self
             .keys()
             .map_err(|error| invalid_option("journal.postgres", &error))?;
-        Ok(Some(data_keys::follow_key_file(&keys, key_file.clone(), tasks)?))
+        Ok(Some(data_keys::follow_key_file(
+            &keys,
+            key_file.clone(),
+            None,
+            tasks,
+        )?))
     }
 }
 

@@ -134,7 +134,12 @@ impl Server {
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.writer_refusal.is_none());
         tasks.spawn(HeadFileTask::new(&heads, &node))?;
-        let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
+        let key_metrics = data_keys::follow_key_file(
+            node.keys(),
+            key_file,
+            Some(node.account_keys().clone()),
+            &mut tasks,
+        )?;
         api_config.collectors.push(key_metrics);
         data_keys::load_account_keys(&node);
         first_administrator::create(config, &node)?;

@@ -4,6 +4,7 @@ use account_keys::KeyStore;
 use anyhow::{Context, Result};
 use clap::Args;
 use node::MetadataCipher;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::KeyRing;
 
@@ -22,7 +23,7 @@ impl KeyStoreArgs {
         let store = self
             .key_store
             .as_deref()
-            .map(|location| key_providers::open_key_store(location, None, None));
+            .map(|location| key_providers::open_key_store(location, BTreeMap::new()));
         store.transpose().context("--key-store")
     }
 

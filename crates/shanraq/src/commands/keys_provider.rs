@@ -16,9 +16,20 @@ pub struct ProviderArgs {
     /// The name of the transit key.
     #[arg(long, value_name = "NAME", required_if_eq("to", "vault"))]
     vault_key: Option<String>,
-    /// A file with a Vault token on its first line. Every process that reads the key file must be able to read it.
+    /// A file with a Vault token, or the secret for --vault-auth, on its first line.
+    /// Every process that reads the key file must be able to read it.
     #[arg(long, value_name = "FILE", required_if_eq("to", "vault"))]
     vault_token_file: Option<PathBuf>,
+    /// How to log in. The token file holds a secret ID for `approle`, and a service account token for `kubernetes`.
+    /// Default: `token`.
+    #[arg(long, value_name = "METHOD", value_parser = ["token", "approle", "kubernetes"])]
+    vault_auth: Option<String>,
+    /// The role ID for `approle`, or the name of the role for `kubernetes`.
+    #[arg(long, value_name = "ROLE")]
+    vault_role: Option<String>,
+    /// The path at which the auth method is mounted. Default: the method's name.
+    #[arg(long, value_name = "PATH")]
+    vault_auth_mount: Option<String>,
     /// The CA bundle that verifies Vault's certificate. Default: the system's CAs.
     #[arg(long, value_name = "FILE")]
     vault_ca_file: Option<PathBuf>,
@@ -40,6 +51,9 @@ pub struct ProviderArgs {
     /// A file with the user PIN on its first line. Every process that reads the key file must be able to read it.
     #[arg(long, value_name = "FILE", required_if_eq("to", "pkcs11"))]
     pkcs11_pin_file: Option<PathBuf>,
+    /// How the token wraps keys. Default: `aes-gcm`.
+    #[arg(long, value_name = "NAME", value_parser = ["aes-gcm", "aes-key-wrap"])]
+    pkcs11_mechanism: Option<String>,
 }
 
 impl ProviderArgs {
@@ -52,6 +66,10 @@ impl ProviderArgs {
             ("vault", "ca_file", absolute(&self.vault_ca_file)?),
             ("vault", "mount", self.vault_mount.clone()),
             ("vault", "namespace", self.vault_namespace.clone()),
+            ("vault", "auth", self.vault_auth.clone()),
+            ("vault", "role", self.vault_role.clone()),
+            ("vault", "auth_mount", self.vault_auth_mount.clone()),
+            ("pkcs11", "mechanism", self.pkcs11_mechanism.clone()),
             ("pkcs11", "module", absolute(&self.pkcs11_module)?),
             ("pkcs11", "token", self.pkcs11_token.clone()),
             ("pkcs11", "key", self.pkcs11_key.clone()),

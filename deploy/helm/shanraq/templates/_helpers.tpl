@@ -76,9 +76,18 @@ resources:
   limits: { memory: {{ index . 3 | int }}Mi }
 {{- end }}
 
-{{/* The source of the volume with Vault's token and CA. Takes `keyProvider.vault`. */}}
-{{- define "shanraq.vaultSecret" -}}
-{{- $items := list (dict "key" "token" "path" "token") }}
+{{/* The volume with Vault's CA, and with the credential as the file `token`. Takes `keyProvider.vault`. */}}
+{{- define "shanraq.vaultVolume" -}}
+{{- $auth := .auth | default "token" }}
+{{- $items := list }}
+{{- if ne $auth "kubernetes" }}{{ $items = append $items (dict "key" (eq $auth "approle" | ternary "secret-id" "token") "path" "token") }}{{ end }}
 {{- if .privateCa }}{{ $items = append $items (dict "key" "authorities.pem" "path" "authorities.pem") }}{{ end }}
-{{- dict "secretName" (required "keyProvider.vault.secret is required with an address" .secret) "items" $items "defaultMode" 288 | toJson }}
+{{- if $items }}{{ $_ := required "keyProvider.vault.secret is required with an address" .secret }}{{ end }}
+{{- if eq $auth "kubernetes" }}
+{{- $sources := list (dict "serviceAccountToken" (dict "audience" (.audience | default "vault") "path" "token")) }}
+{{- if $items }}{{ $sources = append $sources (dict "secret" (dict "name" .secret "items" $items)) }}{{ end }}
+{{- dict "name" "vault" "projected" (dict "sources" $sources "defaultMode" 288) | toJson }}
+{{- else }}
+{{- dict "name" "vault" "secret" (dict "secretName" .secret "items" $items "defaultMode" 288) | toJson }}
+{{- end }}
 {{- end }}

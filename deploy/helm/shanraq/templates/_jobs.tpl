@@ -3,7 +3,12 @@
 {{- $root := index . 0 }}
 {{- $kind := index . 1 }}
 {{- $values := $root.Values }}
-{{- $vault := $values.keyProvider.vault -}}
+{{- $vault := $values.keyProvider.vault }}
+{{- $login := dict }}
+{{- if ne ($vault.auth | default "token") "token" }}
+{{- $role := required "keyProvider.vault.role is required with this auth method" $vault.role }}
+{{- $login = dict "auth" $vault.auth "role" $role "auth_mount" ($vault.authMount | default $vault.auth) }}
+{{- end -}}
 # A job that stopped a rollout must not continue it. One whose machine was drained does.
 backoffLimit: 0
 podFailurePolicy:
@@ -38,7 +43,7 @@ template:
           {{- $settings := set (pick $vault "address" "key" "mount") "token_file" "/vault/token" }}
           {{- with $vault.namespace }}{{ $_ := set $settings "namespace" . }}{{ end }}
           {{- if $vault.privateCa }}{{ $_ := set $settings "ca_file" "/vault/authorities.pem" }}{{ end }}
-          - {{ printf "--vault=%s" (toJson $settings) | quote }}
+          - {{ printf "--vault=%s" (merge $settings $login | toJson) | quote }}
           {{- end }}
           {{- if eq $kind "check" }}
           - --keys=/keys
@@ -59,10 +64,12 @@ template:
             value: {{ include "shanraq.topology" $root | quote }}
         {{- $secrets := dict }}
         {{- if $vault.address }}
-        {{- $_ := set $secrets "vault" (include "shanraq.vaultSecret" $vault | fromJson) }}
           # The key file may name the address or the files of an earlier deployment.
           - { name: SHANRAQ_VAULT_ADDRESS, value: {{ quote $vault.address }} }
           - { name: SHANRAQ_VAULT_TOKEN_FILE, value: /vault/token }
+          {{- range $name, $value := $login }}
+          - { name: SHANRAQ_VAULT_{{ upper $name }}, value: {{ quote $value }} }
+          {{- end }}
           {{- if $vault.privateCa }}
           - { name: SHANRAQ_VAULT_CA_FILE, value: /vault/authorities.pem }
           {{- end }}
@@ -81,9 +88,15 @@ template:
           {{- range $name, $_ := $secrets }}
           - { name: {{ $name }}, mountPath: /{{ $name }}, readOnly: true }
           {{- end }}
+          {{- if $vault.address }}
+          - { name: vault, mountPath: /vault, readOnly: true }
+          {{- end }}
     volumes:
       - { name: work, emptyDir: { medium: Memory } }
       {{- range $name, $secret := $secrets }}
       - { name: {{ $name }}, secret: {{ set $secret "defaultMode" 288 | toJson }} }
+      {{- end }}
+      {{- if $vault.address }}
+      - {{ include "shanraq.vaultVolume" $vault }}
       {{- end }}
 {{- end }}

@@ -143,7 +143,7 @@ spec:
         - { name: shared-memory, emptyDir: { medium: Memory } }
         - { name: tmp, emptyDir: {} }
         {{- if $vault }}
-        - { name: vault, secret: {{ include "shanraq.vaultSecret" $.Values.keyProvider.vault }} }
+        - {{ include "shanraq.vaultVolume" $.Values.keyProvider.vault }}
         {{- end }}
         {{- if not $values.storage }}
         - { name: data, emptyDir: {} }

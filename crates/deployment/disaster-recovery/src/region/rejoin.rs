@@ -206,17 +206,17 @@ fn read_tail(
         format!("--after-height={after_height}"),
     ];
     let key_store = topology.privacy.iter().flat_map(|privacy| {
-        let variable =
-            |name: &str, path: &Option<PathBuf>| Some(format!("{name}={}", path.as_ref()?.display()));
+        let settings = privacy.vault_settings().into_iter();
+        let variables =
+            settings.map(|(name, value)| format!("SHANRAQ_VAULT_{}={value}", name.to_uppercase()));
         [
-            Some("env".to_owned()),
-            Some(format!("SHANRAQ_KEY_STORE={}", privacy.key_store)),
-            variable("SHANRAQ_VAULT_TOKEN_FILE", &privacy.vault_token_file),
-            variable("SHANRAQ_VAULT_CA_FILE", &privacy.vault_ca_file),
+            "env".to_owned(),
+            format!("SHANRAQ_KEY_STORE={}", privacy.key_store),
         ]
+        .into_iter()
+        .chain(variables)
     });
     let command: Vec<String> = key_store
-        .flatten()
         .chain(command)
         .chain(leave_out.iter().map(|name| format!("--leave-out={name}")))
         .collect();

@@ -366,11 +366,7 @@ impl Config {
         let Some(privacy) = &self.privacy else {
             return Ok(None);
         };
-        let (token_file, ca_file) = (
-            privacy.vault_token_file.as_deref(),
-            privacy.vault_ca_file.as_deref(),
-        );
-        let store = key_providers::open_key_store(&privacy.key_store, token_file, ca_file)?;
+        let store = key_providers::open_key_store(&privacy.key_store, privacy.vault_settings())?;
         let archive = self
             .archive
             .as_ref()

@@ -2,6 +2,7 @@
 
 mod providers;
 mod rotation;
+mod vault;
 
 use crate::command_line::backups::ArchiveFixture;
 use harness::binary::CommandOutput;

@@ -165,6 +165,13 @@ fn keys_move_between_vault_and_an_hsm_and_back_to_the_same_version_2_file() {
 
     rewrap(&hsm.rewrap_options()).json();
     drop(vault);
+    rewrap(&format!(
+        "{} --pkcs11-mechanism aes-key-wrap",
+        hsm.rewrap_options()
+    ))
+    .json();
+    let wrapped = KeyFile::parse(&read(&fixture, "data/keys")).unwrap();
+    assert_eq!(wrapped.keys[0].material.len(), 2 * 40);
     assert!(node.get_text("/metrics").contains("provider=\"pkcs11\""));
     rewrap("--to file").json();
     assert_eq!(read(&fixture, "data/keys"), original);

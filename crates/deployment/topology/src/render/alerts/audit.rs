@@ -72,5 +72,21 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             "Service {{ $labels.job }} on {{ $labels.host }} cannot load its key file. It is running with the previous keys and may be unable to restart.",
             "audit",
         ),
+        alert(
+            "KeyProviderIsFailing",
+            Page,
+            "5m",
+            "shanraq_key_provider_failing > 0",
+            "Service {{ $labels.job }} on {{ $labels.host }} cannot use Vault or its HSM. It keeps running, but could not load its keys after a restart.",
+            "audit",
+        ),
+        alert(
+            "VaultTokenIsExpiring",
+            Ticket,
+            "30m",
+            "shanraq_vault_token_expiring > 0",
+            "Service {{ $labels.job }} on {{ $labels.host }} has a Vault token that expires soon and cannot be extended.",
+            "audit",
+        ),
     ]
 }

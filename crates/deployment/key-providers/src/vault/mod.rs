@@ -1,7 +1,12 @@
 //! Calls Vault, and wraps keys with the `encrypt` and `decrypt` endpoints of Vault's transit secrets engine.
 
+mod auth;
+
 use crate::KeyProvider;
-use crate::settings::{Settings, invalid, read_secret};
+use crate::backoff::Backoff;
+use crate::settings::{Settings, invalid};
+use account_keys::CredentialState;
+use auth::Login;
 use connect::http::{self, HttpRequest, Options};
 use connect::tls::{Credentials, TlsPaths};
 use connect::{Address, Host, Secret, Tls, Token};
@@ -9,10 +14,22 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
-use storage::{KeyError, ProviderSettings};
+use storage::{KeyError, ProviderSettings, StoredKey};
 
 pub(crate) const NAME: &str = "vault";
-pub(crate) const SETTINGS: &[&str] = &["address", "key", "token_file", "ca_file", "mount", "namespace"];
+pub(crate) const SETTINGS: &[&str] = &[
+    "address",
+    "key",
+    "token_file",
+    "ca_file",
+    "mount",
+    "namespace",
+    "auth",
+    "role",
+    "auth_mount",
+];
+/// The settings that say what `token_file` holds.
+pub(crate) const LOGIN_SETTINGS: &[&str] = &["auth", "role", "auth_mount"];
 const DEFAULT_MOUNT: &str = "transit";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much of Vault's error text is reported.
@@ -23,9 +40,26 @@ pub(crate) struct Vault {
     is_tls: bool,
     ca_file: Option<PathBuf>,
     token_file: PathBuf,
-    /// The namespace, if any, and the mount. Vault accepts a namespace as a prefix of the path.
-    engine_path: String,
+    login: Option<Login>,
+    /// `/v1`, and the namespace, if any. Vault accepts a namespace as a prefix of the path.
+    api_root: String,
+    mount: String,
     key: String,
+}
+
+struct Response {
+    path: String,
+    status: u16,
+    body: Value,
+}
+
+impl Response {
+    fn failure(&self) -> String {
+        match self.status {
+            307 => "this server is a standby that redirects; use the active server's address".to_owned(),
+            status => format!("{} returned HTTP {status}{}", self.path, error_suffix(&self.body)),
+        }
+    }
 }
 
 impl Vault {
@@ -33,10 +67,11 @@ impl Vault {
         let settings = Settings::new(settings, SETTINGS)?;
         let (address, is_tls) =
             parse_url(settings.required("address")?).map_err(|reason| invalid("address", reason))?;
-        let mut engine_path = url_path("mount", settings.optional("mount").unwrap_or(DEFAULT_MOUNT))?;
-        if let Some(namespace) = settings.optional("namespace") {
-            engine_path = format!("{}/{engine_path}", url_path("namespace", namespace)?);
-        }
+        let mount = url_path("mount", settings.optional("mount").unwrap_or(DEFAULT_MOUNT))?;
+        let api_root = match settings.optional("namespace") {
+            Some(namespace) => format!("/v1/{}", url_path("namespace", namespace)?),
+            None => "/v1".to_owned(),
+        };
         let key = url_path("key", settings.required("key")?)?;
         if key.contains('/') {
             return Err(invalid(
@@ -50,13 +85,14 @@ impl Vault {
             is_tls,
             ca_file: ca_file.transpose()?,
             token_file: settings.path("token_file")?,
-            engine_path,
+            login: Login::new(&settings)?,
+            api_root,
+            mount,
             key,
         })
     }
 
-    fn options(&self) -> Result<Options, String> {
-        let token = read_secret("token_file", &self.token_file)?;
+    fn options(&self, token: Option<&Secret>) -> Result<Options, String> {
         let credentials = self.is_tls.then(|| match &self.ca_file {
             Some(ca_file) => Credentials::read(TlsPaths {
                 authorities: Some(ca_file.clone()),
@@ -70,7 +106,7 @@ impl Vault {
         Ok(Options {
             tls: credentials.map_or(Tls::Off, Tls::On),
             // Vault accepts its token as a bearer token.
-            token: Token::Key(Secret::new(token.reveal().trim())),
+            token: token.cloned().map_or(Token::None, Token::Key),
             ..Options::new(REQUEST_TIMEOUT)
         })
     }
@@ -78,19 +114,32 @@ impl Vault {
     /// Sends a request for `ENGINE/endpoint/KEY` and a suffix, and returns the response's `data`. It is `null` if a
     /// secret that is read does not exist.
     pub(crate) fn send(&self, endpoint: &str, suffix: &str, body: Option<&Value>) -> Result<Value, String> {
-        let path = format!("/v1/{}/{endpoint}/{}{suffix}", self.engine_path, self.key);
+        let path = format!("{}/{endpoint}/{}{suffix}", self.mount, self.key);
+        let mut response = self.request(&path, body)?;
+        match response.status {
+            200 | 204 => Ok(response.body.get_mut("data").map(Value::take).unwrap_or_default()),
+            404 if body.is_none() && error_suffix(&response.body).is_empty() => Ok(Value::Null),
+            _ => Err(response.failure()),
+        }
+    }
+
+    /// Repeats a request that a lagging standby (412) or a rate limit (429) refuses. Vault has not executed it then.
+    fn exchange(&self, path: &str, body: Option<&Value>, token: Option<&Secret>) -> Result<Response, String> {
+        let path = format!("{}/{path}", self.api_root);
         let text = body.map(Value::to_string);
         let request = text.as_deref().map_or(HttpRequest::Get, HttpRequest::Post);
-        let response = http::send(&self.address, &path, request, &self.options()?);
-        let response = response.map_err(|error| error.to_string())?;
-        let mut body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        match (response.status, error_suffix(&body)) {
-            (200 | 204, _) => Ok(body.get_mut("data").map(Value::take).unwrap_or_default()),
-            (404, errors) if errors.is_empty() && text.is_none() => Ok(Value::Null),
-            (307, _) => {
-                Err("this server is a standby that redirects; use the active server's address".to_owned())
+        let options = self.options(token)?;
+        let mut backoff = Backoff::start();
+        loop {
+            let response = http::send(&self.address, &path, request, &options);
+            let response = response.map_err(|error| error.to_string())?;
+            if !matches!(response.status, 412 | 429) || !backoff.wait() {
+                return Ok(Response {
+                    path,
+                    status: response.status,
+                    body: serde_json::from_slice(&response.body).unwrap_or_default(),
+                });
             }
-            (status, errors) => Err(format!("{path} returned HTTP {status}{errors}")),
         }
     }
 
@@ -119,6 +168,14 @@ impl KeyProvider for Vault {
         let plaintext = self.call("decrypt", &json!({ "ciphertext": wrapped }), "plaintext")?;
         let bytes = BASE64.decode(plaintext.as_bytes());
         bytes.map_err(|_| "the unwrapped key is not Base64".to_owned())
+    }
+
+    fn probe(&self, keys: &[StoredKey]) -> Result<CredentialState, String> {
+        let state = self.renew_credential()?;
+        for key in keys {
+            self.unwrap(&key.material)?;
+        }
+        Ok(state)
     }
 }
 

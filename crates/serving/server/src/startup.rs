@@ -143,7 +143,13 @@ impl Server {
         if config.journal.postgres.is_none() {
             tasks.spawn(CompactionTask::new(&config.node_options(), &node))?;
         }
-        let key_metrics = data_keys::follow_key_file(node.keys(), key_file, &mut tasks)?;
+
+        let key_metrics = data_keys::follow_key_file(
+            node.keys(),
+            key_file,
+            Some(node.account_keys().clone()),
+            &mut tasks,
+        )?;
         api_config.collectors.push(key_metrics);
         data_keys::load_account_keys(&node);
         first_administrator::create(config, &node)?;

@@ -388,13 +388,10 @@ impl Config {
         let Some(privacy) = &self.privacy else {
             return Ok(None);
         };
-        let (token_file, ca_file) = (
-            privacy.vault_token_file.as_deref(),
-            privacy.vault_ca_file.as_deref(),
-        );
-        let store = key_providers::open_key_store(&privacy.key_store, token_file, ca_file)?;
+        let store = key_providers::open_key_store(&privacy.key_store, privacy.vault_settings())?;
         let locations = self.archive.iter().flat_map(|it| it.locations());
         let archives = locations.filter_map(|it| it.url.strip_prefix("file://"));
+
         let directory = absolute_path(Path::new(&privacy.key_store));
         for backed_up in archives.map(Path::new).chain([self.node.directory.as_path()]) {
             if !privacy.key_store.contains("://") && directory.starts_with(absolute_path(backed_up)) {

@@ -7,7 +7,8 @@ use rand::rngs::SysRng;
 /// Tuning options. None of them affects query results.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// The number of rows buffered in memory before they are flushed as a run. Default: 131,072.
+    /// The number of rows buffered in memory before they are flushed as a run. An index that was flushed more often
+    /// than this buffers more. Default: 131,072.
     pub flush_rows: u32,
     /// The amount of buffered metadata that triggers an early flush. Default: 32 MiB.
     pub flush_metadata_bytes: u64,

@@ -18,6 +18,9 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::{KeyRing, Storage};
 
+/// A manifest with this many extents is too small to be worth a delayed flush.
+const SMALL_MANIFEST_EXTENTS: usize = 256;
+
 /// Appends to the index. Owned by one thread.
 pub struct Writer {
     pub(crate) directory: Arc<IndexDirectory>,
@@ -209,7 +212,7 @@ impl Writer {
             next_row: RowNumber(self.appender.next_row),
             next_account: accounts.map_err(|_| HistoryError::Full("account numbers are exhausted"))?,
         };
-        let flush_rows = u64::from(self.options.flush_rows);
+        let flush_rows = self.flush_rows() as u64;
         if self.freeze_requested
             || self.appender.row_count() >= flush_rows
             || self.appender.account_count() >= flush_rows
@@ -232,6 +235,13 @@ impl Writer {
         }
     }
 
+    /// Every flush rewrites the manifest, which lists all extents. Flushing about one row for each of them keeps that
+    /// work per row constant.
+    fn flush_rows(&self) -> usize {
+        let amortizing_rows = self.durable.extents.len().saturating_sub(SMALL_MANIFEST_EXTENTS);
+        amortizing_rows.max(self.options.flush_rows as usize)
+    }
+
     fn newest_frozen_position(&self) -> Position {
         self.frozen_buffers
             .back()
@@ -245,7 +255,8 @@ impl Writer {
 
     fn freeze_now(&mut self) {
         self.freeze_requested = false;
-        let (buffer, bounds) = self.appender.rotate(self.options.flush_rows as usize);
+        let rows = self.flush_rows();
+        let (buffer, bounds) = self.appender.rotate(rows);
         self.frozen_buffers.push_back(FrozenBuffer {
             buffer,
             position: self.published,

@@ -222,3 +222,25 @@ fn a_reset_leaves_an_empty_index() {
     model.replay_from(&mut writer, 1);
     model.check_queries(&reader);
 }
+
+#[test]
+fn flushes_grow_with_the_manifest() {
+    use storage::Storage as _;
+    let disk = std::sync::Arc::new(storage::faulty::FaultyStorage::new(1));
+    let directory = std::path::Path::new("/history");
+    disk.create_directory(directory).unwrap();
+    let options = Options {
+        flush_rows: 1,
+        ..Options::default()
+    };
+    let (mut writer, reader) = Writer::open(disk, directory, &keys(), options).unwrap();
+    let mut model = Model::new(1);
+    let mut flushes = 0;
+    for _ in 0..500 {
+        model.append_random_block(&mut writer);
+        flushes += writer.flush_backlog();
+        run_jobs(&mut writer);
+    }
+    assert!((256..440).contains(&flushes), "{flushes} flushes");
+    model.check_queries(&reader);
+}

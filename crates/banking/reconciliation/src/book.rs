@@ -52,7 +52,7 @@ pub struct Book {
     notices: BTreeMap<Digest, Notice>,
     contents: BTreeSet<Digest>,
     /// Every transfer that is matched, resolved or an open break.
-    known_transfers: BTreeSet<u128>,
+    known_transfers: spill::SpillMap<16>,
     /// The pairs of statements whose gap is an open or a resolved break.
     known_gaps: BTreeSet<(usize, usize)>,
     open: BTreeMap<u64, OpenBreak>,
@@ -122,9 +122,9 @@ impl Book {
         if let Some(day) = import.notices_kept_from {
             self.notices.retain(|_, notice| notice.entry.date >= day);
         }
+        self.add_known_transfers(import.matches.iter().flat_map(|it| it.transfers()).collect());
         let mut outlines = import.outlines.iter().peekable();
         for (index, matched) in import.matches.iter().enumerate() {
-            self.known_transfers.extend(matched.transfers());
             self.settle(Settlement {
                 rule: Some(matched.1),
                 outline: outlines
@@ -154,12 +154,24 @@ impl Book {
         self.open_breaks(&import.opened, time_ns);
     }
 
+    fn add_known_transfers(&mut self, mut ids: Vec<u128>) {
+        // In this order, each page is rewritten only once.
+        ids.sort_unstable();
+        for id in ids {
+            self.known_transfers.insert(id.to_be_bytes(), &[]);
+        }
+    }
+
     fn open_breaks(&mut self, findings: &[Finding], time_ns: u64) {
+        self.add_known_transfers(
+            findings
+                .iter()
+                .filter_map(|it| it.item.source.transfer())
+                .collect(),
+        );
         for finding in findings {
-            match finding.item.source {
-                Source::Transfer(id) => drop(self.known_transfers.insert(id.0)),
-                Source::Gap(before, after) => drop(self.known_gaps.insert((before, after))),
-                Source::Entry(..) | Source::Statement(_) => {}
+            if let Source::Gap(before, after) = finding.item.source {
+                self.known_gaps.insert((before, after));
             }
             self.last_break_id = self.last_break_id.max(finding.id);
             self.open.insert(
@@ -185,7 +197,7 @@ impl Book {
     /// Whether a transfer is matched, resolved or an open break.
     #[must_use]
     pub fn knows_transfer(&self, id: u128) -> bool {
-        self.known_transfers.contains(&id)
+        self.known_transfers.get(id.to_be_bytes()).is_some()
     }
 
     /// The number of records that were applied, and of parts that were skipped.

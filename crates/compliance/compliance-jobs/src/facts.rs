@@ -28,9 +28,7 @@ impl Service {
             dropped_alerts: metrics.dropped_alerts.load(Relaxed),
             forgotten_payments: metrics.forgotten_by_live_monitor.load(Relaxed),
         });
-        let open_cases = compliance
-            .cases_before(u64::MAX)
-            .filter(|case| !case.status.is_closed());
+        let open_cases = compliance.open_cases_before(u64::MAX);
         facts.compliance_cases = open_cases.map(|case| case.opened_at).collect();
         facts.reconciliation = self.reconciliation_facts(compliance, facts.now_ns);
         facts.last_period = compliance.periods().next_back().map(|(cutoff, period)| Period {

@@ -53,7 +53,7 @@ impl LiveMonitor {
     /// Returns the alerts that open a case, and then those that add to one.
     fn observe(&mut self, compliance: &Compliance, page: Vec<(Payment, OutsideParties)>) -> Vec<Alert> {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
-            self.learn_case(compliance, case);
+            self.learn_case(compliance, &case);
         }
         self.monitor.cases().vacancies = compliance.room_for_patterns();
         let mut alerts = Vec::new();
@@ -122,7 +122,8 @@ impl Service {
         let controls = self.node.controls();
         let is_about_account =
             |it: &&ComplianceCase| pattern_of(it).is_some_and(|(_, id)| id == it.subject_accounts()[0]);
-        let Some(case) = controls.compliance().case(case).filter(is_about_account) else {
+        let stored = controls.compliance().case(case);
+        let Some(case) = stored.as_deref().filter(is_about_account) else {
             return Ok((Vec::new(), false));
         };
         let account = AccountEntryFilter {
@@ -271,7 +272,7 @@ impl Service {
         };
         let controls = self.node.controls();
         for case in controls.compliance().cases_before(u64::MAX) {
-            live.learn_case(controls.compliance(), case);
+            live.learn_case(controls.compliance(), &case);
         }
         Ok(live)
     }

@@ -92,14 +92,18 @@ impl Service {
     async fn expired_cases(&self, review: &Review) -> Result<(Vec<u64>, u32), ReadError> {
         let (privacy, compliance) = (review.controls.privacy(), review.controls.compliance());
         let (days, mut expired, mut held) = (privacy.retention().closed_cases_days, Vec::new(), 0);
-        for case in compliance.cases_before(u64::MAX).collect::<Vec<_>>() {
-            if case
-                .closed_at()
-                .zip(days)
-                .is_none_or(|(at, days)| days_after(at, days) > now_ns())
-            {
-                continue;
-            }
+        let now = now_ns();
+        let due: Vec<u64> = compliance
+            .case_outlines()
+            .filter(|it| {
+                it.closed_at
+                    .zip(days)
+                    .is_some_and(|(at, days)| days_after(at, days) <= now)
+            })
+            .map(|it| it.id)
+            .collect();
+        for id in due {
+            let case = compliance.case(id).expect("an outline has a case");
             let ids = case.observations.iter().flat_map(|it| &it.accounts);
             let ids: Vec<AccountId> = ids.copied().map(AccountId).collect();
             let accounts = self.accounts(ids.into_iter()).await?;

@@ -6,6 +6,8 @@
 
 #![deny(missing_docs)]
 
+#[cfg(test)]
+mod caps_tests;
 mod destruction;
 mod expiry;
 mod person;

@@ -113,10 +113,10 @@ impl Review {
             closings.extend(closed.map(|(_, id)| (id, (hold.timeout == 0).then_some(hold.timestamp.0))));
         }
         let mut cases_closed_at = HashMap::new();
-        for case in controls.compliance().cases_before(u64::MAX) {
-            for (account, closed_at) in case.subject_accounts().into_iter().zip([case.closed_at(); 2]) {
+        for case in controls.compliance().case_outlines() {
+            for account in case.subject_accounts {
                 let latest = cases_closed_at.entry(account).or_insert(0);
-                *latest = closed_at.unwrap_or(0).max(*latest);
+                *latest = case.closed_at.unwrap_or(0).max(*latest);
             }
         }
         Self {

@@ -47,10 +47,14 @@ impl Protection {
         let mut confirmed_cases = BTreeMap::new();
         let mut cases_under_key = BTreeMap::<u128, BTreeSet<u64>>::new();
         let mut case_transfers = BTreeMap::new();
-        for case in compliance.cases_before(u64::MAX) {
-            for account in case.subject_accounts() {
-                cases_under_key.entry(account).or_default().insert(case.id);
+        for outline in compliance.case_outlines() {
+            for account in outline.subject_accounts {
+                cases_under_key.entry(account).or_default().insert(outline.id);
             }
+            if outline.is_cleared {
+                continue;
+            }
+            let case = compliance.case(outline.id).expect("an outline has a case");
             if case.status == CaseStatus::Confirmed {
                 let accounts = case.observations.iter().flat_map(|it| &it.accounts);
                 confirmed_cases.extend(accounts.map(|id| (*id, case.id)));

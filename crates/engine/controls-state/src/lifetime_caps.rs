@@ -9,7 +9,7 @@ use crate::cases::CASES_MAX;
 /// The first rules version that can lift the caps, and split an object of the key store.
 pub const UNCAPPED_SINCE: u32 = 9;
 /// Beyond this many closed compliance cases, the one that was closed first remains only in the journal.
-const CLOSED_CASES_MAX: usize = 20_000;
+const CLOSED_CASES_MAX: usize = if cfg!(test) { 200 } else { 20_000 };
 pub(crate) const ERASED_ACCOUNTS_MAX: usize = 1_000_000;
 
 impl Controls {

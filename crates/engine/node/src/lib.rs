@@ -35,6 +35,7 @@ mod recovery;
 mod release_gate;
 pub mod replay;
 mod reply;
+mod scratch_file;
 mod sequencer;
 mod sequencing;
 mod shadow_balances;

@@ -183,6 +183,7 @@ impl Node {
         start_mode: StartMode,
         progress: impl FnMut(Height, Height),
     ) -> Result<Self, NodeError> {
+        crate::scratch_file::install(options);
         let history_options = history::Options {
             flush_rows: options.index_flush_rows,
             ..history::Options::default()

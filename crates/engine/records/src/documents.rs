@@ -65,7 +65,7 @@ pub struct PutDocument {
     pub collection: Collection,
     /// Identifies the document within its collection.
     pub key: u128,
-    /// The ciphertext that every node keeps in memory.
+    /// The ciphertext that every node keeps in its state.
     pub value: EncryptedMetadata,
     /// Ciphertext that is too large for memory, and stays only in the journal. Empty if there is none.
     pub attachment: EncryptedMetadata,
@@ -97,6 +97,10 @@ impl Records {
     }
 
     pub(crate) fn insert_document(&mut self, collection: Collection, key: u128, document: Document) {
+        if collection == Collection::ImportReceipts {
+            self.receipts.insert(key, &document);
+            return;
+        }
         if let Some(replaced) = self.documents.get(&(collection, key)) {
             self.keys_by_time.remove_mut(&(collection, replaced.timestamp));
         }
@@ -106,23 +110,31 @@ impl Records {
     }
 
     /// Looks up a document.
+    ///
+    /// # Panics
+    /// For an import receipt. Use [`Records::receipt`].
     #[must_use]
     pub fn document(&self, collection: Collection, key: u128) -> Option<&Document> {
+        assert_ne!(collection, Collection::ImportReceipts);
         self.documents.get(&(collection, key))
     }
 
-    /// The number of documents in all collections.
+    /// The number of documents, without the import receipts.
     #[must_use]
     pub fn document_count(&self) -> usize {
         self.documents.size()
     }
 
     /// The keys and documents of a collection that were last written after `after`, oldest first.
+    ///
+    /// # Panics
+    /// For import receipts. Use [`Records::receipts_before`].
     pub fn documents_after(
         &self,
         collection: Collection,
         after: TimestampNs,
     ) -> impl DoubleEndedIterator<Item = (u128, &Document)> {
+        assert_ne!(collection, Collection::ImportReceipts);
         let times = (
             Excluded((collection, after)),
             Included((collection, TimestampNs(u64::MAX))),

@@ -8,6 +8,7 @@
 
 mod documents;
 mod numbers;
+mod receipts;
 mod refund_table;
 mod refunds;
 mod snapshot;
@@ -23,9 +24,11 @@ use rpds::RedBlackTreeMapSync;
 /// All documents and refunds. A clone shares its memory with the original.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Records {
+    /// All except the import receipts.
     documents: RedBlackTreeMapSync<(Collection, u128), Document>,
     /// The key of each document, by the time of its last change.
     keys_by_time: RedBlackTreeMapSync<(Collection, TimestampNs), u128>,
+    receipts: receipts::Receipts,
     refunds: refund_table::RefundTable,
     changed_at: TimestampNs,
 }

@@ -1,16 +1,10 @@
-//! All refunds in sorted pages, so that each takes little more than its 48 bytes. A clone shares its pages.
+//! All refunds, which are kept outside memory.
 
 use ledger::{Amount, TransferId};
-use rpds::RedBlackTreeMapSync as Map;
+use spill::SpillMap;
 
-/// An insertion copies one page.
-const PAGE_REFUNDS_MAX: usize = 64;
 /// A transfer with more refunds than this has a stored total.
 const SUMMED_REFUNDS_MAX: usize = 16;
-
-/// The ids of the refunded transfer and of the refund.
-type Key = (TransferId, TransferId);
-const FIRST_KEY: Key = (TransferId(0), TransferId(0));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refund {
@@ -19,81 +13,74 @@ pub(crate) struct Refund {
     pub amount: Amount,
 }
 
-impl Refund {
-    fn key(&self) -> Key {
-        (self.original, self.id)
+fn key(original: TransferId, id: TransferId) -> [u8; 32] {
+    let mut key = [0; 32];
+    key[..16].copy_from_slice(&original.0.to_be_bytes());
+    key[16..].copy_from_slice(&id.0.to_be_bytes());
+    key
+}
+
+fn number(bytes: &[u8]) -> u128 {
+    u128::from_be_bytes(bytes.try_into().expect("a number has 16 bytes"))
+}
+
+fn unpack((key, amount): ([u8; 32], Vec<u8>)) -> Refund {
+    Refund {
+        original: TransferId(number(&key[..16])),
+        id: TransferId(number(&key[16..])),
+        amount: Amount(number(&amount)),
     }
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RefundTable {
-    /// By the lowest key that each may hold.
-    pages: Map<Key, Vec<Refund>>,
-    totals: Map<TransferId, Amount>,
+    /// By the ids of the refunded transfer and of the refund.
+    amounts: SpillMap<32>,
+    totals: SpillMap<16>,
 }
-
-/// Page boundaries depend on the order of insertion, and have no meaning.
-impl PartialEq for RefundTable {
-    fn eq(&self, other: &Self) -> bool {
-        self.iter().eq(other.iter())
-    }
-}
-
-impl Eq for RefundTable {}
 
 impl RefundTable {
-    /// In the order of their keys.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Refund> {
-        self.pages.values().flatten()
+    pub(crate) fn size(&self) -> usize {
+        self.amounts.size()
     }
 
-    /// The page in which a key belongs, and that page's own key.
-    fn page_of(&self, key: Key) -> (Key, &[Refund]) {
-        match self.pages.range(..=key).next_back() {
-            Some((start, page)) => (*start, page.as_slice()),
-            None => (FIRST_KEY, &[]),
-        }
+    /// In the order of their keys.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Refund> {
+        self.amounts.iter().map(unpack)
     }
 
     pub(crate) fn amount(&self, original: TransferId, id: TransferId) -> Option<Amount> {
         // Every transfer that is read is looked up here, and most name no original.
-        if original.0 == 0 || self.pages.is_empty() {
+        if original.0 == 0 {
             return None;
         }
-        let (_, page) = self.page_of((original, id));
-        let index = page.binary_search_by_key(&(original, id), Refund::key).ok()?;
-        Some(page[index].amount)
+        Some(Amount(number(&self.amounts.get(key(original, id))?)))
     }
 
     /// The refunds of a transfer, by id.
-    pub(crate) fn of(&self, original: TransferId) -> impl Iterator<Item = &Refund> {
-        let (start, _) = self.page_of((original, TransferId(0)));
-        self.pages
-            .range(start..)
-            .flat_map(|(_, page)| page.iter())
-            .skip_while(move |it| it.original < original)
-            .take_while(move |it| it.original == original)
+    pub(crate) fn of(&self, original: TransferId) -> impl Iterator<Item = Refund> {
+        let [first, last] = [0, u128::MAX].map(|id| key(original, TransferId(id)));
+        self.amounts.range(first, last).map(unpack)
     }
 
     pub(crate) fn total(&self, original: TransferId) -> Amount {
-        let stored = self.totals.get(&original).copied();
-        stored.unwrap_or_else(|| Amount(self.of(original).map(|it| it.amount.0).sum()))
+        match self.totals.get(original.0.to_be_bytes()) {
+            Some(total) => Amount(number(&total)),
+            None => Amount(self.of(original).map(|it| it.amount.0).sum()),
+        }
     }
 
     /// Returns `None`, and changes nothing, if the refund is already there or the total overflows.
     pub(crate) fn insert(&mut self, refund: Refund) -> Option<()> {
         let total = self.total(refund.original).0.checked_add(refund.amount.0)?;
-        let (start, page) = self.page_of(refund.key());
-        let index = page.binary_search_by_key(&refund.key(), Refund::key).err()?;
-        let mut page = [&page[..index], std::slice::from_ref(&refund), &page[index..]].concat();
-        if page.len() > PAGE_REFUNDS_MAX {
-            let upper = page.split_off(PAGE_REFUNDS_MAX / 2);
-            self.pages.insert_mut(upper[0].key(), upper);
-            page.shrink_to_fit();
+        let key = key(refund.original, refund.id);
+        if self.amounts.get(key).is_some() {
+            return None;
         }
-        self.pages.insert_mut(start, page);
+        self.amounts.insert(key, &refund.amount.0.to_be_bytes());
         if self.of(refund.original).nth(SUMMED_REFUNDS_MAX).is_some() {
-            self.totals.insert_mut(refund.original, Amount(total));
+            self.totals
+                .insert(refund.original.0.to_be_bytes(), &total.to_be_bytes());
         }
         Some(())
     }
@@ -118,11 +105,11 @@ mod tests {
             assert_eq!(records.refunds.insert(refund), None);
             model.push(refund);
         }
-        model.sort_by_key(Refund::key);
+        model.sort_by_key(|it| (it.original, it.id));
         let restored = Records::decode(&records.encode()).unwrap();
         assert_eq!(restored, records);
         for table in [records.refunds, restored.refunds] {
-            assert!(table.iter().eq(&model));
+            assert!(table.iter().eq(model.iter().copied()));
             assert!(
                 model
                     .iter()
@@ -130,7 +117,7 @@ mod tests {
             );
             for original in (0..2_002).map(TransferId) {
                 let expected = model.iter().filter(|it| it.original == original);
-                assert!(table.of(original).eq(expected.clone()));
+                assert!(table.of(original).eq(expected.clone().copied()));
                 assert_eq!(
                     table.total(original),
                     Amount(expected.map(|it| it.amount.0).sum())

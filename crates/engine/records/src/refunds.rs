@@ -91,7 +91,7 @@ impl Records {
         let mut subset = Self::default();
         for original in originals.iter().collect::<BTreeSet<_>>() {
             for refund in self.refunds.of(*original) {
-                subset.refunds.insert(*refund);
+                subset.refunds.insert(refund);
             }
         }
         subset

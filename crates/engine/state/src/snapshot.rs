@@ -64,8 +64,8 @@ impl State {
         Self::restore_from(&mut bytes, seed)
     }
 
-    /// Like [`State::restore_with_hash_seed`], from a stream that ends with the snapshot. The ledger is decoded as it
-    /// is read, and the other sections are buffered one at a time.
+    /// Like [`State::restore_with_hash_seed`], from a stream that ends with the snapshot. The ledger and the records
+    /// are decoded as they are read, and the other sections are buffered one at a time.
     ///
     /// # Errors
     /// [`RestoreError`]. A failed read is [`RestoreError::Length`].
@@ -104,8 +104,7 @@ impl State {
             false => Access::default(),
         };
         let records = match rules_version >= RECORDS_SINCE {
-            true => Records::decode(&input.section(RECORDS_SECTION)?)
-                .map_err(|_| RestoreError::Contradiction("the records section is invalid"))?,
+            true => input.records()?,
             false => Records::default(),
         };
         let controls = match rules_version >= CONTROLS_SINCE {
@@ -185,7 +184,11 @@ impl Snapshot {
             write_section(out, ACCESS_SECTION, &self.access.encode())?;
         }
         if rules_version >= RECORDS_SINCE {
-            write_section(out, RECORDS_SECTION, &self.records.encode())?;
+            let mut records_bytes = ByteCounter(0);
+            self.records.encode_to(&mut records_bytes)?;
+            out.write_all(&RECORDS_SECTION.to_le_bytes())?;
+            out.write_all(&records_bytes.0.to_le_bytes())?;
+            self.records.encode_to(out)?;
         }
         if rules_version >= CONTROLS_SINCE {
             write_section(out, CONTROLS_SECTION, &self.controls.encode())?;
@@ -245,6 +248,16 @@ impl SnapshotReader<'_> {
         (section.limit() == 0)
             .then_some(ledger)
             .ok_or(RestoreError::Length)
+    }
+
+    fn records(&mut self) -> Result<Records, RestoreError> {
+        let length = self.section_length(RECORDS_SECTION)?;
+        let mut section = Read::take(&mut *self.0, length);
+        match Records::decode_from(&mut section) {
+            Ok(records) if section.limit() == 0 => Ok(records),
+            _ if section.limit() > 0 && section.read_exact(&mut [0]).is_err() => Err(RestoreError::Length),
+            _ => Err(RestoreError::Contradiction("the records section is invalid")),
+        }
     }
 
     fn section(&mut self, section_id: u32) -> Result<Vec<u8>, RestoreError> {

@@ -148,7 +148,7 @@ impl Book {
                 }
             }
         }
-        by_id.retain(|id, entry| entry.amount > 0 && !self.known_transfers.contains(id));
+        by_id.retain(|id, entry| entry.amount > 0 && !self.knows_transfer(*id));
         let mut items: Vec<Item> = by_id.into_values().map(transfer_item).collect();
         items.sort_by_key(|item| item.date);
         candidates.extend(items.into_iter().map(Candidate::new));

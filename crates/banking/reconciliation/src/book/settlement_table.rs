@@ -1,81 +1,70 @@
-//! The settlements of a book, by number. Nearly all are automatic matches, which are packed into pages of bytes.
-//! The packed form exists only in memory.
+//! The settlements of a book, by number. Nearly all are automatic matches, which are packed and kept outside memory.
+//! The packed form never outlives the process.
 
 use super::record::{Leg, Rule, Source, TransferId};
 use super::settlements::Settlement;
+use spill::SpillMap;
 use std::collections::BTreeMap;
-
-const PAGE_SLOTS: u64 = 64;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SettlementTable {
-    /// By a settlement's number divided by [`PAGE_SLOTS`].
-    pages: BTreeMap<u64, Page>,
-    /// The settlements that people made.
+    /// Every settlement in force. The value of a decision is empty.
+    packed: SpillMap<8>,
+    /// The settlements that people made. Each proof reads them all.
     decisions: BTreeMap<u64, Settlement>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Page {
-    /// A bit for each slot whose settlement is in force.
-    occupied: u64,
-    /// Where each automatic match starts in `bytes`.
-    offsets: Vec<usize>,
-    bytes: Vec<u8>,
-}
-
-fn slot(id: u64) -> usize {
-    (id % PAGE_SLOTS) as usize
-}
-
-impl Page {
-    fn has(&self, id: u64) -> bool {
-        self.occupied & (1 << slot(id)) != 0
-    }
 }
 
 impl SettlementTable {
     pub(super) fn insert(&mut self, id: u64, settlement: Settlement) {
-        let page = self.pages.entry(id / PAGE_SLOTS).or_insert_with(|| Page {
-            occupied: 0,
-            offsets: vec![0; PAGE_SLOTS as usize],
-            bytes: Vec::new(),
-        });
-        page.occupied |= 1 << slot(id);
-        page.offsets[slot(id)] = page.bytes.len();
+        let mut bytes = Vec::new();
         if let Some(rule) = settlement.rule {
-            pack(rule, &settlement, &mut page.bytes);
+            pack(rule, &settlement, &mut bytes);
         } else {
             self.decisions.insert(id, settlement);
         }
-        if slot(id + 1) == 0 {
-            page.bytes.shrink_to_fit();
-        }
+        self.packed.insert(id.to_be_bytes(), &bytes);
+    }
+
+    fn unpack(&self, id: u64, bytes: &[u8]) -> Settlement {
+        let decision = self.decisions.get(&id).cloned();
+        decision.unwrap_or_else(|| Unpacker(bytes).settlement())
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Settlement> {
-        let page = self.pages.get(&(id / PAGE_SLOTS)).filter(|page| page.has(id))?;
         let decision = self.decisions.get(&id).cloned();
-        Some(decision.unwrap_or_else(|| Unpacker(&page.bytes[page.offsets[slot(id)]..]).settlement()))
+        decision.or_else(|| {
+            self.packed
+                .get(id.to_be_bytes())
+                .map(|bytes| Unpacker(&bytes).settlement())
+        })
     }
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Settlement> {
-        let settlement = self.get(id)?;
-        self.pages.get_mut(&(id / PAGE_SLOTS))?.occupied &= !(1 << slot(id));
+        let bytes = self.packed.remove(id.to_be_bytes())?;
+        let settlement = self.unpack(id, &bytes);
         self.decisions.remove(&id);
         Some(settlement)
     }
 
-    /// In ascending order.
-    pub(super) fn ids(&self) -> impl Iterator<Item = u64> {
-        self.pages.iter().flat_map(|(number, page)| {
-            let first = *number * PAGE_SLOTS;
-            (first..first + PAGE_SLOTS).filter(move |id| page.has(*id))
+    /// In ascending order. With a transfer, only the settlement that contains it.
+    pub(super) fn ids(&self, transfer: Option<u128>) -> impl Iterator<Item = u64> {
+        self.packed.iter().filter_map(move |(key, bytes)| {
+            let id = u64::from_be_bytes(key);
+            let is_wanted = transfer.is_none()
+                || self
+                    .unpack(id, &bytes)
+                    .legs
+                    .iter()
+                    .any(|leg| leg.source.transfer() == transfer);
+            is_wanted.then_some(id)
         })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Settlement)> {
-        self.ids().filter_map(move |id| Some((id, self.get(id)?)))
+        self.packed.iter().map(move |(key, bytes)| {
+            let id = u64::from_be_bytes(key);
+            (id, self.unpack(id, &bytes))
+        })
     }
 
     pub(super) fn decisions(&self) -> impl Iterator<Item = &Settlement> {
@@ -83,12 +72,7 @@ impl SettlementTable {
     }
 
     pub(super) fn automatic_count(&self) -> usize {
-        let all: usize = self
-            .pages
-            .values()
-            .map(|page| page.occupied.count_ones() as usize)
-            .sum();
-        all - self.decisions.len()
+        self.packed.size() - self.decisions.len()
     }
 
     /// A table with only people's decisions and these settlements.

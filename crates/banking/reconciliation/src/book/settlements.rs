@@ -130,7 +130,7 @@ impl Book {
         };
         self.add_to_totals(&settlement, i128::wrapping_sub);
         for transfer in settlement.legs.iter().filter_map(|leg| leg.source.transfer()) {
-            self.known_transfers.remove(&transfer);
+            self.known_transfers.remove(transfer.to_be_bytes());
         }
     }
 
@@ -157,10 +157,7 @@ impl Book {
 
     /// The numbers of the matches and closed breaks, oldest first. With a transfer, only the one that contains it.
     pub fn match_ids(&self, transfer: Option<u128>) -> impl Iterator<Item = u64> {
-        let has_transfer = move |it: Settlement| it.legs.iter().any(|leg| leg.source.transfer() == transfer);
-        self.settlements
-            .ids()
-            .filter(move |id| transfer.is_none() || self.settlements.get(*id).is_some_and(has_transfer))
+        self.settlements.ids(transfer)
     }
 
     /// A match or a closed break, unless it was undone.

@@ -365,7 +365,7 @@ impl<'a> Comparison<'a> {
             match carried.case.status {
                 _ if [before, current]
                     .iter()
-                    .any(|it| it.case(id) == Some(&carried.case)) => {}
+                    .any(|it| it.case(id).as_deref() == Some(&carried.case)) => {}
                 CaseStatus::Cleared => out.undone.push(format!("clearing case {id}")),
                 CaseStatus::Escalated
                     if before

@@ -97,13 +97,16 @@ impl Screener {
         }
         let (name, earlier_key) = (self.name_mark(name), self.hash_of_set(&matches));
         let confirmations = compliance.confirmations();
-        let cleared_marks: BTreeSet<&str> = compliance
+        let mut cleared_marks = BTreeSet::<String>::new();
+        for case in compliance
             .clearances()
             .into_iter()
-            .filter_map(|id| compliance.case(id)?.hit_key())
-            .filter(|key| key.marks.contains(&name.as_str()))
-            .flat_map(|key| key.marks)
-            .collect();
+            .filter_map(|id| compliance.case(id))
+        {
+            if let Some(key) = case.hit_key().filter(|key| key.marks.contains(&name.as_str())) {
+                cleared_marks.extend(key.marks.into_iter().map(str::to_owned));
+            }
+        }
         let mut checked = Vec::new();
         for (hit, unscoped) in hits.into_iter().zip(&matches) {
             let entry = self.entry_mark(&hit);
@@ -211,7 +214,7 @@ impl Run<'_> {
         let marks = screener.marks(&suspect);
         if compliance
             .latest_case(&marks[0])
-            .is_some_and(|case| compliance.is_stopped_by(case, at.target))
+            .is_some_and(|case| compliance.is_stopped_by(&case, at.target))
         {
             return None;
         }
@@ -306,7 +309,7 @@ impl Run<'_> {
         confirmations.iter().filter(|it| it.is_related(key)).any(|it| {
             let number = compliance
                 .case(it.case)
-                .and_then(|case| self.number_of_earlier_case(case));
+                .and_then(|case| self.number_of_earlier_case(&case));
             it.covers(key, accounts) || number.is_some_and(|number| key.number == Some(number.as_str()))
         })
     }

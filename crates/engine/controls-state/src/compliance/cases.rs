@@ -1,7 +1,9 @@
 //! The cases of the compliance staff: sanctions hits and suspicious patterns.
 
+use super::case_table::{CaseOutline, CaseTable};
 use super::{Compliance, Map, Stamp, pairs};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Further observations of a case are counted, and remain only in the journal.
@@ -137,8 +139,7 @@ pub struct CaseEvent {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Cases {
     last_id: u64,
-    #[serde(with = "pairs")]
-    by_id: Map<u64, ComplianceCase>,
+    pub(super) by_id: CaseTable,
     /// The latest case of each key.
     #[serde(with = "pairs")]
     by_key: Map<String, u64>,
@@ -163,7 +164,11 @@ impl ComplianceCase {
     /// of a pattern.
     #[must_use]
     pub fn subject_accounts(&self) -> [u128; 2] {
-        let accounts = &self.observations[0].accounts;
+        let accounts = self
+            .observations
+            .first()
+            .map(|it| it.accounts.as_slice())
+            .unwrap_or_default();
         let second = accounts.get(1).filter(|_| self.evidence.is_some());
         [accounts.first(), second.or(accounts.first())].map(|id| id.copied().unwrap_or(0))
     }
@@ -187,7 +192,7 @@ impl ComplianceCase {
         last.map(|event| event.stamp.at)
     }
 
-    fn new(id: u64, now: u64, finding: &Finding) -> Self {
+    pub(super) fn new(id: u64, now: u64, finding: &Finding) -> Self {
         Self {
             id,
             kind: finding.kind.clone(),
@@ -210,17 +215,27 @@ impl ComplianceCase {
 impl Compliance {
     /// Looks up a case.
     #[must_use]
-    pub fn case(&self, id: u64) -> Option<&ComplianceCase> {
-        self.cases.by_id.get(&id)
+    pub fn case(&self, id: u64) -> Option<Cow<'_, ComplianceCase>> {
+        self.cases.by_id.get(id)
     }
 
     /// The stored cases with a number below `before`, newest first.
-    pub fn cases_before(&self, before: u64) -> impl Iterator<Item = &ComplianceCase> {
-        self.cases.by_id.range(..before).rev().map(|(_, case)| case)
+    pub fn cases_before(&self, before: u64) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
+        self.cases.by_id.before(before)
+    }
+
+    /// Like [`Self::cases_before`], but only the cases that are open or escalated.
+    pub fn open_cases_before(&self, before: u64) -> impl Iterator<Item = &ComplianceCase> {
+        self.cases.by_id.open.range(..before).rev().map(|(_, case)| case)
+    }
+
+    /// The outlines of all stored cases, newest first. They are much cheaper to read than closed cases.
+    pub fn case_outlines(&self) -> impl Iterator<Item = CaseOutline> {
+        self.cases.by_id.outlines()
     }
 
     /// The stored cases that were closed after a time, in order of closing.
-    pub fn cases_closed_after(&self, at: u64) -> impl Iterator<Item = &ComplianceCase> {
+    pub fn cases_closed_after(&self, at: u64) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
         let closed = self.cases.closed.range(at + 1..);
         closed.filter_map(|(_, id)| self.case(*id))
     }
@@ -240,7 +255,7 @@ impl Compliance {
     /// For each account that an open case involves, the number of such a case.
     #[must_use]
     pub fn open_cases_by_account(&self) -> BTreeMap<u128, u64> {
-        let open = self.cases.by_id.values().filter(|case| !case.status.is_closed());
+        let open = self.cases.by_id.open.values();
         open.flat_map(|case| {
             let accounts = case.observations.iter().flat_map(|it| &it.accounts);
             accounts.chain(&case.frozen_accounts).map(|id| (*id, case.id))
@@ -276,14 +291,14 @@ impl Compliance {
         };
         match finding.target {
             Target::Payment(_) => true,
-            Target::WaitingPayment(_) | Target::Holder(_) => !self.is_stopped_by(case, finding.target),
+            Target::WaitingPayment(_) | Target::Holder(_) => !self.is_stopped_by(&case, finding.target),
             Target::Pattern => finding.observation.at > case.last_observed_at,
         }
     }
 
     /// The latest stored case of a [`Finding::key`].
     #[must_use]
-    pub fn latest_case(&self, key: &str) -> Option<&ComplianceCase> {
+    pub fn latest_case(&self, key: &str) -> Option<Cow<'_, ComplianceCase>> {
         self.case(*self.cases.by_key.get(key)?)
     }
 
@@ -302,15 +317,15 @@ impl Compliance {
             if !self.is_new(finding) {
                 continue;
             }
-            let latest = self.latest_case(&finding.key);
-            let id = match latest.filter(|case| !case.status.is_closed()) {
-                Some(case) => case.id,
+            let latest = self.cases.by_key.get(&finding.key).copied();
+            let id = match latest.filter(|id| self.cases.by_id.open.contains_key(id)) {
+                Some(id) => id,
                 None => {
                     last_case_id += 1;
                     self.cases.last_id = last_case_id;
                     self.cases.by_key.insert_mut(finding.key.clone(), last_case_id);
                     let case = ComplianceCase::new(last_case_id, now, finding);
-                    self.cases.by_id.insert_mut(last_case_id, case);
+                    self.cases.by_id.insert(case);
                     last_case_id
                 }
             };
@@ -330,7 +345,7 @@ impl Compliance {
             .cases
             .by_id
             .iter()
-            .map(|(id, case)| (*id, bare(case)))
+            .map(|case| (case.id, bare(&case)))
             .collect();
         for (account, freeze) in &self.freezes {
             for id in &freeze.cases {
@@ -360,7 +375,7 @@ impl Compliance {
         let candidates = [Some(&carried.case.id), self.cases.by_key.get(&case.key)];
         let same = candidates
             .into_iter()
-            .filter_map(|id| self.case(*id?))
+            .filter_map(|id| self.case(*id?).map(Cow::into_owned))
             .find(|it| it.opened_at == case.opened_at && it.key == case.key);
         if let Some(same) = same {
             if same.status.is_closed() {
@@ -379,7 +394,7 @@ impl Compliance {
         if let Some(confirmation) = case.confirmation() {
             self.keep_confirmation(confirmation);
         }
-        self.cases.by_id.insert_mut(id, case);
+        self.cases.by_id.insert(case);
         for account in &carried.frozen_accounts {
             self.edit_freeze(now, *account, |freeze| freeze.cases.extend([id]));
         }
@@ -392,6 +407,7 @@ impl Compliance {
         let case = self
             .cases
             .by_id
+            .open
             .get_mut(&id)
             .expect("the caller found or opened the case");
         case.observation_count += 1;
@@ -412,6 +428,10 @@ impl Compliance {
         }
     }
 
+    fn copy_of_case(&self, id: u64) -> ComplianceCase {
+        self.case(id).expect("the command was checked").into_owned()
+    }
+
     fn edit_block(&mut self, payment: u128, edit: impl FnOnce(&mut BTreeSet<u64>) -> bool) {
         let mut cases = self.blocked.get(&payment).cloned().unwrap_or_default();
         edit(&mut cases);
@@ -429,14 +449,16 @@ impl Compliance {
             .filter(|_| event.step == CaseStep::Confirm)
             .map(|it| it.matches.clone());
         self.update_case(id, event);
-        if let (Some(case), Some(matches)) = (self.cases.by_id.get_mut(&id), matches) {
+        if let Some(matches) = matches {
+            let mut case = self.copy_of_case(id);
             case.matches = matches;
+            self.cases.by_id.insert(case);
         }
     }
 
     /// Makes a closed case responsible again for the freezes and blocks that it has left.
     pub(super) fn reopen_case(&mut self, id: u64, event: CaseEvent) {
-        let case = self.cases.by_id.get_mut(&id).expect("the caller found the case");
+        let mut case = self.copy_of_case(id);
         if let Some(closed_at) = case.closed_at() {
             self.cases.closed.remove_mut(&closed_at);
         }
@@ -444,12 +466,13 @@ impl Compliance {
         case.frozen_accounts = frozen.map(|(account, _)| *account).collect();
         let blocked = self.blocked.iter().filter(|(_, cases)| cases.contains(&id));
         case.blocked_payments = blocked.map(|(payment, _)| *payment).collect();
+        self.cases.by_id.insert(case);
         self.update_case(id, event);
     }
 
     pub(super) fn update_case(&mut self, id: u64, event: CaseEvent) {
         let (now, step) = (event.stamp.at, event.step);
-        let case = self.cases.by_id.get_mut(&id).expect("the command was checked");
+        let mut case = self.copy_of_case(id);
         case.events.push(event);
         match step {
             CaseStep::Assign(user) => case.assignee = Some(user),
@@ -459,11 +482,13 @@ impl Compliance {
             CaseStep::Confirm => case.status = CaseStatus::Confirmed,
         }
         if !case.status.is_closed() {
+            self.cases.by_id.insert(case);
             return;
         }
         let matches = std::mem::take(&mut case.matches);
         let accounts = std::mem::take(&mut case.frozen_accounts);
         let payments = std::mem::take(&mut case.blocked_payments);
+        self.cases.by_id.insert(case);
         if step == CaseStep::Clear {
             for salted_match in matches {
                 self.cases.cleared.insert_mut(salted_match, id);
@@ -491,14 +516,14 @@ impl Compliance {
 
 impl Cases {
     fn remove_closed(&mut self, id: u64) {
-        let case = self.by_id.get(&id);
+        let case = self.by_id.get(id);
         let Some((key, closed_at)) = case.and_then(|it| Some((it.key.clone(), it.closed_at()?))) else {
             return;
         };
         if self.by_key.get(&key) == Some(&id) {
             self.by_key.remove_mut(&key);
         }
-        self.by_id.remove_mut(&id);
+        self.by_id.remove(id);
         self.closed.remove_mut(&closed_at);
     }
 }

@@ -139,7 +139,7 @@ impl ComplianceCase {
 }
 
 impl Compliance {
-    /// All true hits, including those whose cases have left the state. This reads every stored case.
+    /// All true hits, including those whose cases have left the state.
     #[must_use]
     pub fn confirmations(&self) -> Vec<Confirmation> {
         let kept = self.decisions.confirmed.values().cloned();
@@ -147,10 +147,8 @@ impl Compliance {
     }
 
     fn unkept_confirmations(&self) -> Vec<Confirmation> {
-        let all = self
-            .cases_before(u64::MAX)
-            .filter_map(ComplianceCase::confirmation);
-        all.filter(|it| !self.keeps(it)).collect()
+        let all = self.cases.by_id.confirmations();
+        all.filter(|it| !self.keeps(it)).cloned().collect()
     }
 
     /// Whether the confirmation is stored apart from its case.
@@ -212,7 +210,7 @@ impl Compliance {
     /// Clears or confirms a sanctions case.
     pub(super) fn decide(&mut self, id: u64, event: CaseEvent) {
         // Lost history is applied unchecked, and may lack the case.
-        let Some(case) = self.case(id).filter(|it| !it.status.is_closed()) else {
+        let Some(case) = self.cases.by_id.open.get(&id) else {
             return;
         };
         // Clearing ends all of a case's freezes and blocks, so those of a confirmed party must be found again.
@@ -227,7 +225,7 @@ impl Compliance {
 
     /// Withdraws a case's confirmation, and those of its party whose cases have left the state and cannot be reopened.
     pub(super) fn reopen(&mut self, id: u64, event: CaseEvent) {
-        let Some(own) = self.case(id).and_then(ComplianceCase::confirmation) else {
+        let Some(own) = self.case(id).and_then(|it| it.confirmation()) else {
             return;
         };
         let key = HitKey::parse(&own.key);

@@ -6,6 +6,7 @@
 //! [`Usage`] enforces this state on each transfer.
 
 mod calendar;
+mod case_table;
 mod cases;
 mod charges;
 mod command;
@@ -16,6 +17,7 @@ mod refusal;
 mod settings;
 
 pub use calendar::{Calendar, Day};
+pub use case_table::CaseOutline;
 pub use cases::{CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
 pub use command::{ComplianceAction, ComplianceSetting};
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};

@@ -99,8 +99,11 @@ impl Compliance {
     }
 
     fn require_open(&self, id: u64) -> Result<&ComplianceCase, Refusal> {
-        let case = self.case(id).ok_or(Refusal::NoSuchCase)?;
-        require(!case.status.is_closed(), Refusal::CaseIsClosed).map(|()| case)
+        match self.cases.by_id.open.get(&id) {
+            Some(case) => Ok(case),
+            None if self.case(id).is_some() => Err(Refusal::CaseIsClosed),
+            None => Err(Refusal::NoSuchCase),
+        }
     }
 
     /// Whether each of the findings could open a case.

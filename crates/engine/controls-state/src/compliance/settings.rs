@@ -117,7 +117,7 @@ impl Compliance {
                 (text(self.limits.get(&(*ledger, *subject))), after)
             }
             ComplianceSetting::ClearHit { case, .. } => {
-                let related = self.case(*case).map(|it| self.confirmations_related_to(it));
+                let related = self.case(*case).map(|it| self.confirmations_related_to(&it));
                 let mut lines = vec!["cleared as a false hit".to_owned()];
                 lines.extend(
                     related

@@ -23,6 +23,7 @@ use compliance::{Evidence, Service};
 use controls::compliance::{CaseEvent, CaseStatus, CaseStep, ComplianceCase};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
 use serde_json::{Value, json};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// The smallest, default and largest size of a page.
@@ -123,7 +124,8 @@ fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiErr
         state.gateway.controls(call.auth_request())?,
         state.gateway.access(),
     );
-    let case = controls.compliance().case(id).ok_or(ApiError::NotFound("case"))?;
+    let stored = controls.compliance().case(id);
+    let case = stored.as_deref().ok_or(ApiError::NotFound("case"))?;
     let evidence = evidence(service, case)?;
     let decimals = |ids: &[u128]| ids.iter().copied().map(Decimal).collect();
     let observations = case.observations.iter().map(|it| CaseObservation {
@@ -178,10 +180,13 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Complianc
             .ok_or(ApiError::NotFound("user"))
     });
     let assignee = assignee.transpose()?;
-    let mut matching = controls.compliance().cases_before(before).filter(|case| {
-        !(only_open && case.status.is_closed()) && (assignee.is_none() || case.assignee == assignee)
-    });
-    let summary = |case| Ok(case_summary(&access, case, evidence(service, case)?.as_ref()));
+    let candidates: Box<dyn Iterator<Item = Cow<'_, ComplianceCase>> + '_> = match only_open {
+        true => Box::new(controls.compliance().open_cases_before(before).map(Cow::Borrowed)),
+        false => Box::new(controls.compliance().cases_before(before)),
+    };
+    let mut matching = candidates.filter(|case| assignee.is_none() || case.assignee == assignee);
+    let summary =
+        |case: Cow<'_, ComplianceCase>| Ok(case_summary(&access, &case, evidence(service, &case)?.as_ref()));
     let cases: Vec<CaseSummary> = matching
         .by_ref()
         .take(limit)
@@ -238,7 +243,7 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
         .ok_or(ApiError::NotFound("case"))?;
     note.iter()
         .try_for_each(|CaseNote(note)| gateway.check_for_card_number("note", note))?;
-    let note = note.map(|CaseNote(note)| service.encrypt(stored, note.as_bytes()));
+    let note = note.map(|CaseNote(note)| service.encrypt(&stored, note.as_bytes()));
     gateway
         .take_case_step(call.auth_request(), case, step, note)
         .await?;

@@ -34,7 +34,8 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 }
 
 fn clearance(service: &Service, access: &Access, state: &Compliance, id: u64) -> Result<Clearance, ApiError> {
-    let (case, revocation) = (state.case(id), state.revocation(id));
+    let stored = state.case(id);
+    let (case, revocation) = (stored.as_deref(), state.revocation(id));
     let evidence = case.map(|it| evidence(service, it)).transpose()?.flatten();
     let cleared = case.and_then(|it| it.events.last()).map(|it| it.stamp);
     let without_number = case.filter(|it| it.hit_key().is_some_and(|key| key.number.is_none()));

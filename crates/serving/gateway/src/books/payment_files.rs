@@ -240,12 +240,9 @@ impl Gateway {
         );
         let read = node::run_query(move || {
             let records = node.records();
-            let documents = records
-                .documents_after(Collection::ImportReceipts, TimestampNs(0))
-                .rev();
-            documents
-                .skip_while(|(_, document)| document.timestamp >= before)
-                .filter_map(|(id, document)| read_receipt(&node, id, document, only_from).transpose())
+            records
+                .receipts_before(before)
+                .filter_map(|(id, document)| read_receipt(&node, id, &document, only_from).transpose())
                 .take(limit)
                 .collect::<Result<Vec<_>, _>>()
         });
@@ -260,11 +257,7 @@ impl Gateway {
         query: ReceiptQuery,
     ) -> Result<Filtered<ReceiptPage>, AuthError> {
         let filter = self.read_filter(request, None)?;
-        let document = self
-            .node
-            .records()
-            .document(Collection::ImportReceipts, query.id)
-            .cloned();
+        let document = self.node.records().receipt(query.id);
         let document = document.ok_or(AuthError::NotFound("receipt"))?;
         let only_from = (!filter.shows_all_records()).then(|| request.caller.actor_id());
         let receipt = read_receipt(&self.node, query.id, &document, only_from)?;

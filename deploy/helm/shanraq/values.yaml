@@ -123,6 +123,8 @@ archive:
   privateCa: false
   # The role that nodes assume with their service account, instead of using `credentials`.
   roleArn: ""
+  # A Secret with the same keys and read-only credentials, for readers and the projection.
+  readerSecret: ""
 
 # Needs KEDA.
 autoscaling:

@@ -106,8 +106,9 @@ fn end_of_wal(insert_position: u64, segment_offset: u64) -> u64 {
     insert_position - header_bytes
 }
 
+/// The lower bound lets PostgreSQL skip old partitions.
 const NEWEST_BLOCK_SQL: &str = "select height, epoch, writer from shanraq.journal where shard = $1 and chunk = 0 \
-     order by height desc limit 1";
+     and height > $2 order by height desc limit 1";
 const INSERT_POSITION_SQL: &str =
     "select at, (pg_walfile_name_offset(at)).file_offset from pg_current_wal_insert_lsn() as at";
 
@@ -215,13 +216,11 @@ impl PostgresSource {
         let primary = self.take_primary()?;
         let (shard, previously_seen) = (self.shard.0 as i32, self.newest_seen);
         let newest = primary.session.run("query the newest block", async |client| {
-            let Some(row) = client.query_opt(NEWEST_BLOCK_SQL, &[&shard]).await? else {
+            let known = known_height.0 as i64;
+            let Some(row) = client.query_opt(NEWEST_BLOCK_SQL, &[&shard, &known]).await? else {
                 return Ok(None);
             };
-            let (height, epoch, writer) = (row.try_get(0)?, row.try_get(1)?, row.try_get(2)?);
-            if height <= known_height.0 as i64 {
-                return Ok(None);
-            }
+            let (height, epoch, writer): (i64, _, _) = (row.try_get(0)?, row.try_get(1)?, row.try_get(2)?);
             if previously_seen
                 .is_some_and(|seen| (seen.height, seen.epoch, seen.writer) == (height, epoch, writer))
             {

@@ -119,6 +119,28 @@ impl Store {
             .map(drop)
     }
 
+    /// Copies the newest bundle of another archive, if it is intact and newer than those here.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn copy_bundle_from(&self, source: &Self, ledger: &str) -> Result<(), ArchiveError> {
+        let index_folder = format!("{}-index", bundles_folder(ledger));
+        let own_time_ms = self.timestamps_ms(&index_folder)?.pop();
+        let newest = source.timestamps_ms(&index_folder)?.pop();
+        let Some(time_ms) = newest.filter(|_| newest > own_time_ms) else {
+            return Ok(());
+        };
+        let bundle_name = format!("{}/{time_ms:020}", bundles_folder(ledger));
+        let index_name = format!("{index_folder}/{time_ms:020}");
+        let (bundle, index) = (source.get(&bundle_name)?, source.get(&index_name)?);
+        if serde_json::from_slice::<BundleIndex>(&index).is_ok_and(|it| it.sha256 == sha256(&bundle)) {
+            // The index comes last, so an interrupted copy is repeated.
+            self.put_new(&bundle_name, bundle.to_vec())?;
+            self.put_new(&index_name, index.to_vec())?;
+        }
+        Ok(())
+    }
+
     /// The times in the names of a folder's objects, in ascending order.
     fn timestamps_ms(&self, folder: &str) -> Result<Vec<u64>, ArchiveError> {
         Ok(self

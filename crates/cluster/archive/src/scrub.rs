@@ -63,6 +63,13 @@ impl<E: Into<ArchiveError>> From<E> for Interrupted {
     }
 }
 
+/// The lowest gap that the journal could not fill, because it is pruned and the other archive fails too. The pass
+/// continues, since later blocks may be down to one copy.
+struct OpenGap {
+    height: Height,
+    error: ArchiveError,
+}
+
 impl Scrubber<'_> {
     /// Reads every object that a restore up to block `until` would use. Returns false if the observer stopped
     /// the pass.
@@ -93,13 +100,15 @@ impl Scrubber<'_> {
         // Gaps that are evident from object names are repaired first, because reading everything can take
         // hours.
         let gaps = gaps_in_names(catalog.plan(), until);
+        let mut open_gap = None;
         for (first, last) in &gaps {
-            self.repair(*first, *last)?;
+            self.repair(*first, *last, &mut open_gap)?;
         }
         if !gaps.is_empty() {
             catalog = list_catalog()?;
         }
-        self.verify_and_repair(catalog.plan(), from, until)
+        self.verify_and_repair(catalog.plan(), from, until, &mut open_gap)?;
+        open_gap.map_or(Ok(()), |gap| Err(gap.error.into()))
     }
 
     fn verify_and_repair(
@@ -107,6 +116,7 @@ impl Scrubber<'_> {
         plan: &[CatalogEntry],
         from: Height,
         until: Height,
+        open_gap: &mut Option<OpenGap>,
     ) -> Result<(), Interrupted> {
         let (mut next_height, mut read_error, mut consecutive_failures) = (from, None, 0);
         for entry in plan.iter().take_while(|entry| entry.first_height <= until) {
@@ -125,7 +135,7 @@ impl Scrubber<'_> {
                 }
                 // It is not repaired: credentials that cannot read would make every pass upload the whole
                 // journal.
-                Err(error @ ArchiveError::Store { .. })
+                Err(error @ (ArchiveError::Store { .. } | ArchiveError::Journal(_)))
                     if consecutive_failures + 1 < CONSECUTIVE_READ_FAILURES_MAX =>
                 {
                     consecutive_failures += 1;
@@ -134,14 +144,14 @@ impl Scrubber<'_> {
                 }
                 Err(error) => return Err(error.into()),
             };
-            self.repair(next_height, Height(entry.first_height.0 - 1))?;
+            self.repair(next_height, Height(entry.first_height.0 - 1), open_gap)?;
             next_height = next_height.max(Height(last.0.saturating_add(1)));
-            if read_error.is_none() {
+            if read_error.is_none() && open_gap.is_none() {
                 self.report(ScrubEvent::Reached(next_height))?;
             }
             self.report(ScrubEvent::ObjectRead(entry.bytes))?;
         }
-        self.repair(next_height, until)?;
+        self.repair(next_height, until, open_gap)?;
         read_error.map_or(Ok(()), |error| Err(error.into()))
     }
 
@@ -174,17 +184,26 @@ impl Scrubber<'_> {
     }
 
     /// Copies the blocks from `first` to `last`, if that range has any.
-    fn repair(&mut self, mut first: Height, last: Height) -> Result<(), Interrupted> {
+    fn repair(
+        &mut self,
+        mut first: Height,
+        last: Height,
+        open_gap: &mut Option<OpenGap>,
+    ) -> Result<(), Interrupted> {
         if first > last {
             return Ok(());
         }
         while first <= last {
             self.report(ScrubEvent::GapFound(first))?;
-            let pack = Pack::from_blocks(self.blocks.scan_encrypted(first), last, OBJECT_TARGET_BYTES)?;
-            let pack = pack.ok_or_else(|| ArchiveError::Missing {
-                height: first,
-                timeline: "the journal".to_owned(),
-            })?;
+            let pack = match self.read_pack(first, last) {
+                Ok(pack) => pack,
+                Err(error) => {
+                    if open_gap.as_ref().is_none_or(|gap| first < gap.height) {
+                        *open_gap = Some(OpenGap { height: first, error });
+                    }
+                    break;
+                }
+            };
             let (end, bytes) = (pack.last.height, pack.bytes.len() as u64);
             let copy = CatalogEntry {
                 object: self.timeline.repair_object(first, end),
@@ -199,7 +218,19 @@ impl Scrubber<'_> {
             })?;
             first = Height(end.0 + 1);
         }
-        self.report(ScrubEvent::GapClosed)
+        self.report(
+            open_gap
+                .as_ref()
+                .map_or(ScrubEvent::GapClosed, |gap| ScrubEvent::GapFound(gap.height)),
+        )
+    }
+
+    fn read_pack(&self, first: Height, last: Height) -> Result<Pack, ArchiveError> {
+        let pack = Pack::from_blocks(self.blocks.scan_encrypted(first), last, OBJECT_TARGET_BYTES)?;
+        pack.ok_or_else(|| ArchiveError::Missing {
+            height: first,
+            timeline: "the journal".to_owned(),
+        })
     }
 
     fn report(&mut self, event: ScrubEvent<'_>) -> Result<(), Interrupted> {

@@ -4,16 +4,17 @@
 use crate::damage::{BLOCK_COUNT, archive_in_random_steps, open_store, scrub};
 use crate::support::damage::{damage_randomly, list_files, snapshot};
 use crate::support::{block_hashes, open_journal, test_keys};
-use archive::{ArchiveLocation, ArchiveSet, Archiver, Chain, Retention};
+use archive::{ArchiveLocation, ArchiveSet, Archiver, Chain, Retention, ScrubEvent, Scrubber};
 use jiff::{SignedDuration, Timestamp};
 use journal::{
-    Block, BlockDecryptor, BlockReader, BlockScan, EncryptedBlock, EncryptedBlockScan, HEADER_BYTES, Journal,
-    JournalError, LocalJournal, PrunedBlocks, PrunedRange, Term, WriterId, epoch_draft,
+    Block, BlockDecryptor, BlockReader, BlockScan, EncryptedBlock, EncryptedBlockScan, HEADER_BYTES, Header,
+    Journal, JournalError, LocalJournal, PrunedBlocks, PrunedRange, Term, WriterId, epoch_draft,
 };
 use ledger::{Height, TimestampNs};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 /// A journal of one term. With `cut`, it forks as after a restore: that block differs, and a new term follows.
@@ -131,4 +132,56 @@ fn the_archives_of_a_pruned_journal_repair_each_other() {
             assert_eq!(block.header.hash, hashes[block.header.height.0 as usize - 1]);
         }
     }
+}
+
+#[test]
+fn a_block_that_both_archives_lost_does_not_stop_later_repairs() {
+    let directory = tempfile::tempdir().unwrap();
+    let [own, first, second] = ["own", "a", "b"].map(|name| directory.path().join(name));
+    fs::create_dir(&own).unwrap();
+    let mut journal = open_journal(&own);
+    let mut archivers = [&first, &second].map(|root| Archiver::new(open_store(root)));
+    let term = Term {
+        epoch: 1,
+        writer: WriterId(1),
+    };
+    for height in 1..=BLOCK_COUNT {
+        journal
+            .append(term, &mut epoch_draft(TimestampNs(height), None))
+            .unwrap();
+        for archiver in &mut archivers {
+            archiver.upload(&*journal.reader()).unwrap();
+        }
+    }
+    for (root, height) in [(&first, 4), (&second, 4), (&first, 9)] {
+        let holds_block = |file: &PathBuf| {
+            let bytes = fs::read(file).unwrap();
+            let header = bytes.get(..HEADER_BYTES).and_then(|it| Header::decode(it).ok());
+            header.is_some_and(|it| it.height == Height(height))
+        };
+        fs::remove_file(list_files(root).into_iter().find(holds_block).unwrap()).unwrap();
+    }
+    let (store, timeline) = (open_store(&first), archivers[0].timeline().unwrap());
+    let mut gap = None;
+    let result = Scrubber {
+        store: &store,
+        timeline,
+        blocks: &PrunedJournal::new(&*journal.reader(), &[first, second]),
+        keys: &test_keys(),
+        observer: &mut |event: ScrubEvent<'_>| {
+            match event {
+                ScrubEvent::GapFound(height) => gap = Some(height),
+                ScrubEvent::GapClosed => gap = None,
+                _ => {}
+            }
+            ControlFlow::Continue(())
+        },
+    }
+    .run(Height(BLOCK_COUNT));
+    assert!(result.is_err());
+    assert_eq!(gap, Some(Height(4)));
+    Chain::open(store, test_keys(), timeline)
+        .unwrap()
+        .block(Height(9))
+        .unwrap();
 }

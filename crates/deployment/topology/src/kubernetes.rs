@@ -41,6 +41,10 @@ pub struct Kubernetes {
     /// is set. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_secret: Option<String>,
+    /// A Secret with the same keys and read-only credentials, for readers and the projection. Default: they have no
+    /// access to the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_reader_secret: Option<String>,
     /// The role that nodes assume with the token of `service_account`, instead of using `credentials`.
     /// Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,6 +133,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         ("storage_class", kubernetes.storage_class.as_ref()),
         ("priority_class", kubernetes.priority_class.as_ref()),
         ("archive_secret", kubernetes.archive_secret.as_ref()),
+        ("archive_reader_secret", kubernetes.archive_reader_secret.as_ref()),
         ("service_account", kubernetes.service_account.as_ref()),
     ];
     for (name, value) in name_fields {
@@ -215,7 +220,7 @@ fn check_archive(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), Top
         kubernetes.archive_role_arn.is_some(),
     );
     let Some(archive) = &topology.archive else {
-        return match has_secret || has_role {
+        return match has_secret || has_role || kubernetes.archive_reader_secret.is_some() {
             true => reject(
                 "archive",
                 "is missing, although [kubernetes] names credentials for it",
@@ -236,6 +241,22 @@ fn check_archive(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), Top
     if !has_secret && archive.authorities.is_some() {
         let problem = "must name a Secret with authorities.pem, because archive.ca_file is set";
         return reject("kubernetes.archive_secret", problem);
+    }
+    if let Some(second) = &archive.second {
+        if !second.url.starts_with("s3://") {
+            return reject("archive.second.url", "must be s3://bucket/path");
+        }
+        let problem = "must name a Secret with second-credentials, because archive.second is set";
+        if !has_secret {
+            return reject("kubernetes.archive_secret", problem);
+        }
+        let has_readers = topology
+            .hosts
+            .iter()
+            .any(|host| host.has(Role::Reader) || host.has(Role::Projection));
+        if has_readers && kubernetes.archive_reader_secret.is_none() {
+            return reject("kubernetes.archive_reader_secret", problem);
+        }
     }
     match (has_role, &kubernetes.service_account) {
         (true, None) => reject(

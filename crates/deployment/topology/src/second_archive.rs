@@ -1,13 +1,12 @@
 //! The rules for a second archive and for pruning the journal.
 
-use crate::{Topology, TopologyError};
+use crate::{Archive, Topology, TopologyError};
 use std::path::{Path, PathBuf};
 
 /// What identifies the storage of an archive.
 #[derive(Clone, Copy, Debug)]
 pub struct ArchiveAddress<'a> {
     pub url: &'a str,
-    pub endpoint: Option<&'a str>,
 }
 
 impl ArchiveAddress<'_> {
@@ -22,7 +21,7 @@ impl ArchiveAddress<'_> {
             _ => false,
         };
         if overlaps {
-            let problem = "must not share a bucket or a directory with archive.url";
+            let problem = "must not share a bucket name or a directory with archive.url";
             return Err(TopologyError::field("archive.second.url", problem));
         }
         Ok(())
@@ -33,9 +32,18 @@ impl ArchiveAddress<'_> {
         Some(path.canonicalize().unwrap_or_else(|_| path.to_owned()))
     }
 
-    fn bucket(&self) -> String {
-        let endpoint = self.endpoint.unwrap_or_default().trim_end_matches('/');
-        format!("{endpoint}/{}", self.url.split('/').nth(2).unwrap_or_default())
+    /// The endpoint does not count, because one store can have several.
+    fn bucket(&self) -> Option<&str> {
+        self.url.split('/').nth(2)
+    }
+}
+
+impl Topology {
+    /// The archive that every reader of the journal needs. Only a ledger with two archives can have been pruned.
+    #[must_use]
+    pub fn archive_of_pruned_blocks(&self) -> Option<&Archive> {
+        let archive = self.archive.as_ref().or(self.whole().archive.as_ref());
+        archive.filter(|it| it.second.is_some())
     }
 }
 
@@ -54,21 +62,22 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         return reject("second", "accepts only a location and its connection settings");
     }
     second.check_table("archive.second")?;
-    if topology.kubernetes.is_some() {
-        return reject("second", "is not supported on Kubernetes");
-    }
-    if prunes && !topology.regions.is_empty() {
-        return reject("prune_after", "a cluster with regions cannot prune its journal");
-    }
-    let addresses = [first, second].map(|it| ArchiveAddress {
-        url: &it.url,
-        endpoint: it.endpoint.as_deref(),
-    });
+    let addresses = [first, second].map(|it| ArchiveAddress { url: &it.url });
     let is_one_machine = topology.hosts.iter().all(|host| host.address.is_loopback());
     if prunes && !is_one_machine && addresses.iter().all(|it| it.directory().is_some()) {
         return reject(
             "prune_after",
             "needs one archive at s3://, because two directories may be on a single host",
+        );
+    }
+    if prunes
+        && !is_one_machine
+        && topology.has_regions()
+        && addresses.iter().any(|it| it.directory().is_some())
+    {
+        return reject(
+            "prune_after",
+            "needs both archives at s3://, because every region reads them",
         );
     }
     addresses[0].check_independent(&addresses[1])

@@ -60,6 +60,7 @@ fn pruning_needs_two_independent_archives() {
     for second in [
         "",
         "second = { url = 's3://bank/b' }",
+        "second = { url = 's3://bank/a', endpoint = 'https://localhost:9000' }",
         "second = { url = 's3://vault', drill = false }",
     ] {
         assert!(config(second).unwrap_err().contains("archive.second"), "{second}");

@@ -364,6 +364,34 @@ fn only_writer_nodes_get_the_archive_and_all_its_files_are_mounted() {
 }
 
 #[test]
+fn readers_of_a_pruned_ledger_use_their_own_credentials() {
+    let mut topology = pods();
+    use_archive_role(&mut topology);
+    let archive = "url = 's3://bank'\nprune_after = '90d'\nsecond = { url = 's3://vault' }";
+    topology.archive = Some(toml::from_str(archive).unwrap());
+    assert!(
+        topology
+            .check()
+            .unwrap_err()
+            .to_string()
+            .contains("archive_reader_secret")
+    );
+    kubernetes_mut(&mut topology).archive_reader_secret = Some("read-only".to_owned());
+    topology.check().unwrap();
+    let [node, reader, postgres] =
+        ["node", "reader", "postgres"].map(|name| object_spec(&topology, "StatefulSet", name).to_string());
+    assert!(node.contains("second-credentials") && reader.contains("second-credentials"));
+    assert!(reader.contains("\"read-only\"") && !reader.contains("\"store\""));
+    assert!(postgres.contains("--allow-pruning-after") && !postgres.contains("archive-credentials"));
+    let secrets_yaml = file_text(
+        &manifests(&topology, &secrets_with_tls(&topology)),
+        "secrets.yaml",
+    );
+    let config = file_text(&pod_files("reader-0", &secrets_yaml).files, "node.toml");
+    assert!(config.contains("/archive-credentials/credentials") && !config.contains("role_arn"));
+}
+
+#[test]
 fn archive_that_pods_cannot_write_to_is_rejected() {
     type Change = fn(&mut Topology);
     let cases: [(Change, &str); 6] = [

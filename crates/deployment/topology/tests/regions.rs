@@ -138,3 +138,18 @@ fn slowdown_stretches_the_health_checks_and_nothing_else() {
             .contains("balance.check_slowdown")
     );
 }
+
+#[test]
+fn an_edge_region_gets_the_archives_only_if_the_journal_can_be_pruned() {
+    for pruning in ["", "prune_after = '90d'\nsecond = { url = 's3://vault' }"] {
+        let mut topology = regions();
+        topology.archive = Some(toml::from_str(&format!("url = 's3://bank'\n{pruning}")).unwrap());
+        topology.check().unwrap();
+        let files = render_host(&topology, "near1");
+        let config = files
+            .iter()
+            .find(|file| file.path == Path::new("node.toml"))
+            .unwrap();
+        assert_eq!(config.text.contains("s3://bank"), !pruning.is_empty());
+    }
+}

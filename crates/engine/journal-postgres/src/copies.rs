@@ -49,11 +49,13 @@ pub struct CopyWatch<'a> {
 impl CopyWatch<'_> {
     /// Runs until it is cancelled.
     pub async fn run(mut self) -> Infallible {
+        // The watch starts with its term, so no lower block counts.
+        let lowest = self.wanted.borrow().0.saturating_sub(LOOKAHEAD);
         loop {
             if let Ok((client, wire)) = open(self.options, self.server, TIMEOUT, TargetSession::Any).await {
                 tokio::select! {
                     _ = wire => {}
-                    _ = self.poll(&client) => {}
+                    _ = self.poll(&client, lowest) => {}
                 }
                 (self.report)(None);
             }
@@ -62,7 +64,7 @@ impl CopyWatch<'_> {
     }
 
     /// Returns when a query fails.
-    async fn poll(&mut self, client: &Client) -> Option<Infallible> {
+    async fn poll(&mut self, client: &Client, lowest: u64) -> Option<Infallible> {
         let statement = timeout(TIMEOUT, client.prepare(HIGHEST_BLOCK_SQL))
             .await
             .ok()?
@@ -83,7 +85,7 @@ impl CopyWatch<'_> {
                 false => IDLE_INTERVAL,
             };
             if sent_at.elapsed() >= interval {
-                in_flight.push_back(query(held.0, wanted.0 + LOOKAHEAD));
+                in_flight.push_back(query(held.0.max(lowest), wanted.0 + LOOKAHEAD));
                 sent_at = Instant::now();
             }
             let wake_at = match held < wanted {

@@ -4,6 +4,7 @@ use anyhow::Result;
 use backup::lost_history::LeaveOutArgs;
 use clap::Args;
 use disaster_recovery::region::salvage::{self, SalvageOptions};
+use server::config::Config;
 use std::io::BufWriter;
 use std::path::PathBuf;
 
@@ -16,6 +17,9 @@ pub struct SalvageArgs {
     port: u16,
     #[arg(long)]
     key_file: PathBuf,
+    /// A node's configuration file, whose archives hold the pruned blocks.
+    #[arg(long)]
+    node_config: Option<PathBuf>,
     #[command(flatten)]
     key_store: super::key_store::KeyStoreArgs,
     /// The last block that survived.
@@ -26,10 +30,12 @@ pub struct SalvageArgs {
 }
 
 pub fn run(args: &SalvageArgs) -> Result<()> {
+    let config = args.node_config.as_deref().map(Config::read).transpose()?;
     let options = SalvageOptions {
         socket: &args.socket,
         port: args.port,
         key_file: &args.key_file,
+        archives: config.and_then(|it| it.archive).map(|it| it.pruned_blocks()),
         open_cipher: &|keys| args.key_store.cipher(keys),
         after_height: args.after_height,
         leave_out: &args.leave_out.leave_out,

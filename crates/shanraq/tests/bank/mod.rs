@@ -16,6 +16,7 @@ mod model;
 mod money;
 mod monitoring;
 mod planted;
+mod pruning;
 mod reconciling;
 mod recovery;
 mod restrictions;

@@ -193,7 +193,7 @@ impl TestLedger {
         let keys =
             KeyRing::read_file(&FileSystem, &directory.join("keys")).expect("the key file is readable");
         let source = RecoverySource::from_reader(self.block_reader(), keys).expect("the journal is readable");
-        ArchivedCheckpoints(ArchiveLocation::from_url(&self.fixture.url()))
+        ArchivedCheckpoints(vec![ArchiveLocation::from_url(&self.fixture.url())])
             .install(&NodeOptions::new(&directory), &source);
         let is_installed = directory.join("history/MANIFEST").exists();
         let account = Node::start_in(&directory).get("/v1/accounts/2");

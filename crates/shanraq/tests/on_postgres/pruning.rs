@@ -83,6 +83,10 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     let events = node.get("/v1/events?limit=50")["events"].clone();
     assert_eq!(events.as_array().unwrap().len(), 50);
     assert_eq!(lowest_height(), 1, "one archive is not enough");
+    assert!(
+        node.get_text("/metrics").contains("\nshanraq_archive_height 0\n"),
+        "the gauge shows the worse archive"
+    );
     fs::create_dir(path("second")).unwrap();
     wait_until("two partitions are pruned", || lowest_height() >= 32);
 

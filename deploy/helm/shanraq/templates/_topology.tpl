@@ -23,6 +23,7 @@
 {{- if .privateCa }}{{ $_ := set $topology.archive "ca_file" "/archive-credentials/authorities.pem" }}{{ end }}
 {{- end }}
 {{- with .secret }}{{ $_ := set $kubernetes "archive_secret" . }}{{ end }}
+{{- with .readerSecret }}{{ $_ := set $kubernetes "archive_reader_secret" . }}{{ end }}
 {{- with .roleArn }}{{ $_ := merge $kubernetes (dict "archive_role_arn" . "service_account" $.Values.serviceAccount.name) }}{{ end }}
 {{- end }}
 

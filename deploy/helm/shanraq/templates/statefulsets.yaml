@@ -26,7 +26,8 @@
 {{- $values := index $.Values $role }}
 {{- $pods := merge (deepCopy ($values.pods | default dict)) (deepCopy $.Values.pods) }}
 {{- $small := include "shanraq.containerSettings" (list $ $values.image 10 128) }}
-{{- $archive := and (eq $role "node") $.Values.archive.settings }}
+{{- $readsArchive := and (has $role (list "reader" "projection")) $.Values.archive.readerSecret }}
+{{- $archive := and (or (eq $role "node") $readsArchive) $.Values.archive.settings }}
 {{- $vault := and (has $role (list "node" "reader" "projection")) $.Values.keyProvider.vault.address }}
 ---
 apiVersion: apps/v1
@@ -150,22 +151,29 @@ spec:
         {{- end }}
         {{- if $archive }}
         {{- with $.Values.archive }}
+        {{- $roleArn := and (not $readsArchive) .roleArn }}
         - name: archive
           projected:
             defaultMode: 288
             sources:
-              {{- if .roleArn }}
+              {{- if $roleArn }}
               - serviceAccountToken: { audience: sts.amazonaws.com, path: token }
               {{- end }}
-              {{- if or .privateCa (not .roleArn) }}
+              {{- if or .privateCa .settings.second (not $roleArn) }}
               - secret:
-                  name: {{ required "archive.secret is required, unless archive.roleArn is set and the CA is public" .secret | quote }}
+                  name: {{ required "archive.secret is required, unless archive.roleArn is set for a single archive with a public CA" (or $readsArchive .secret) | quote }}
                   items:
-                    {{- if not .roleArn }}
+                    {{- if not $roleArn }}
                     - { key: credentials, path: credentials }
                     {{- end }}
                     {{- if .privateCa }}
                     - { key: authorities.pem, path: authorities.pem }
+                    {{- end }}
+                    {{- with .settings.second }}
+                    - { key: second-credentials, path: second-credentials }
+                    {{- if or .ca_file .authorities }}
+                    - { key: second-authorities.pem, path: second-authorities.pem }
+                    {{- end }}
                     {{- end }}
               {{- end }}
         {{- end }}

@@ -141,6 +141,13 @@ impl BaseBackupTask {
     }
 
     fn check_bundle(&mut self, store: &Store, ledger: &str) -> Result<(), ArchiveError> {
+        if let Some(first) = &self.shared.first
+            && let Err(error) = first
+                .store()
+                .and_then(|source| store.copy_bundle_from(&source, ledger))
+        {
+            tracing::info!(%error, "cannot copy the recovery bundle to the second archive");
+        }
         let newest_bundle = store.newest_bundle_time_ms(ledger)?;
         if self
             .last_bundle_check

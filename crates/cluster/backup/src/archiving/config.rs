@@ -61,10 +61,7 @@ impl ArchiveConfig {
             return Ok(());
         };
         second.check().context("archive.second")?;
-        let [first, second] = [&self.place, second].map(|it| ArchiveAddress {
-            url: &it.url,
-            endpoint: it.endpoint.as_deref(),
-        });
+        let [first, second] = [&self.place, second].map(|it| ArchiveAddress { url: &it.url });
         Ok(first.check_independent(&second)?)
     }
 }

@@ -1,4 +1,5 @@
 //! The archive's metrics. They report what could be restored, so a gap that the scrubber found counts as lag.
+//! With two archives, each gauge reports the worse one.
 
 use super::lock;
 use jiff::Timestamp;
@@ -41,6 +42,17 @@ impl ArchiveMetrics {
         counter(self).load(Relaxed) + self.second.get().map_or(0, |second| second.total(counter))
     }
 
+    /// The earlier of a time in both archives.
+    fn earliest(&self, time: fn(&Self) -> &AtomicI64) -> i64 {
+        let second = self.second.get().map_or(i64::MAX, |second| second.earliest(time));
+        time(self).load(Relaxed).min(second)
+    }
+
+    pub fn most_missing_keys(&self) -> u64 {
+        let second = self.second.get().map_or(0, |second| second.most_missing_keys());
+        self.bundle_missing_keys.load(Relaxed).max(second)
+    }
+
     /// The last restorable block, its Unix time in seconds, and the archive's lag in seconds.
     pub fn recovery_point(&self) -> (u64, i64, f64) {
         let mut height = self.uploaded_height.load(Relaxed);
@@ -50,6 +62,12 @@ impl ArchiveMetrics {
             height = height.min(gap_height.0 - 1);
             recovery_point = i64::try_from(gap_timestamp.0 / 1_000_000_000).unwrap_or(0);
             lag_s = lag_s.max(Timestamp::now().as_duration().as_secs_f64() - gap_timestamp.0 as f64 / 1e9);
+        }
+        if let Some(second) = self.second.get() {
+            let (second_height, second_point, second_lag_s) = second.recovery_point();
+            height = height.min(second_height);
+            recovery_point = recovery_point.min(second_point);
+            lag_s = lag_s.max(second_lag_s);
         }
         (height, recovery_point, lag_s)
     }
@@ -109,17 +127,17 @@ impl Collector for ArchiveMetrics {
                 "shanraq_archive_scrub_timestamp_seconds",
                 "When this node last finished reading the whole archive; 0 until then.",
             )
-            .value(self.scrubbed_at.load(Relaxed));
+            .value(self.earliest(|it| &it.scrubbed_at));
         exposition
             .gauge(
                 "shanraq_archive_point_timestamp_seconds",
                 "Creation time of the newest intact base backup; 0 on non-writer nodes.",
             )
-            .value(self.base_backup_at.load(Relaxed));
+            .value(self.earliest(|it| &it.base_backup_at));
         exposition.gauge(
             "shanraq_archive_bundle_missing_keys",
             "Data keys of this node that are missing from the newest recovery bundle; 0 on non-writer nodes.",
         )
-        .value(self.bundle_missing_keys.load(Relaxed));
+        .value(self.most_missing_keys());
     }
 }

@@ -19,7 +19,7 @@ use node::{Clock as _, ClusterView, Node};
 use service::tasks::TaskRunner;
 use service::tasks::lock;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 
 /// `restore --test` leaves this file in the data directory.
@@ -58,6 +58,8 @@ struct ArchivingState {
     needs_scrub: AtomicBool,
     /// The base backups at the last hourly check, and any stored since.
     base_backups: Mutex<Vec<BaseBackup>>,
+    /// The first archive, if this is the second.
+    first: Option<Arc<ArchivingState>>,
 }
 
 impl ArchivingState {
@@ -71,6 +73,7 @@ impl ArchivingState {
             settled_time: Mutex::default(),
             needs_scrub: AtomicBool::new(false),
             base_backups: Mutex::default(),
+            first: None,
         }
     }
 
@@ -126,7 +129,7 @@ impl Archiving {
         ArchiveStatus {
             height: Height(height),
             lag_s,
-            bundle_missing_keys: self.shared.metrics.bundle_missing_keys.load(Ordering::Relaxed),
+            bundle_missing_keys: self.shared.metrics.most_missing_keys(),
             base_backups: lock(&self.shared.base_backups).clone(),
         }
     }

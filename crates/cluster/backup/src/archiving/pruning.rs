@@ -78,7 +78,7 @@ impl PruneTask {
         Ok(())
     }
 
-    /// The lowest block that an upload or a restart of this node reads.
+    /// The lowest block that an upload or a restart of this node reads, or that a region failover could discard.
     fn first_needed_height(&self) -> Result<Height> {
         let storage: Arc<dyn Storage> = Arc::new(FileSystem);
         let checkpoint = Checkpoint::open(&storage, &self.node_options, self.archives[0].node.keys())?;
@@ -87,7 +87,7 @@ impl PruneTask {
             let uploaded = lock(&archive.last_uploaded);
             needed = needed.min(uploaded.as_ref().map_or(Height(0), |(_, height)| *height));
         }
-        Ok(needed)
+        Ok(needed.min(self.archives[0].node.publishable_height()))
     }
 }
 
@@ -98,6 +98,12 @@ fn read_back(
     heights: &RangeInclusive<Height>,
     last_hash: BlockHash,
 ) -> Result<Vec<Height>> {
+    // A restore cannot get past a gap, so the blocks after it are no usable copy.
+    ensure!(
+        lock(&archive.metrics.first_gap).is_none(),
+        "{} has a gap that is not repaired yet",
+        archive.config.place.url
+    );
     let uploaded = lock(&archive.last_uploaded).clone();
     let (timeline, _) = uploaded.context("this node is no longer the writer")?;
     let chain = Chain::open(archive.store()?, archive.node.keys().clone(), &timeline)?;

@@ -15,20 +15,20 @@ pub const FULL_REPLAY_MARKER: &str = "full-replay";
 const LIST_TIMEOUT_MS_MIN: u64 = 2_000;
 const LIST_TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// The base backups in a node's archive.
+/// The base backups in a node's archives, which are tried in order.
 #[derive(Debug)]
-pub struct ArchivedCheckpoints(pub ArchiveLocation);
+pub struct ArchivedCheckpoints(pub Vec<ArchiveLocation>);
 
 impl CheckpointSource for ArchivedCheckpoints {
     fn install(&self, options: &NodeOptions, journal: &RecoverySource) {
-        if journal.head.height > Height(0)
-            && !options.directory.join(FULL_REPLAY_MARKER).exists()
-            && let Err(error) = self.try_install(options, journal)
-        {
-            tracing::warn!(
-                error = format!("{error:#}"),
-                "cannot use a base backup; replaying the whole journal"
-            );
+        if journal.head.height > Height(0) && !options.directory.join(FULL_REPLAY_MARKER).exists() {
+            for location in &self.0 {
+                match Self::try_install(location, options, journal) {
+                    Ok(true) => break,
+                    Ok(false) => {}
+                    Err(error) => tracing::warn!(error = format!("{error:#}"), "cannot use a base backup"),
+                }
+            }
         }
         if let Err(error) = remove_directory(&options.directory.join(STAGING_DIRECTORY)) {
             tracing::warn!(%error, "a downloaded base backup remains on the disk");
@@ -37,8 +37,13 @@ impl CheckpointSource for ArchivedCheckpoints {
 }
 
 impl ArchivedCheckpoints {
-    fn try_install(&self, options: &NodeOptions, journal: &RecoverySource) -> Result<()> {
-        let store = Arc::new(Store::open_shard(&self.0, options.shard)?);
+    /// Returns false if the archive has no usable backup.
+    fn try_install(
+        location: &ArchiveLocation,
+        options: &NodeOptions,
+        journal: &RecoverySource,
+    ) -> Result<bool> {
+        let store = Arc::new(Store::open_shard(location, options.shard)?);
         let ledger = archive::ledger_name(&*journal.journal_reader)?;
         let (sender, receiver) = mpsc::channel();
         std::thread::Builder::new().spawn({
@@ -65,7 +70,8 @@ impl ArchivedCheckpoints {
         if let Some(download) = backups.download_newest(&options.directory, warn)? {
             download.install(&options.directory, &journal.keys)?;
             tracing::info!(height = %download.height, "starting from a base backup");
+            return Ok(true);
         }
-        Ok(())
+        Ok(false)
     }
 }

@@ -133,6 +133,7 @@ mod tests {
         let mut checkpoint = node::Checkpoint {
             height: ledger::Height(1),
             hash: [0; 32],
+            snapshot_height: ledger::Height(1),
             files: Vec::new(),
         };
         add_to(&mut checkpoint, source.path(), &keys).unwrap();

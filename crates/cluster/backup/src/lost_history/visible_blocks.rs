@@ -50,13 +50,17 @@ impl BlockReader for VisibleBlocks {
 }
 
 /// The last block for which a condition holds, or 0. It must hold for a prefix of the journal.
+///
+/// The search widens from the end, because a failover must not depend on the archives that hold pruned blocks.
 pub fn last_block_where(
     journal: &dyn BlockReader,
     holds: impl Fn(&Block) -> bool,
 ) -> Result<Height, JournalError> {
     let (mut low, mut high) = (0, journal.head().0);
+    let mut reach = 0;
     while low < high {
-        let middle = low + (high - low).div_ceil(2);
+        let middle = high - ((high - low) / 2).min(reach);
+        reach = high.min(2 * reach + 1);
         match holds(&journal.read(Height(middle))?) {
             true => low = middle,
             false => high = middle - 1,

@@ -215,9 +215,14 @@ fn read_tail(
             variable("SHANRAQ_VAULT_CA_FILE", &privacy.vault_ca_file),
         ]
     });
+    let node_config = host.directories.config.join("node.toml");
+    let archives = topology
+        .archive_of_pruned_blocks()
+        .map(|_| format!("--node-config={}", node_config.display()));
     let command: Vec<String> = key_store
         .flatten()
         .chain(command)
+        .chain(archives)
         .chain(leave_out.iter().map(|name| format!("--leave-out={name}")))
         .collect();
     let mut lines = control.hosts.run(host, AS_POSTGRES, &command, &[])?;

@@ -4,13 +4,14 @@ use anyhow::Result;
 use backup::copying::Cut;
 use backup::lost_history::{Governance, ListWriter, Loss, Tail, VisibleBlocks, salvage};
 use controls::recovery::GapCause;
-use journal::{BlockReader, ShardId};
+use journal::{BlockReader, PrunedBlocks, ShardId};
 use journal_postgres::{ConnectOptions, PostgresReader};
 use ledger::Height;
 use node::MetadataCipher;
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::path::Path;
+use std::sync::Arc;
 use storage::{FileSystem, KeyRing};
 
 /// The PostgreSQL server on this host, and what to read from it.
@@ -19,6 +20,8 @@ pub struct SalvageOptions<'a> {
     pub socket: &'a str,
     pub port: u16,
     pub key_file: &'a Path,
+    /// Where the blocks of dropped partitions are read from.
+    pub archives: Option<Arc<dyn PrunedBlocks>>,
     /// Called only if blocks were lost.
     pub open_cipher: &'a dyn Fn(KeyRing) -> Result<MetadataCipher>,
     /// The last block that survived.
@@ -43,7 +46,8 @@ pub(super) struct Summary {
 pub fn write_tail(options: &SalvageOptions<'_>, output: &mut impl Write) -> Result<()> {
     let keys = KeyRing::read_file(&FileSystem, options.key_file)?;
     let connect = ConnectOptions::new(options.socket, options.port, "postgres");
-    let blocks = VisibleBlocks::new(PostgresReader::open(connect, ShardId(0), keys.clone())?.into())?;
+    let reader = PostgresReader::open(connect, ShardId(0), keys.clone())?;
+    let blocks = VisibleBlocks::new(reader.with_archives(options.archives.clone()).into())?;
     let mut summary = Summary::default();
     let surviving = Height(options.after_height.max(1));
     if blocks.head() > surviving {

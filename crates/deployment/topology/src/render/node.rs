@@ -70,10 +70,7 @@ format = \"ecs\"
             ""
         },
         access = access_table(topology, secrets),
-        archive = optional_table(
-            "archive",
-            topology.archive.as_ref().map(Archive::for_node).as_ref()
-        ),
+        archive = optional_table("archive", node_archive(topology).as_ref()),
         privacy = optional_table("privacy", topology.privacy.as_ref()),
         webhooks = optional_table("webhooks", topology.webhooks.as_ref()),
         traces = optional_table("traces", topology.traces.as_ref()),
@@ -128,6 +125,12 @@ fn monitors_line(topology: &Topology, host: &Host) -> String {
     let monitors = hosts_local_first(topology, host, Role::Monitor);
     let urls = monitors.map(|monitor| format!("{}://{}", scheme(topology), host_port(monitor, port)));
     format!("monitors = [{}]\n", quoted_list(urls))
+}
+
+/// An edge region has no archive of its own, but reads pruned blocks like any other.
+fn node_archive(topology: &Topology) -> Option<Archive> {
+    let archive = topology.archive.as_ref().or(topology.archive_of_pruned_blocks());
+    archive.map(Archive::for_node)
 }
 
 /// Copies an optional table from the topology into the node's configuration.

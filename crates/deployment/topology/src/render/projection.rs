@@ -23,8 +23,7 @@ password_file = \"{password}\"
         servers = postgres_hosts(topology, host),
         password = host.directories.config.join(PASSWORD_FILE).display(),
     );
-    // Only a ledger with two archives can have been pruned.
-    let archive = topology.archive.as_ref().filter(|it| it.second.is_some());
+    let archive = topology.archive_of_pruned_blocks();
     format!(
         "# {HEADER}
 key_file = \"{keys}\"

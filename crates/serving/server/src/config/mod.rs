@@ -364,13 +364,8 @@ impl Config {
         let Some(archive) = &self.archive else {
             return Ok(());
         };
-        if archive.prune_after.is_some() {
-            if self.journal.postgres.is_none() {
-                bail!("archive.prune_after: only a journal in PostgreSQL can be pruned");
-            }
-            if self.cluster.as_ref().is_some_and(|it| it.regions.is_some()) {
-                bail!("archive.prune_after: a cluster with regions cannot prune its journal");
-            }
+        if archive.prune_after.is_some() && self.journal.postgres.is_none() {
+            bail!("archive.prune_after: only a journal in PostgreSQL can be pruned");
         }
         archive.check()
     }
@@ -410,7 +405,7 @@ impl Config {
             checkpoint_source: self
                 .archive
                 .as_ref()
-                .map(|it| Arc::new(ArchivedCheckpoints(it.place.clone())) as _),
+                .map(|it| Arc::new(ArchivedCheckpoints(it.locations().cloned().collect())) as _),
             queue_requests_max: node.queue_requests_max,
             queue_events_max: node.queue_events_max,
             overload_retry_ms: node.overload_retry_ms,

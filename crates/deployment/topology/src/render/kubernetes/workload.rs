@@ -94,7 +94,7 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
         pod["serviceAccountName"] = account.into();
     }
     if let Some(archive) = &topology.archive {
-        archive::mount(&mut pod, kubernetes, archive);
+        archive::mount(&mut pod, kubernetes, role, archive);
     }
     let mut pod_labels = role_selector(topology, role);
     pod_labels["app.kubernetes.io/component"] = Component::from(role).as_str().into();

@@ -179,7 +179,21 @@ pub fn post_file(
     file: &[u8],
     options: &Options,
 ) -> Result<HttpResponse, HttpError> {
-    exchange(None, address, path, (Payload::File(file), None), options)
+    post_file_through(None, address, path, file, options)
+}
+
+/// Like [`post_file`], but a TLS connection is tunnelled through `proxy`.
+///
+/// # Errors
+/// [`HttpError`].
+pub fn post_file_through(
+    proxy: Option<&Proxy>,
+    address: &Address,
+    path: &str,
+    file: &[u8],
+    options: &Options,
+) -> Result<HttpResponse, HttpError> {
+    exchange(proxy, address, path, (Payload::File(file), None), options)
 }
 
 type Header<'a> = Option<(&'a str, &'a str)>;

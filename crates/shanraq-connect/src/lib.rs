@@ -14,6 +14,7 @@ pub mod grpc;
 pub mod http;
 #[cfg(feature = "objects")]
 pub mod objects;
+mod outbound;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 mod proxy;
@@ -23,6 +24,7 @@ pub mod tls;
 mod token;
 
 pub use address::{Address, AddressError, Host};
+pub use outbound::{Outbound, OutboundError};
 pub use proxy::{Proxy, ProxyError};
 pub use secret::{Secret, SecretError};
 pub use tls::Tls;

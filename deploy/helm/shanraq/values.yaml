@@ -75,6 +75,8 @@ serviceAccount:
 secrets:
   # An existing Secret whose entries a new cluster uses instead of generating them, such as `ledger-keys`.
   initial: ""
+  # An existing Secret with the CA bundles of external services. Nodes see its entries in /outbound.
+  outbound: ""
 
 keyProvider:
   # Wraps the data keys with a transit key. Empty `address`: they are stored unwrapped in Secrets.

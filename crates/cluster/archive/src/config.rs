@@ -6,8 +6,7 @@ mod requests_tests;
 
 use crate::ArchiveError;
 use crate::transport::Transport;
-use connect::tls::{Credentials, TlsPaths};
-use connect::{Proxy, Tls};
+use connect::{Outbound, Proxy, Tls};
 use credentials::CredentialSource;
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::local::LocalFileSystem;
@@ -196,19 +195,14 @@ impl ArchiveLocation {
     }
 
     fn tls(&self, endpoint: &str) -> Result<Tls, ArchiveError> {
-        let config_error = |error| self.config_error(format!("ca_file: {error}"));
-        let configured_tls = match &self.authorities {
-            Some(file) => {
-                let paths = TlsPaths {
-                    authorities: Some(file.clone()),
-                    ..TlsPaths::default()
-                };
-                Tls::On(Credentials::read(paths).map_err(config_error)?)
-            }
-            None => Tls::Off,
+        // The transport applies the proxy. An STS on loopback is reached without it.
+        let outbound = Outbound {
+            proxy: None,
+            ca_file: self.authorities.clone(),
+            allow_tls12: self.allow_tls12,
         };
-        let tls = configured_tls.for_url(endpoint).map_err(config_error)?;
-        Ok(tls.allowing_tls12(self.allow_tls12))
+        let tls = outbound.tls(!endpoint.starts_with("http://"));
+        tls.map_err(|error| self.config_error(format!("ca_file: {error}")))
     }
 }
 

@@ -64,6 +64,7 @@ pub struct Trail {
     backlog: spool::Backlog,
     tree: Mutex<log::Tree>,
     publisher: Mutex<log::Publisher>,
+    witness_outbound: connect::Outbound,
     status: Mutex<LogStatus>,
     detector: Mutex<Option<detection::Watch>>,
     last_logged_case: AtomicU64,
@@ -84,7 +85,7 @@ fn random_bytes<const N: usize>() -> [u8; N] {
 impl Trail {
     /// Creates the trail. It touches no file while it is off.
     #[must_use]
-    pub fn new(node: Node, member_name: Option<&str>) -> Self {
+    pub fn new(node: Node, member_name: Option<&str>, witness_outbound: connect::Outbound) -> Self {
         Self {
             name: match (member_name, node.shard().0) {
                 (Some(name), 0) => name.to_owned(),
@@ -99,6 +100,7 @@ impl Trail {
             backlog: spool::Backlog::default(),
             tree: Mutex::default(),
             publisher: Mutex::default(),
+            witness_outbound,
             status: Mutex::default(),
             detector: Mutex::default(),
             blocks_before_records: AtomicU64::new(0),

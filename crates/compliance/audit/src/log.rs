@@ -283,11 +283,12 @@ impl Trail {
             self.with_store(|store| store.consistency_proof(old_size, size))
                 .ok()
         };
+        let outbound = &self.witness_outbound;
         let responses: Vec<_> = std::thread::scope(|scope| {
             let ask = |index: usize| {
                 let (witness, unsigned) = (&witnesses[index], &unsigned);
                 let old_size = sizes.get(&witness.url).map_or(0, |known| size.min(*known));
-                scope.spawn(move || witness::add_checkpoint(witness, old_size, unsigned, prove))
+                scope.spawn(move || witness::add_checkpoint(witness, outbound, old_size, unsigned, prove))
             };
             let threads: Vec<_> = (0..witnesses.len()).map(ask).collect();
             threads

@@ -1,12 +1,13 @@
 //! The client side of C2SP `tlog-witness`.
 
-use connect::http::{Options, post_file};
-use connect::{Address, Tls};
+use connect::http::{Options, post_file_through};
+use connect::{Address, Outbound};
 use controls::Witness;
 use std::time::Duration;
 use transparency::{Hash, SignedCheckpoint, VerifierKey, encode_hash};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+const KEY_BYTES_MAX: usize = 256;
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 /// The first request may only learn the witness's size, and a deposed writer's request may then move it.
 const ATTEMPTS_MAX: usize = 3;
@@ -27,6 +28,9 @@ pub(crate) enum WitnessError {
 pub fn check_witness(witness: &Witness) -> Result<(), (&'static str, String)> {
     split_url(&witness.url).map_err(|problem| ("url", problem))?;
     match witness.key.parse::<VerifierKey>() {
+        Ok(_) if witness.key.len() > KEY_BYTES_MAX => {
+            Err(("key", format!("must be 1 to {KEY_BYTES_MAX} bytes long")))
+        }
         Ok(key) if key.is_for_cosignatures() => Ok(()),
         Ok(_) => Err((
             "key",
@@ -82,6 +86,7 @@ pub(crate) fn add_cosignature(
 /// seen, and `prove` gives the consistency proof from a size.
 pub(crate) fn add_checkpoint(
     witness: &Witness,
+    outbound: &Outbound,
     mut old_size: u64,
     signed: &SignedCheckpoint,
     prove: impl Fn(u64) -> Option<Vec<Hash>>,
@@ -89,15 +94,23 @@ pub(crate) fn add_checkpoint(
     let failed = |problem: &dyn ToString| WitnessError::Failed(problem.to_string());
     let (address, path) = split_url(&witness.url).map_err(WitnessError::Failed)?;
     let mut options = Options::new(TIMEOUT);
-    options.tls = Tls::Off.for_url(&witness.url).map_err(|error| failed(&error))?;
+    options.tls = outbound
+        .tls(witness.url.starts_with("https://"))
+        .map_err(|error| failed(&error))?;
     options.answer_bytes_max = RESPONSE_BYTES_MAX;
     let size = signed.checkpoint.size;
     for _ in 0..ATTEMPTS_MAX {
         let proof = prove(old_size).ok_or_else(|| failed(&"the log is being rebuilt"))?;
         let proof: String = proof.iter().map(|hash| encode_hash(hash) + "\n").collect();
         let request = format!("old {old_size}\n{proof}\n{signed}");
-        let response =
-            post_file(&address, &path, request.as_bytes(), &options).map_err(|error| failed(&error))?;
+        let response = post_file_through(
+            outbound.proxy.as_ref(),
+            &address,
+            &path,
+            request.as_bytes(),
+            &options,
+        )
+        .map_err(|error| failed(&error))?;
         let text = String::from_utf8_lossy(&response.body);
         match (response.status, text.trim().parse::<u64>()) {
             (200, _) => return Ok(text.into_owned()),

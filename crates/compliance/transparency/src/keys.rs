@@ -11,6 +11,8 @@ use std::str::FromStr;
 const NOTE: u8 = 0x01;
 /// The signature type of a witness, which also signs the time.
 const COSIGNATURE: u8 = 0x04;
+/// The signature type of a witness with an ML-DSA-44 key.
+const ML_DSA_COSIGNATURE: u8 = 0x06;
 
 /// A public key in the form `name+id+key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +95,11 @@ impl FromStr for VerifierKey {
             return Err(MALFORMED);
         };
         let bytes = BASE64.decode(key.as_bytes()).or(Err(MALFORMED))?;
+        if bytes.first() == Some(&ML_DSA_COSIGNATURE) {
+            return Err(FormatError(
+                "is an ML-DSA-44 key, which is not supported; ask the witness's operator for an Ed25519 key",
+            ));
+        }
         let [signature_type @ (NOTE | COSIGNATURE), ref public_key @ ..] = bytes[..] else {
             return Err(MALFORMED);
         };

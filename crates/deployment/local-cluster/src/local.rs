@@ -528,6 +528,8 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         tls12_issuers: Vec::new(),
         privacy: None,
         webhooks: None,
+        witnesses: None,
+        identity_providers: None,
         public_url: (mode == HostMode::Loopback)
             .then(|| format!("http://localhost:{}", free_localhost_port())),
         // The traffic never leaves this machine.

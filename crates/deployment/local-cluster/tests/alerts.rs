@@ -194,6 +194,7 @@ const CASES: &[Case] = &[
     case("AlertsAreNotDelivered", 5, &["alertmanager_notifications_failed_total{host=\"h1\"} 0+1x40"], &["alertmanager_notifications_failed_total{host=\"h1\"} 3+0x40"]),
     case("FullWithin30Days", 370, &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 20+0x1500"], &["shanraq:capacity:days_left{resource=\"disk\", host=\"h1\", mountpoint=\"/\"} 40+0x1500"]),
     case("WriterSaturates", 370, &["shanraq:capacity:writer_days_left 60+0x1500"], &["shanraq:capacity:writer_days_left 120+0x1500"]),
+    case("WebhookIsStuck", 17, &["shanraq_webhooks_failing{host=\"h1\"} 1+0x30 0+0x50", "shanraq_webhooks_failing{host=\"h2\"} 0+0x32 1+0x50"], &["shanraq_webhooks_failing{host=\"h1\"} 1+0x30 0+0x50"]),
     case("AbuseDetected", 3, &["shanraq_guard_noticed_total{host=\"h1\", what=\"key_guessing\"} 0+0x5 1+0x20"], &["shanraq_guard_noticed_total{host=\"h1\", what=\"key_guessing\"} 1+0x20"]),
     case("UpdateAvailable", 1, &["shanraq_update_available{host=\"h1\", version=\"9.0.0\"} 1+0x20", "shanraq_update_available{host=\"h2\", version=\"9.0.0\"} 1+0x20"], &["shanraq_update_feed_failing{host=\"h1\"} 0+0x20"]),
     case("SecurityAdvisory", 1, &["shanraq_update_advisory{host=\"h1\", advisory=\"A-1\"} 1+0x20"], &["shanraq_update_available{host=\"h1\", version=\"9.0.0\"} 1+0x20"]),

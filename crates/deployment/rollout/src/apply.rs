@@ -11,6 +11,7 @@ use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
 use crate::firewall;
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::http::{self, Endpoint};
+use crate::mail::MailProblems;
 use crate::plan::{self, Observed, Step};
 use crate::{ClusterError, HostManager, operator_credentials};
 use connect::Tls;
@@ -88,7 +89,18 @@ pub fn roll_out_with(
         let machine = Machine::measure(secrets_dir)?;
         let files = render(&topology, host, machine, &secrets);
         host_manager.check_change(&topology, host, &files)?;
-        staged_files.push((host, host_manager.stage(host, &files, secrets_dir)?));
+        let staged = host_manager.stage(host, &files, secrets_dir)?;
+        let mail = MailProblems::find(&topology, host, |script, args| {
+            host_manager.run(host, script, args, &[])
+        })?;
+        // Broken mail must not block an unrelated change, such as a renewal of certificates.
+        if staged.iter().any(|file| file.ends_with("alertmanager.yml")) {
+            mail.require_login()?;
+        }
+        for warning in mail.warnings() {
+            progress(&warning);
+        }
+        staged_files.push((host, staged));
     }
     let etcd_clusters = topology.etcd_clusters();
     let rollout = Rollout::observe(

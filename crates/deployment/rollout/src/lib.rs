@@ -17,6 +17,7 @@ mod health_check;
 pub mod helm;
 pub mod host_manager;
 pub mod http;
+mod mail;
 mod plan;
 mod pods;
 mod postgres_upgrade;

@@ -5,6 +5,8 @@ mod policy;
 mod services;
 
 use crate::ClusterError;
+use crate::host_manager::run_locally;
+use crate::mail::MailProblems;
 use crate::system::require_root;
 use policy::PolicyGuard;
 use services::Services;
@@ -204,6 +206,12 @@ pub fn install_host(
     progress: &mut dyn FnMut(&str),
 ) -> Result<(), ClusterError> {
     Dependencies::for_hosts(topology, [host]).install(progress)?;
+    let mail = MailProblems::find(topology, host, |script, args| {
+        run_locally(host, script, args, &[])
+    })?;
+    for warning in mail.warnings() {
+        progress(&warning);
+    }
     let user = topology.node_user().as_str();
     if host::lookup_user(user).is_err() {
         require_root("creates a user")?;

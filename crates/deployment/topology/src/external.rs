@@ -1,7 +1,34 @@
-//! Validation of the settings shared by connections to external services.
+//! The settings shared by connections to external services, and their validation.
 
 use crate::TopologyError;
+use crate::topology::check_path;
+use serde::{Deserialize, Serialize};
 use std::net::Ipv6Addr;
+use std::path::PathBuf;
+
+/// How an external service is reached, as a configuration file states it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct OutboundTable {
+    /// An HTTP proxy: `http://host:port`. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    /// The CA bundle (PEM) that verifies the service's certificate. Default: the system trust store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
+    /// Whether a service that offers only TLS 1.2 is accepted. Default: false.
+    pub allow_tls12: bool,
+}
+
+impl OutboundTable {
+    /// Checks the settings of the table `table`, whose service is at `endpoint`.
+    pub(crate) fn check(&self, table: &str, endpoint: &str) -> Result<(), TopologyError> {
+        if let Some(file) = &self.ca_file {
+            check_path(&format!("{table}.ca_file"), file)?;
+        }
+        check_proxy(table, self.proxy.as_deref(), endpoint)
+    }
+}
 
 /// Checks the list of identity providers from which TLS 1.2 is accepted.
 ///
@@ -40,7 +67,7 @@ pub(crate) fn check_proxy(table: &str, proxy: Option<&str>, endpoint: &str) -> R
     let problem = match (is_valid, endpoint.starts_with("https://")) {
         (true, true) => return Ok(()),
         (false, _) => "must be http://host:port, without a user name, a password or a path",
-        (true, false) => "applies only to a store that is reached by https://",
+        (true, false) => "applies only to a service that is reached by https://",
     };
     Err(TopologyError::field(format!("{table}.proxy"), problem))
 }

@@ -56,7 +56,7 @@ pub use error::TopologyError;
 pub use etcd_access::{
     EtcdPasswords, EtcdPermission, EtcdRole, EtcdUser, ROOT as ETCD_ROOT, etcd_roles, etcd_users,
 };
-pub use external::check_tls12_issuers;
+pub use external::{OutboundTable, check_tls12_issuers};
 pub use files::{FileOwner, RenderedFile, write_host, write_tree};
 pub use host_address::HostAddress;
 pub use incidents::{IncidentTimes, StatusPage};

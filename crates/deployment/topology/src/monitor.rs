@@ -3,7 +3,7 @@
 //! This module must not know individual metrics or alerts; `render/alerts.rs` defines those.
 
 use crate::topology::check_path;
-use crate::{IncidentTimes, Role, StatusPage, Topology, TopologyError};
+use crate::{IncidentTimes, OutboundTable, Role, StatusPage, Topology, TopologyError};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -95,6 +95,15 @@ pub struct Receiver {
     /// PagerDuty's endpoint for events, which differs by service region. Default: that of the US region.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pagerduty_url: Option<String>,
+    /// An HTTP proxy for a webhook or PagerDuty: `http://host:port`. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    /// The CA bundle (PEM) that verifies the receiver. Default: the mail server's, or the system trust store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
+    /// Whether TLS 1.2 is accepted. Default: true, as in Alertmanager.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_tls12: Option<bool>,
     /// The severities to receive. Default: `page`, `ticket` and `notice`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub severities: Vec<Severity>,
@@ -166,6 +175,15 @@ impl Severity {
             Self::Escalation => "escalation",
             Self::Update => "update",
         }
+    }
+}
+
+impl Monitor {
+    /// Whether pages are sent by mail and in no other way.
+    pub(crate) fn pages_only_by_mail(&self) -> bool {
+        let gets_pages = |it: &&Receiver| it.severities.is_empty() || it.severities.contains(&Severity::Page);
+        let mut paged = self.receivers.iter().filter(gets_pages).peekable();
+        paged.peek().is_some() && paged.all(|it| !it.mail.is_empty())
     }
 }
 
@@ -311,6 +329,14 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
 }
 
 impl Receiver {
+    pub(crate) fn outbound(&self) -> OutboundTable {
+        OutboundTable {
+            proxy: self.proxy.clone(),
+            ca_file: self.ca_file.clone(),
+            allow_tls12: self.allow_tls12.unwrap_or(true),
+        }
+    }
+
     fn check(&self, field: &str, has_mail_server: bool) -> Result<(), TopologyError> {
         let kinds = [
             self.webhook.is_some(),
@@ -350,6 +376,12 @@ impl Receiver {
             return reject(&format!("{field}.token_file"), "applies only to a webhook");
         }
         check_file(&format!("{field}.token_file"), self.token_file.as_deref())?;
+        if !self.mail.is_empty() && self.proxy.is_some() {
+            return reject(&format!("{field}.proxy"), "does not apply to mail");
+        }
+        let url = self.webhook.as_deref().or(self.pagerduty_url.as_deref());
+        self.outbound()
+            .check(&format!("monitor.{field}"), url.unwrap_or("https://"))?;
         if !self.mail.is_empty() && !has_mail_server {
             return reject(
                 &format!("{field}.mail"),

@@ -94,6 +94,12 @@ pub struct Topology {
     /// Where the nodes may send webhooks. Default: nowhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhooks: Option<crate::Webhooks>,
+    /// How the nodes reach the audit trail's witnesses. Default: directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witnesses: Option<crate::OutboundTable>,
+    /// How the nodes reach identity providers. Default: directly, or through `HTTPS_PROXY`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_providers: Option<crate::OutboundTable>,
     /// Where pgBackRest stores PostgreSQL's WAL and backups. Default: pgBackRest is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pgbackrest: Option<PgBackRest>,

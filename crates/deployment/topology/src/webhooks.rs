@@ -1,6 +1,7 @@
 //! The `[webhooks]` table, which a topology passes on to its nodes.
 
-use crate::TopologyError;
+use crate::external::check_proxy;
+use crate::{OutboundTable, TopologyError};
 use serde::{Deserialize, Serialize};
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -11,6 +12,9 @@ use std::path::PathBuf;
 pub struct Webhooks {
     /// Origins: a scheme, a host and an optional port.
     pub allow: Vec<String>,
+    /// An HTTP proxy through which every endpoint is reached: `http://host:port`. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
     /// The CAs of the endpoints' certificates. Default: the system's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
@@ -19,11 +23,28 @@ pub struct Webhooks {
 }
 
 impl Webhooks {
-    /// Checks the allow-list.
+    /// How the endpoints are reached.
+    #[must_use]
+    pub fn outbound(&self) -> OutboundTable {
+        OutboundTable {
+            proxy: self.proxy.clone(),
+            ca_file: self.ca_file.clone(),
+            allow_tls12: self.allow_tls12,
+        }
+    }
+
+    /// Checks the allow-list and the proxy.
     ///
     /// # Errors
-    /// An entry is not an origin. The error omits it, because it may contain a password.
+    /// An entry is not an origin, or would bypass the proxy. The error omits it, because it may contain a password.
     pub fn check(&self) -> Result<(), TopologyError> {
+        let is_plaintext = |entry: &&String| entry.to_ascii_lowercase().starts_with("http://");
+        let endpoint = self
+            .allow
+            .iter()
+            .find(is_plaintext)
+            .map_or("https://", String::as_str);
+        check_proxy("webhooks", self.proxy.as_deref(), endpoint)?;
         match self.allow.iter().position(|entry| !is_origin(entry)) {
             None => Ok(()),
             Some(index) => Err(TopologyError::field(

@@ -65,3 +65,32 @@ fn invalid_values_name_their_field() {
         assert!(error.contains(&format!("kubernetes.{field}")), "{error}");
     }
 }
+
+#[test]
+fn outbound_settings_reach_the_nodes_and_no_webhook_may_bypass_the_proxy() {
+    let tables = ["webhooks", "witnesses", "identity_providers"];
+    let settings =
+        json!({ "proxy": "http://localhost:3128", "ca_file": "/outbound/ca.pem", "allow_tls12": true });
+    let mut values = values();
+    for table in tables {
+        values[table] = settings.clone();
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut topology = chart::parse(&values.to_string()).unwrap();
+    let (secrets, _) = Secrets::open_for(&mut topology, directory.path(), SystemTime::now()).unwrap();
+    let objects = chart::pod_secrets(&topology, &secrets);
+    let pod = objects
+        .iter()
+        .find_map(|it| PodFiles::from_secret(it, "node-0"))
+        .unwrap();
+    let file = pod.files.iter().find(|file| file.path.ends_with("node.toml"));
+    let config: Value = toml::from_str(&file.unwrap().text).unwrap();
+    for table in tables {
+        for (key, value) in settings.as_object().unwrap() {
+            assert_eq!(&config[table][key], value, "{table}.{key}");
+        }
+    }
+    values["webhooks"]["allow"] = json!(["HTTP://localhost"]);
+    let error = chart::parse(&values.to_string()).unwrap_err().to_string();
+    assert!(error.contains("webhooks.proxy"), "{error}");
+}

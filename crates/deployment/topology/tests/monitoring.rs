@@ -18,9 +18,16 @@ fn rendered_text(name: &str) -> String {
     rendered_for(&support::monitored(), name)
 }
 
-/// The alert rules of a cluster with every component, and of one with regions.
+fn paged_by_mail() -> Topology {
+    let mut topology = support::monitored();
+    topology.monitor.as_mut().unwrap().receivers.remove(0);
+    topology
+}
+
+/// The alert rules of a cluster with every component, and of the clusters that have further ones.
 fn all_alert_rules() -> String {
-    let others = [support::regions(), support::shards()].map(|it| rendered_for(&it, "monitor/alerts.yml"));
+    let others = [support::regions(), support::shards(), paged_by_mail()]
+        .map(|it| rendered_for(&it, "monitor/alerts.yml"));
     rendered_text("monitor/alerts.yml") + &others.concat()
 }
 
@@ -214,4 +221,10 @@ fn monitoring_ports_conflict_only_when_there_is_a_monitor() {
     topology.hosts[1].roles.push(topology::Role::Monitor);
     let error = topology.check().unwrap_err().to_string();
     assert!(error.contains("monitor.ports.gossip"), "{error}");
+}
+
+#[test]
+fn an_old_alertmanager_raises_a_ticket_only_if_pages_depend_on_mail() {
+    assert!(rendered_for(&paged_by_mail(), "monitor/alerts.yml").contains("PagesMayBeLost"));
+    assert!(!rendered_text("monitor/alerts.yml").contains("PagesMayBeLost"));
 }

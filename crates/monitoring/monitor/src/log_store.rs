@@ -4,8 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use connect::http::{HttpError, HttpRequest, HttpResponse, Options, send_through};
-use connect::tls::{Credentials, TlsPaths};
-use connect::{Address, Proxy, Secret, Tls, Token};
+use connect::{Address, Outbound, Proxy, Secret, Token};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -52,16 +51,7 @@ impl LogStore {
             Some(("http", address)) => (false, address),
             _ => bail!("--to: {:?} is not https://name:port", args.to),
         };
-        let tls = match is_encrypted {
-            true => Tls::On(Credentials::read(TlsPaths {
-                authorities: args.ca_file.clone(),
-                own: None,
-                revoked: None,
-                plain: false,
-            })?),
-            false => Tls::Off,
-        };
-        let proxy = args
+        let proxy: Option<Proxy> = args
             .proxy
             .as_deref()
             .map(str::parse)
@@ -71,6 +61,12 @@ impl LogStore {
             is_encrypted || proxy.is_none(),
             "--proxy: can be used only with an https:// store"
         );
+        let outbound = Outbound {
+            proxy,
+            ca_file: args.ca_file.clone(),
+            allow_tls12: args.allow_tls12,
+        };
+        let tls = outbound.tls(is_encrypted)?;
         let token = args
             .credentials_file
             .as_deref()
@@ -78,10 +74,10 @@ impl LogStore {
             .transpose()?;
         Ok(Self {
             address: Address::parse("--to", address)?,
-            proxy,
+            proxy: outbound.proxy,
             credentials_file: args.credentials_file.clone(),
             options: Options {
-                tls: tls.allowing_tls12(args.allow_tls12),
+                tls,
                 token: token.unwrap_or_default(),
                 answer_bytes_max: RESPONSE_BYTES_MAX,
                 ..Options::new(TIMEOUT)

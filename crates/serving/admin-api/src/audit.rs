@@ -105,7 +105,9 @@ struct NewWitness {
     /// The URL prefix of its `add-checkpoint` endpoint.
     url: ShortText,
     /// Its verifier key, of the type cosignature/v1.
-    key: ShortText,
+    // The length is checked after the type, so that a long key of an unsupported type gets the better error.
+    #[schemars(with = "ShortText")]
+    key: String,
 }
 
 async fn status_response(state: &ApiState, call: &Call) -> RestResult<AuditStatus> {
@@ -163,10 +165,7 @@ fn checked_witnesses(new: Vec<NewWitness>) -> Result<Vec<Witness>, ApiError> {
     }
     let mut witnesses: Vec<Witness> = Vec::new();
     for (index, NewWitness { url, key }) in new.into_iter().enumerate() {
-        let witness = Witness {
-            url: url.0,
-            key: key.0,
-        };
+        let witness = Witness { url: url.0, key };
         audit::check_witness(&witness)
             .map_err(|(field, detail)| invalid(format!("/witnesses/{index}/{field}"), &detail))?;
         if witnesses

@@ -22,6 +22,7 @@ pub use api_types::values::Uint64;
 pub use error::{ApiError, ErrorLocation};
 pub use identity::local::RelyingParty;
 
+pub use auth::OutboundConfig;
 pub use server::{Api, Listeners, serve, serve_embedded, serve_member, serve_router};
 pub use service::bounds::{LiveBounds, RequestBounds};
 pub use service::config::{ApiConfig, EmbeddedShards, ServerTls, ShardsConfig};

@@ -192,7 +192,7 @@ async fn run(
             node,
             api.operations.actions(),
             relying_party,
-            config.tls12_issuers.clone(),
+            &config.outbound,
             member_name,
             observer,
         )),

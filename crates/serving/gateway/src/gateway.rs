@@ -7,7 +7,7 @@ use crate::authorizer::Authorizer;
 use crate::books::{AccountCache, SearchIndex};
 use crate::durability::{DurabilityCache, PendingRelease};
 use crate::login::{LoginService, PastSignOns};
-use crate::{Action, AuthError, Caller, Identity, Request};
+use crate::{Action, AuthError, Caller, Identity, OutboundConfig, Request};
 use access::Access;
 use identity::local::RelyingParty;
 use ledger::{ActorId, Height, LedgerId, TimestampNs};
@@ -65,28 +65,32 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// `actions` are all operations that exist. Passkeys are bound to `relying_party`. TLS 1.2 is accepted from the
-    /// identity providers whose URLs are in `tls12_issuers`. A standalone node has no `member_name`.
+    /// `actions` are all operations that exist. Passkeys are bound to `relying_party`. A standalone node has no
+    /// `member_name`.
     #[must_use]
     pub fn new(
         node: Node,
         actions: Vec<&'static Action>,
         relying_party: Option<RelyingParty>,
-        tls12_issuers: Vec<String>,
+        outbound: &OutboundConfig,
         member_name: Option<&str>,
         observer: Observer,
     ) -> Self {
         let gateway = Self {
             authenticator: storage::Derived::new(node.keys(), Authenticator::new),
             authorizer: Authorizer::new(node.clone(), actions),
-            logins: Arc::new(LoginService::new(&node, relying_party, tls12_issuers)),
+            logins: Arc::new(LoginService::new(&node, relying_party, outbound.clone())),
             abuse: AbuseGuard::default(),
             account_cache: AccountCache::default(),
             search_index: Arc::default(),
             past_sign_ons: PastSignOns::default(),
             durability_cache: DurabilityCache::default(),
             mapping_zone: Default::default(),
-            trail: Arc::new(audit::Trail::new(node.clone(), member_name)),
+            trail: Arc::new(audit::Trail::new(
+                node.clone(),
+                member_name,
+                outbound.witnesses.clone(),
+            )),
             compliance: Arc::new(compliance::Service::new(node.clone(), crate::PROBE_LEDGER)),
             privacy: Arc::new(privacy::Service::new(node.clone())),
             card_numbers_found: Default::default(),

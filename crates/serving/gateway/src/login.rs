@@ -25,6 +25,7 @@ pub use sign_on::{SignedOnUser, challenge};
 pub(crate) use sign_on::{service_account_of, sign_on_issuer};
 
 use crate::AuthError;
+use crate::OutboundConfig;
 use crate::authorizer::SECOND_NS;
 use crate::caller::TokenClaims;
 use access::{Access, Actor, ActorKind, Change, Credential, Key};
@@ -94,7 +95,7 @@ pub(crate) struct AuthenticatedUser {
 }
 
 impl LoginService {
-    pub(crate) fn new(node: &Node, relying_party: Option<RelyingParty>, tls12_issuers: Vec<String>) -> Self {
+    pub(crate) fn new(node: &Node, relying_party: Option<RelyingParty>, outbound: OutboundConfig) -> Self {
         let half_of_cores = available_parallelism().map_or(1, |cores| cores.get() / 2);
         let secrets = Secrets::new(node.keys());
         Self {
@@ -103,7 +104,7 @@ impl LoginService {
             dummy_totp: factors::dummy_totp(&secrets),
             secrets,
             throttle: LoginThrottle::default(),
-            issuers: Issuers::new(tls12_issuers),
+            issuers: Issuers::new(outbound),
             relying_party,
         }
     }
@@ -266,7 +267,7 @@ impl LoginService {
         name: &str,
         setting: &IssuerSetting,
     ) -> Result<(), IdentityError> {
-        setting.build_clients(name, &self.secrets, &[])?;
+        setting.build_clients(name, &self.secrets, &OutboundConfig::default())?;
         let mut others = stored_issuers(access).filter(|(other, _)| *other != name);
         match others.find(|(_, text)| IssuerSetting::has_url(text, &setting.issuer.url)) {
             Some((other, _)) => Err(IdentityError::InvalidSetting {

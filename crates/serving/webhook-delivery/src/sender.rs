@@ -10,9 +10,7 @@ use auth::Webhook;
 use aws_lc_rs::hmac;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, Uri, header};
-use connect::Tls;
 use connect::grpc::Connector;
-use connect::tls::{Credentials, TlsPaths};
 use data_encoding::BASE64;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -89,20 +87,14 @@ impl Sender {
     /// Reads the CAs, but does not connect yet.
     pub async fn new(config: &WebhookConfig, url: &str) -> Result<Self, String> {
         let url = allowed_url(config, url)?;
-        let mut tls = Tls::Off;
-        if url.scheme_str() == Some("https") {
-            let paths = TlsPaths {
-                authorities: config.ca_file.clone(),
-                ..TlsPaths::default()
-            };
-            let read = tokio::task::spawn_blocking(|| Credentials::read(paths)).await;
-            let credentials = read.map_err(|it| it.to_string())?.map_err(|it| it.to_string())?;
-            tls = Tls::On(credentials).allowing_tls12(config.allow_tls12);
-        }
+        let is_https = url.scheme_str() == Some("https");
+        let outbound = config.outbound.clone();
+        let read = tokio::task::spawn_blocking(move || outbound.tls(is_https)).await;
+        let tls = read.map_err(|it| it.to_string())?.map_err(|it| it.to_string())?;
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .build(Connector::new(tls, None).for_http1(None));
+            .build(Connector::new(tls, None).for_http1(config.outbound.proxy.clone()));
         Ok(Self { url, client })
     }
 

@@ -25,6 +25,7 @@ mod imports;
 mod lists;
 mod login;
 mod lost_responses;
+mod outbound;
 use harness::provider;
 mod performance;
 mod privacy;

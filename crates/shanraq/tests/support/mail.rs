@@ -1,4 +1,4 @@
-//! A real SMTP server that requires STARTTLS and stores its messages in a directory.
+//! A real SMTP server that requires TLS and stores its messages in a directory.
 
 use harness::wait::wait_with_backoff;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -15,11 +15,19 @@ impl MailServer {
     /// `identity` is a directory with a certificate for `ip`, and its key.
     pub fn start(ip: std::net::IpAddr, identity: &Path) -> Self {
         let address = TcpListener::bind((ip, 0)).unwrap().local_addr().unwrap();
+        Self::start_at(address, identity)
+    }
+
+    /// Uses implicit TLS on port 465, and STARTTLS on any other.
+    pub fn start_at(address: SocketAddr, identity: &Path) -> Self {
+        let mode = if address.port() == 465 { "smtps" } else { "tls" };
         let mailbox = tempfile::tempdir().unwrap();
         let mut command = Command::new("/usr/bin/python3");
         command.args(["-m", "aiosmtpd", "--nosetuid", "--listen", &address.to_string()]);
-        command.arg("--tlscert").arg(identity.join("certificate.pem"));
-        command.arg("--tlskey").arg(identity.join("key.pem"));
+        command
+            .arg(format!("--{mode}cert"))
+            .arg(identity.join("certificate.pem"));
+        command.arg(format!("--{mode}key")).arg(identity.join("key.pem"));
         command
             .args(["--class", "aiosmtpd.handlers.Mailbox"])
             .arg(mailbox.path().join("mail"));

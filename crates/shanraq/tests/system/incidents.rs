@@ -3,12 +3,15 @@
 
 use crate::support::mail::MailServer;
 use crate::support::webhook::Webhook;
+use connect::http::{HttpRequest, Options, send};
+use harness::certificates::{CertificateSpec, TestCa};
 use harness::deadlines::OutputWithTimeout as _;
+use harness::external_server::StubServer;
 use harness::wait::wait_with_backoff;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use topology::processes::{ServiceManager, process_spec, required_directories};
 use topology::{Machine, ProcessKind, Secrets, Topology};
 
@@ -195,4 +198,43 @@ fn monitors_that_were_apart_agree_on_one_incident_and_escalate_it_without_the_cl
     pager.wait_for_message(|event| {
         event["event_action"] == "resolve" && event["dedup_key"] == trigger["dedup_key"]
     });
+}
+
+#[test]
+#[ignore = "needs root and the cluster's services"]
+fn a_page_arrives_by_mail_on_port_465_and_through_a_proxy() {
+    let monitors = Monitors::render(tempfile::tempdir().unwrap(), "");
+    let identity = monitors.path("secrets/pki/issued/monitor/h1");
+    let ip = monitors.topology.hosts[0].address.ip().unwrap();
+    let mail = MailServer::start_at((ip, 465).into(), &identity);
+    let paths = TestCa::new("pager").write(monitors.directory.path(), &CertificateSpec::default());
+    let pager = StubServer::tls12(monitors.directory.path(), |_| String::new());
+    let proxy = StubServer::proxy(pager.address);
+    let tables = format!(
+        "[monitor]\nports = {{ alertmanager = 9193, gossip = 9194 }}\n\
+         mail = {{ server = \"{ip}:465\", from = \"shanraq@localhost\", ca_file = {:?} }}\n\
+         receivers = [{{ mail = [\"ops@localhost\"], allow_tls12 = false }},\n\
+         {{ webhook = \"https://{}/\", proxy = \"http://{}\", ca_file = {:?} }}]\n",
+        identity.join("authorities.pem"),
+        pager.address,
+        proxy.address,
+        paths.authorities.unwrap(),
+    );
+    let monitors = Monitors::render(monitors.directory, &tables);
+    let _alertmanager = monitors.start(0, ProcessKind::Alertmanager);
+    let credentials = rollout::operator_credentials(&monitors.path("secrets"), &monitors.topology);
+    let options = Options {
+        tls: connect::Tls::On(credentials.unwrap().unwrap()),
+        ..Options::new(Duration::from_secs(10))
+    };
+    let address: connect::Address = format!("{ip}:9193").parse().unwrap();
+    let page = HttpRequest::Post(r#"[{"labels": {"alertname": "DeliveryTest", "severity": "page"}}]"#);
+    wait_with_backoff("Alertmanager accepts the page", || {
+        send(&address, "/api/v2/alerts", page, &options)
+            .ok()
+            .filter(|response| response.status == 200)
+    });
+    mail.wait_for("ops@localhost", "DeliveryTest");
+    wait_with_backoff("the pager is called", || pager.take_requests().pop());
+    assert!(!proxy.take_requests().is_empty());
 }

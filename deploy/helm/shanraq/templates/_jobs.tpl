@@ -72,6 +72,7 @@ template:
         {{- end }}
         {{- /* The check mounts these too, so that a missing Secret stops a release before it changes anything. */}}
         {{- with $values.secrets.initial }}{{ $_ := set $secrets "initial" (dict "secretName" .) }}{{ end }}
+        {{- with $values.secrets.outbound }}{{ $_ := set $secrets "outbound" (dict "secretName" .) }}{{ end }}
         {{- with $values.api.certificateSecret }}
         {{- $items := list (dict "key" "tls.crt" "path" "certificate.pem") (dict "key" "tls.key" "path" "key.pem") }}
         {{- $_ := set $secrets "public" (dict "secretName" . "items" $items) }}

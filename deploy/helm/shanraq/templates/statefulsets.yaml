@@ -26,6 +26,7 @@
 {{- $values := index $.Values $role }}
 {{- $pods := merge (deepCopy ($values.pods | default dict)) (deepCopy $.Values.pods) }}
 {{- $small := include "shanraq.containerSettings" (list $ $values.image 10 128) }}
+{{- $outbound := and (has $role (list "node" "reader")) $.Values.secrets.outbound }}
 {{- $archive := and (eq $role "node") $.Values.archive.settings }}
 {{- $vault := and (has $role (list "node" "reader" "projection")) $.Values.keyProvider.vault.address }}
 ---
@@ -129,6 +130,9 @@ spec:
           {{- end }}
           volumeMounts:
             {{- include "shanraq.mounts" . | nindent 12 }}
+            {{- if $outbound }}
+            - { name: outbound, mountPath: /outbound, readOnly: true }
+            {{- end }}
             {{- if $archive }}
             - { name: archive, mountPath: /archive-credentials, readOnly: true }
             {{- end }}
@@ -144,6 +148,9 @@ spec:
         - { name: tmp, emptyDir: {} }
         {{- if $vault }}
         - { name: vault, secret: {{ include "shanraq.vaultSecret" $.Values.keyProvider.vault }} }
+        {{- end }}
+        {{- with $outbound }}
+        - { name: outbound, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
         {{- end }}
         {{- if not $values.storage }}
         - { name: data, emptyDir: {} }

@@ -102,7 +102,11 @@ fn change_under_load(site: &Site, binaries: &TestBinaries) -> Result<()> {
         play(control, "--check")? && drift()? == found,
         "--check must report the drift, and leave it"
     );
-    ensure!(play(control, "")?, "the drift was not corrected");
+    // A variable from the command line is a string.
+    ensure!(
+        play(control, "-e shanraq_health_seconds=900")?,
+        "the drift was not corrected"
+    );
     as_operator(control, DIFF)?;
     clients.report("drift is corrected", Duration::ZERO)?;
 

@@ -6,7 +6,7 @@
 use super::prometheus::tls_server_config;
 use super::tls::ServiceTls;
 use super::yaml;
-use crate::{Host, MailServer, Receiver, Severity, Topology};
+use crate::{Host, MailServer, OutboundTable, Receiver, Severity, Topology};
 use serde_json::{Value, json};
 
 pub const FILE: &str = "monitor/alertmanager.yml";
@@ -95,7 +95,35 @@ fn smtp_settings(server: &MailServer) -> Value {
     if let Some(file) = &server.password_file {
         global["smtp_auth_password_file"] = json!(file);
     }
+    // Alertmanager always encrypts on this port, spelled exactly so. The option would demand STARTTLS as well.
+    if server.server.ends_with(":465") {
+        global["smtp_require_tls"] = json!(false);
+    }
     global
+}
+
+/// Adds the settings that differ from Alertmanager's defaults to an `http_config` or an email configuration.
+fn add_outbound(section: &mut Value, outbound: &OutboundTable) {
+    if let Some(proxy) = &outbound.proxy {
+        section["proxy_url"] = json!(proxy);
+    }
+    if let Some(file) = &outbound.ca_file {
+        section["tls_config"]["ca_file"] = json!(file);
+    }
+    if !outbound.allow_tls12 {
+        section["tls_config"]["min_version"] = json!("TLS13");
+    }
+}
+
+fn add_http_config(section: &mut Value, receiver: &Receiver) {
+    let mut http = Value::Null;
+    if let Some(file) = &receiver.token_file {
+        http["authorization"] = json!({ "credentials_file": file });
+    }
+    add_outbound(&mut http, &receiver.outbound());
+    if !http.is_null() {
+        section["http_config"] = http;
+    }
 }
 
 fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -> Value {
@@ -103,9 +131,7 @@ fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -
     let send_resolved = !matches!(receiver.severities[..], [Severity::Heartbeat | Severity::Update]);
     if let Some(url) = &receiver.webhook {
         let mut webhook = json!({ "url": url, "send_resolved": send_resolved });
-        if let Some(file) = &receiver.token_file {
-            webhook["http_config"] = json!({ "authorization": { "credentials_file": file } });
-        }
+        add_http_config(&mut webhook, receiver);
         return json!({ "name": name, "webhook_configs": [webhook] });
     }
     if let Some(file) = &receiver.pagerduty_key_file {
@@ -119,6 +145,7 @@ fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -
         if let Some(url) = &receiver.pagerduty_url {
             pagerduty["url"] = json!(url);
         }
+        add_http_config(&mut pagerduty, receiver);
         return json!({ "name": name, "pagerduty_configs": [pagerduty] });
     }
     let email = |address| {
@@ -126,6 +153,7 @@ fn receiver_config(name: &str, receiver: &Receiver, mail: Option<&MailServer>) -
         if let Some(file) = mail.and_then(|server| server.ca_file.as_ref()) {
             email["tls_config"] = json!({ "ca_file": file });
         }
+        add_outbound(&mut email, &receiver.outbound());
         // The default message links to Alertmanager, which the readers of updates cannot reach.
         if receiver.severities == [Severity::Update] {
             email["headers"] = json!({ "Subject": "Service status update" });

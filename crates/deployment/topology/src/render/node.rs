@@ -62,7 +62,7 @@ silent_after_ms = 1200
 [log]
 level = \"info\"
 format = \"ecs\"
-{access}{archive}{privacy}{webhooks}{traces}{tls}",
+{access}{archive}{privacy}{outbound}{traces}{tls}",
         advertise = host_port(host, topology.ports.node),
         compression = if topology.link().compression {
             "compression = true\n"
@@ -75,7 +75,7 @@ format = \"ecs\"
             topology.archive.as_ref().map(Archive::for_node).as_ref()
         ),
         privacy = optional_table("privacy", topology.privacy.as_ref()),
-        webhooks = optional_table("webhooks", topology.webhooks.as_ref()),
+        outbound = outbound_tables(topology),
         traces = optional_table("traces", topology.traces.as_ref()),
         public = public_url_line(topology),
         data = directories.node().display(),
@@ -128,6 +128,12 @@ fn monitors_line(topology: &Topology, host: &Host) -> String {
     let monitors = hosts_local_first(topology, host, Role::Monitor);
     let urls = monitors.map(|monitor| format!("{}://{}", scheme(topology), host_port(monitor, port)));
     format!("monitors = [{}]\n", quoted_list(urls))
+}
+
+fn outbound_tables(topology: &Topology) -> String {
+    optional_table("webhooks", topology.webhooks.as_ref())
+        + &optional_table("witnesses", topology.witnesses.as_ref())
+        + &optional_table("identity_providers", topology.identity_providers.as_ref())
 }
 
 /// Copies an optional table from the topology into the node's configuration.

@@ -45,6 +45,12 @@ impl Topology {
         self.archive.iter().try_for_each(crate::Archive::check)?;
         crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
         self.webhooks.as_ref().map(crate::Webhooks::check).transpose()?;
+        self.witnesses
+            .iter()
+            .try_for_each(|it| it.check("witnesses", "https://"))?;
+        self.identity_providers
+            .iter()
+            .try_for_each(|it| it.check("identity_providers", "https://"))?;
         self.logs.iter().try_for_each(LogStore::check)?;
         self.traces.iter().try_for_each(Traces::check)?;
         crate::autoscale::check(self)?;

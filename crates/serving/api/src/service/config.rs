@@ -36,8 +36,8 @@ pub struct ApiConfig {
     /// The browser origin that passkeys are bound to. Default for a standalone node: `localhost` and the API
     /// port.
     pub relying_party: Option<RelyingParty>,
-    /// The URLs of the identity providers from which TLS 1.2 is accepted. Default: none.
-    pub tls12_issuers: Vec<String>,
+    /// How identity providers and witnesses are reached.
+    pub outbound: auth::OutboundConfig,
     /// How long a client may take to reveal its protocol, including the TLS handshake, and to send the head
     /// of an HTTP/1.1 request.
     pub head_timeout: Duration,
@@ -108,7 +108,7 @@ impl Default for ApiConfig {
             load_balancers: Vec::new(),
             tls: ServerTls::default(),
             relying_party: None,
-            tls12_issuers: Vec::new(),
+            outbound: auth::OutboundConfig::default(),
             head_timeout: Duration::from_secs(10),
             write_timeout: Duration::from_secs(60),
             drain_timeout: Duration::from_secs(10),

@@ -5,7 +5,6 @@ use metrics::Exposition;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -17,10 +16,8 @@ const ATTEMPTS_KEPT: usize = 100;
 pub struct WebhookConfig {
     /// Origins, such as `https://127.0.0.1:8443`. Default: none, so nothing is sent.
     pub allow: Vec<String>,
-    /// The CAs of the endpoints. Default: the system's.
-    pub ca_file: Option<PathBuf>,
-    /// Whether an endpoint may use TLS 1.2.
-    pub allow_tls12: bool,
+    /// How the endpoints are reached.
+    pub outbound: connect::Outbound,
 }
 
 /// One request to an endpoint.

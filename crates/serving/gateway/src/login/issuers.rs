@@ -2,6 +2,7 @@
 //! to those settings.
 
 use super::secrets::Secrets;
+use crate::OutboundConfig;
 use access::{Access, Actor};
 use arc_swap::ArcSwapOption;
 use connect::Secret;
@@ -59,8 +60,7 @@ pub struct SignOnProvider {
 pub(crate) struct Issuers {
     loaded: ArcSwapOption<LoadedIssuers>,
     last_refresh_ns: AtomicU64,
-    /// The URLs of the issuers from which this node accepts TLS 1.2.
-    tls12_issuers: Vec<String>,
+    outbound: OutboundConfig,
 }
 
 struct LoadedIssuers {
@@ -73,9 +73,9 @@ struct LoadedIssuers {
 }
 
 impl Issuers {
-    pub(super) fn new(tls12_issuers: Vec<String>) -> Self {
+    pub(super) fn new(outbound: OutboundConfig) -> Self {
         Self {
-            tls12_issuers,
+            outbound,
             ..Self::default()
         }
     }
@@ -98,7 +98,7 @@ impl Issuers {
             stored_settings,
             access.revision(),
             secrets,
-            &self.tls12_issuers,
+            &self.outbound,
         ));
         self.loaded.store(Some(loaded.clone()));
         loaded
@@ -167,12 +167,12 @@ impl LoadedIssuers {
         stored_settings: Vec<(String, Arc<str>)>,
         revision: u64,
         secrets: &Secrets,
-        tls12_issuers: &[String],
+        outbound: &OutboundConfig,
     ) -> Self {
         let (mut issuers, mut providers) = (Vec::<Arc<Issuer>>::new(), BTreeMap::new());
         for (name, text) in &stored_settings {
             let clients = IssuerSetting::from_json(text)
-                .and_then(|setting| setting.into_provider(name, secrets, tls12_issuers));
+                .and_then(|setting| setting.into_provider(name, secrets, outbound));
             match clients {
                 Ok((issuer, _))
                     if issuers
@@ -235,10 +235,10 @@ impl IssuerSetting {
         self,
         name: &str,
         secrets: &Secrets,
-        tls12_issuers: &[String],
+        outbound: &OutboundConfig,
     ) -> Result<(Arc<Issuer>, Option<SignOnProvider>), String> {
         let (issuer, sign_on) = self
-            .build_clients(name, secrets, tls12_issuers)
+            .build_clients(name, secrets, outbound)
             .map_err(|error| error.to_string())?;
         let provider = sign_on.map(|sign_on| SignOnProvider {
             name: name.to_owned(),
@@ -253,13 +253,10 @@ impl IssuerSetting {
         &self,
         name: &str,
         secrets: &Secrets,
-        tls12_issuers: &[String],
+        outbound: &OutboundConfig,
     ) -> Result<(Arc<Issuer>, Option<SignOn>), IdentityError> {
-        let own_url = self.issuer.url.trim_end_matches('/');
-        let allow_tls12 = tls12_issuers
-            .iter()
-            .any(|url| url.trim_end_matches('/') == own_url);
-        let issuer = Arc::new(Issuer::new(self.issuer.clone())?.allowing_tls12(allow_tls12));
+        let outbound = outbound.for_issuer(&self.issuer.url);
+        let issuer = Arc::new(Issuer::new(self.issuer.clone())?.with_outbound(outbound));
         let Some(registration) = &self.sign_on else {
             return Ok((issuer, None));
         };

@@ -1,7 +1,7 @@
 //! HTTP requests to an issuer, with time and size limits. Non-loopback endpoints require TLS 1.3, or TLS 1.2
 //! if the operator allows it.
 
-use connect::{Address, Host, Secret};
+use connect::{Address, Host, Outbound, Secret};
 use rustls::crypto::aws_lc_rs;
 use std::path::Path;
 use std::str::FromStr as _;
@@ -71,14 +71,8 @@ impl Endpoint {
     }
 
     /// Sends a blocking request and returns the body of a 200 response. Errors contain no secrets.
-    /// `ca_file` is the CA bundle to trust; the default is the system trust store.
-    pub(super) fn send(
-        &self,
-        request: IssuerRequest<'_>,
-        ca_file: Option<&Path>,
-        allows_tls12: bool,
-    ) -> Result<Vec<u8>, String> {
-        let agent = Agent::new_with_config(self.agent_config(ca_file, allows_tls12)?);
+    pub(super) fn send(&self, request: IssuerRequest<'_>, outbound: &Outbound) -> Result<Vec<u8>, String> {
+        let agent = Agent::new_with_config(self.agent_config(outbound)?);
         let get = |url: &str| {
             agent
                 .get(url)
@@ -123,19 +117,25 @@ impl Endpoint {
 }
 
 impl Endpoint {
-    fn agent_config(&self, ca_file: Option<&Path>, allows_tls12: bool) -> Result<Config, String> {
-        let builder = Config::builder()
+    fn agent_config(&self, outbound: &Outbound) -> Result<Config, String> {
+        let mut builder = Config::builder()
             .timeout_global(Some(REQUEST_TIMEOUT))
             .http_status_as_error(false)
             // Following a redirect could send credentials to a third party.
             .max_redirects(0)
             .max_redirects_will_error(false)
             .max_idle_connections(0);
-        Ok(match self.is_tls {
-            true => builder.tls_config(tls_config(ca_file, allows_tls12)?).build(),
+        if !self.is_tls {
             // Loopback requests must not go through a proxy.
-            false => builder.proxy(None).build(),
-        })
+            return Ok(builder.proxy(None).build());
+        }
+        // Without this setting, ureq takes the proxy from the environment.
+        if let Some(proxy) = &outbound.proxy {
+            let proxy = ureq::Proxy::new(&proxy.to_string()).map_err(|error| error.to_string())?;
+            builder = builder.proxy(Some(proxy));
+        }
+        let tls = tls_config(outbound.ca_file.as_deref(), outbound.allow_tls12)?;
+        Ok(builder.tls_config(tls).build())
     }
 }
 

@@ -7,6 +7,7 @@ use super::settings::IssuerSettings;
 use crate::IdentityError;
 use crate::concurrency_limiter::ConcurrencyLimiter;
 use arc_swap::ArcSwapOption;
+use connect::Outbound;
 use ledger::TimestampNs;
 use serde::Deserialize;
 use std::num::NonZeroUsize;
@@ -39,7 +40,7 @@ pub(super) struct Discovery {
 #[derive(Debug)]
 pub struct Issuer {
     settings: IssuerSettings,
-    allows_tls12: bool,
+    outbound: Outbound,
     discovery: ArcSwapOption<Discovery>,
     fetch_schedule: Mutex<FetchSchedule>,
     /// Allows one fetch at a time; concurrent callers wait for its result.
@@ -54,21 +55,25 @@ impl Issuer {
     pub fn new(settings: IssuerSettings) -> Result<Self, IdentityError> {
         settings.check()?;
         Ok(Self {
+            outbound: Outbound {
+                ca_file: settings.authorities.clone(),
+                ..Outbound::default()
+            },
             settings,
-            allows_tls12: false,
             discovery: ArcSwapOption::empty(),
             fetch_schedule: Mutex::default(),
             fetch_limiter: ConcurrencyLimiter::new(NonZeroUsize::MIN),
         })
     }
 
-    /// Also accepts TLS 1.2 from this issuer and its endpoints, if `allow` is true.
+    /// Sets how this issuer and its endpoints are reached. A CA bundle in its own settings takes precedence.
     #[must_use]
-    pub fn allowing_tls12(self, allow: bool) -> Self {
-        Self {
-            allows_tls12: allow,
-            ..self
-        }
+    pub fn with_outbound(mut self, outbound: Outbound) -> Self {
+        self.outbound = Outbound {
+            ca_file: self.settings.authorities.clone().or(outbound.ca_file),
+            ..outbound
+        };
+        self
     }
 
     /// The issuer's configuration.
@@ -159,7 +164,7 @@ impl Issuer {
 
     /// Sends a request to one of the issuer's endpoints.
     pub(super) fn request(&self, endpoint: &Endpoint, request: IssuerRequest<'_>) -> Result<Vec<u8>, String> {
-        endpoint.send(request, self.settings.authorities.as_deref(), self.allows_tls12)
+        endpoint.send(request, &self.outbound)
     }
 
     pub(super) fn request_error(&self, reason: String) -> IdentityError {

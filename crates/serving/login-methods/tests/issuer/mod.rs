@@ -4,7 +4,9 @@ use harness::provider;
 use harness::user_agent as browser;
 
 use browser::Browser;
-use connect::Secret;
+use connect::{Outbound, Secret};
+use harness::certificates::{CertificateSpec, TestCa};
+use harness::external_server::StubServer;
 use identity::issuer::{
     BearerVerifier, ClaimRules, Issuer, IssuerSettings, SignOn, SignOnError, SignOnSettings,
 };
@@ -229,7 +231,10 @@ fn an_issuer_needs_tls_1_3_and_a_certificate_from_a_trusted_ca() {
         };
         let issuer = Issuer::new(settings).expect("the settings are valid");
         issuer
-            .allowing_tls12(allow_tls12)
+            .with_outbound(Outbound {
+                allow_tls12,
+                ..Outbound::default()
+            })
             .refresh(now())
             .map_err(|error| error.to_string())
     };
@@ -245,6 +250,27 @@ fn an_issuer_needs_tls_1_3_and_a_certificate_from_a_trusted_ca() {
     assert_eq!(refresh(&provider, Some(certificate.clone()), true), Ok(()));
     let tls12_error = refresh(&provider, Some(certificate), false).expect_err("TLS 1.2 is not allowed");
     assert!(tls12_error.contains("ProtocolVersion"), "{tls12_error}");
+}
+
+#[test]
+fn an_issuer_is_reached_with_the_outbound_settings() {
+    let directory = tempfile::tempdir().expect("the temporary directory is created");
+    let paths = TestCa::new("issuer").write(directory.path(), &CertificateSpec::default());
+    let server = StubServer::tls12(directory.path(), |_| String::new());
+    let proxy = StubServer::proxy(server.address);
+    let outbound = Outbound {
+        proxy: format!("http://{}", proxy.address).parse().ok(),
+        ca_file: paths.authorities,
+        allow_tls12: true,
+    };
+    let url = format!("https://{}", server.address);
+    let issuer = Issuer::new(IssuerSettings::new(&url)).expect("the settings are valid");
+    issuer
+        .with_outbound(outbound)
+        .refresh(now())
+        .expect_err("the discovery document is empty");
+    assert!(server.take_requests()[0].contains("/.well-known/"));
+    assert!(!proxy.take_requests().is_empty());
 }
 
 /// Ignored by default because Keycloak is 170 MB and takes a minute to start. To run the test, unpack

@@ -1,12 +1,14 @@
 //! A node's configuration as one typed struct, with its defaults and bounds. Unknown keys are rejected.
 
 mod cluster;
+mod outbound;
 mod postgres;
 mod regions;
 mod shard;
 mod sizing;
 
 pub use cluster::{ClusterConfig, SentinelConfig};
+pub use outbound::LoadedOutbound;
 pub use postgres::{DurabilityConfig, JournalConfig, PostgresConfig, parse_host_and_port};
 pub use shard::ShardConfig;
 
@@ -20,7 +22,7 @@ use backup::archiving::ArchiveConfig;
 use backup::data_directory::absolute_path;
 use backup::settings::BackupSettings;
 use connect::Tls;
-use connect::tls::{Credentials, KeyPairPaths, TlsPaths, TlsTable};
+use connect::tls::{KeyPairPaths, TlsTable};
 use journal_postgres::PostgresOptions;
 use node::NodeOptions;
 use serde::Deserialize;
@@ -51,6 +53,10 @@ pub struct Config {
     pub privacy: Option<topology::Privacy>,
     /// Where webhooks may be sent. Default: nowhere.
     pub webhooks: topology::Webhooks,
+    /// How the audit trail's witnesses are reached.
+    pub witnesses: topology::OutboundTable,
+    /// How identity providers are reached.
+    pub identity_providers: topology::OutboundTable,
     /// Initial authentication settings.
     pub access: AccessConfig,
     /// Logging to standard error.
@@ -62,6 +68,9 @@ pub struct Config {
     /// The loaded certificates.
     #[serde(skip)]
     pub loaded_tls: TlsConfig,
+    /// The validated settings of connections to external services.
+    #[serde(skip)]
+    pub loaded_outbound: LoadedOutbound,
     /// The file that this configuration was read from.
     #[serde(skip)]
     pub file: Option<PathBuf>,
@@ -248,14 +257,7 @@ impl Config {
             (Some(_), None) => bail!("server.key: is required with server.certificate"),
             (None, Some(_)) => bail!("server.certificate: is required with server.key"),
         };
-        if let Some(ca_file) = &mut self.webhooks.ca_file {
-            *ca_file = config_file.with_file_name("").join(&ca_file);
-            let paths = TlsPaths {
-                authorities: Some(ca_file.clone()),
-                ..TlsPaths::default()
-            };
-            Credentials::read(paths).context("webhooks.ca_file")?;
-        }
+        self.loaded_outbound = LoadedOutbound::read(self, config_file)?;
         self.loaded_tls = TlsConfig::read(self.tls.as_mut(), api_key_pair, config_file)?;
         let tls = self.loaded_tls.outbound_tls();
         if let Some(postgres) = &mut self.journal.postgres {
@@ -461,11 +463,14 @@ impl Config {
             tls: self.loaded_tls.server_tls(callers),
             console: Some(web_console::router()),
             relying_party: self.server.public_url.clone(),
-            tls12_issuers: self.access.tls12_issuers.clone(),
+            outbound: api::OutboundConfig {
+                identity_providers: self.loaded_outbound.identity_providers.clone(),
+                tls12_issuers: self.access.tls12_issuers.clone(),
+                witnesses: self.loaded_outbound.witnesses.clone(),
+            },
             webhooks: api::WebhookConfig {
                 allow: self.webhooks.allow.clone(),
-                ca_file: self.webhooks.ca_file.clone(),
-                allow_tls12: self.webhooks.allow_tls12,
+                outbound: self.loaded_outbound.webhooks.clone(),
             },
             collectors: CertificateExpiry::from_config(self)
                 .into_iter()

@@ -174,3 +174,23 @@ fn a_postgresql_journal_requires_durability_and_a_key_file() {
         assert!(error.contains(field), "{field}: {error}");
     }
 }
+
+#[test]
+fn outbound_settings_are_checked_and_apply_to_one_service() {
+    for table in ["webhooks", "witnesses", "identity_providers"] {
+        for (key, value) in [
+            ("proxy", "http://me:secret@localhost:1"),
+            ("ca_file", "missing.pem"),
+        ] {
+            let error = read_config(&format!("{table}.{key} = {value:?}")).unwrap_err();
+            let error = format!("{error:#}");
+            assert!(
+                error.contains(&format!("{table}.{key}")) && !error.contains("secret"),
+                "{error}"
+            );
+        }
+    }
+    let config = read_config("identity_providers.proxy = \"http://localhost:1\"").unwrap();
+    let outbound = config.api_config().outbound;
+    assert!(outbound.identity_providers.proxy.is_some() && outbound.witnesses.proxy.is_none());
+}

@@ -27,7 +27,7 @@
         argv: "{{ shanraq_cluster + ['status'] + shanraq_selection }}"
       register: shanraq_status
       until: shanraq_status.rc == 0
-      retries: "{{ shanraq_health_seconds // 3 }}"
+      retries: "{{ shanraq_health_seconds | int // 3 }}"
       delay: 3
       changed_when: false
       when: shanraq_new_hosts | length == ansible_play_batch | length
@@ -60,6 +60,6 @@
         argv: "{{ shanraq_cluster + ['status'] + shanraq_selection }}"
       register: shanraq_status
       until: shanraq_status.rc == 0
-      retries: "{{ shanraq_health_seconds // 3 }}"
+      retries: "{{ shanraq_health_seconds | int // 3 }}"
       delay: 3
       changed_when: false

@@ -1,4 +1,4 @@
-//! Alerts about abuse, the incident service, autoscaling, updates and the writer's capacity.
+//! Alerts about abuse, mail, webhooks, the incident service, autoscaling, updates and the writer's capacity.
 
 use super::{Alert, alert};
 use crate::Severity::Ticket;
@@ -47,6 +47,7 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             "updates",
         ),
     ]);
+    alerts.extend(delivery_alerts(topology));
     if topology.nodes {
         alerts.push(alert(
             "AbuseDetected",
@@ -63,6 +64,32 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             "max by (flag) (shanraq_autoscale_flag{flag!=\"forecast_dropped\"}) > 0",
             "The autoscaler has reported {{ $labels.flag }} for 15 minutes.",
             "capacity",
+        ));
+    }
+    alerts
+}
+
+fn delivery_alerts(topology: &Topology) -> Vec<Alert> {
+    let mut alerts = Vec::new();
+    if topology.nodes {
+        alerts.push(alert(
+            "WebhookIsStuck",
+            Ticket,
+            "15m",
+            // Only the writer delivers. The window bridges a failover, until the new writer's first attempt fails.
+            "max(max_over_time(shanraq_webhooks_failing[1m])) > 0",
+            "A webhook cannot deliver an event, which holds up all its later events.",
+            "webhooks",
+        ));
+    }
+    if topology.monitor().pages_only_by_mail() {
+        alerts.push(alert(
+            "PagesMayBeLost",
+            Ticket,
+            "15m",
+            "count(alertmanager_build_info{version=~\"0[.]2[0-7][.].*\"}) > 0",
+            "Pages are sent only by mail, and Alertmanager before 0.28 can count a refused mail as delivered.",
+            "monitor",
         ));
     }
     alerts

@@ -147,7 +147,7 @@ spec:
         - { name: shared-memory, emptyDir: { medium: Memory } }
         - { name: tmp, emptyDir: {} }
         {{- if $vault }}
-        - { name: vault, secret: {{ include "shanraq.vaultSecret" $.Values.keyProvider.vault }} }
+        - {{ include "shanraq.vaultVolume" $.Values.keyProvider.vault }}
         {{- end }}
         {{- with $outbound }}
         - { name: outbound, secret: { secretName: {{ quote . }}, defaultMode: 288 } }

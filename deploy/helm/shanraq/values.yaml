@@ -84,6 +84,9 @@ keyProvider:
     address: ""
     key: ledger
     mount: transit
+    # An HTTP proxy, as http://host:port.
+    proxy: ""
+    allowTls12: false
     namespace: ""
     # token, approle or kubernetes.
     auth: token

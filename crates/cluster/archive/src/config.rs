@@ -201,7 +201,7 @@ impl ArchiveLocation {
             ca_file: self.authorities.clone(),
             allow_tls12: self.allow_tls12,
         };
-        let tls = outbound.tls(!endpoint.starts_with("http://"));
+        let tls = outbound.tls(!endpoint.to_ascii_lowercase().starts_with("http://"));
         tls.map_err(|error| self.config_error(format!("ca_file: {error}")))
     }
 }

@@ -121,7 +121,7 @@ impl Archive {
             );
         }
         let endpoint = self.endpoint.as_deref().unwrap_or("https://");
-        check_proxy("archive", self.proxy.as_deref(), endpoint)
+        check_proxy("archive.proxy", self.proxy.as_deref(), endpoint)
     }
 
     /// Requires an STS endpoint for a custom store, so that a token meant for that store is not sent to

@@ -26,7 +26,7 @@ impl OutboundTable {
         if let Some(file) = &self.ca_file {
             check_path(&format!("{table}.ca_file"), file)?;
         }
-        check_proxy(table, self.proxy.as_deref(), endpoint)
+        check_proxy(&format!("{table}.proxy"), self.proxy.as_deref(), endpoint)
     }
 }
 
@@ -45,9 +45,9 @@ pub fn check_tls12_issuers(field: &str, urls: &[String]) -> Result<(), TopologyE
     }
 }
 
-/// Checks the `proxy` of the table `table`, whose service is at `endpoint`. The error omits the value, which
+/// Checks the proxy in the key `field`, whose service is at `endpoint`. The error omits the value, which
 /// may contain a password.
-pub(crate) fn check_proxy(table: &str, proxy: Option<&str>, endpoint: &str) -> Result<(), TopologyError> {
+pub(crate) fn check_proxy(field: &str, proxy: Option<&str>, endpoint: &str) -> Result<(), TopologyError> {
     let Some(proxy) = proxy else {
         return Ok(());
     };
@@ -69,5 +69,5 @@ pub(crate) fn check_proxy(table: &str, proxy: Option<&str>, endpoint: &str) -> R
         (false, _) => "must be http://host:port, without a user name, a password or a path",
         (true, false) => "applies only to a service that is reached by https://",
     };
-    Err(TopologyError::field(format!("{table}.proxy"), problem))
+    Err(TopologyError::field(field, problem))
 }

@@ -73,7 +73,7 @@ impl LogStore {
                 check_path(&format!("logs.{name}"), file)?;
             }
         }
-        check_proxy("logs", self.proxy.as_deref(), &self.to)
+        check_proxy("logs.proxy", self.proxy.as_deref(), &self.to)
     }
 }
 

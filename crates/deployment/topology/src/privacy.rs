@@ -1,5 +1,7 @@
 //! The `[privacy]` table, which a topology passes on to its nodes.
 
+use crate::TopologyError;
+use crate::external::check_proxy;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,6 +18,12 @@ pub struct Privacy {
     /// The CA of Vault's certificate. Default: the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vault_ca_file: Option<PathBuf>,
+    /// An HTTP proxy through which Vault is reached: `http://host:port`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vault_proxy: Option<String>,
+    /// Whether Vault may use TLS 1.2. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vault_allow_tls12: bool,
     /// `token`, `approle` or `kubernetes`. Default: `token`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vault_auth: Option<String>,
@@ -28,6 +36,14 @@ pub struct Privacy {
 }
 
 impl Privacy {
+    pub(crate) fn check(&self) -> Result<(), TopologyError> {
+        check_proxy(
+            "privacy.vault_proxy",
+            self.vault_proxy.as_deref(),
+            &self.key_store,
+        )
+    }
+
     /// The Vault settings that are set, named as in a key file.
     #[must_use]
     pub fn vault_settings(&self) -> BTreeMap<String, String> {
@@ -35,6 +51,8 @@ impl Privacy {
         let settings = [
             ("token_file", self.vault_token_file.as_ref().map(text)),
             ("ca_file", self.vault_ca_file.as_ref().map(text)),
+            ("proxy", self.vault_proxy.clone()),
+            ("allow_tls12", self.vault_allow_tls12.then(|| "true".to_owned())),
             ("auth", self.vault_auth.clone()),
             ("role", self.vault_role.clone()),
             ("auth_mount", self.vault_auth_mount.clone()),

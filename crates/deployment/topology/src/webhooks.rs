@@ -44,7 +44,7 @@ impl Webhooks {
             .iter()
             .find(is_plaintext)
             .map_or("https://", String::as_str);
-        check_proxy("webhooks", self.proxy.as_deref(), endpoint)?;
+        check_proxy("webhooks.proxy", self.proxy.as_deref(), endpoint)?;
         match self.allow.iter().position(|entry| !is_origin(entry)) {
             None => Ok(()),
             Some(index) => Err(TopologyError::field(

@@ -33,6 +33,12 @@ pub struct ProviderArgs {
     /// The CA bundle that verifies Vault's certificate. Default: the system's CAs.
     #[arg(long, value_name = "FILE")]
     vault_ca_file: Option<PathBuf>,
+    /// Reach Vault through this HTTP proxy: `http://host:port`.
+    #[arg(long, value_name = "URL")]
+    vault_proxy: Option<String>,
+    /// Whether Vault may use TLS 1.2. Default: `false`.
+    #[arg(long, value_name = "BOOLEAN", value_parser = ["true", "false"])]
+    vault_allow_tls12: Option<String>,
     /// The path at which the transit secrets engine is mounted. Default: `transit`.
     #[arg(long, value_name = "PATH")]
     vault_mount: Option<String>,
@@ -64,6 +70,8 @@ impl ProviderArgs {
             ("vault", "key", self.vault_key.clone()),
             ("vault", "token_file", absolute(&self.vault_token_file)?),
             ("vault", "ca_file", absolute(&self.vault_ca_file)?),
+            ("vault", "proxy", self.vault_proxy.clone()),
+            ("vault", "allow_tls12", self.vault_allow_tls12.clone()),
             ("vault", "mount", self.vault_mount.clone()),
             ("vault", "namespace", self.vault_namespace.clone()),
             ("vault", "auth", self.vault_auth.clone()),

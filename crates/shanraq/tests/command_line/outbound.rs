@@ -1,10 +1,11 @@
-//! A standalone node that reaches a service through a proxy, with a private CA and TLS 1.2.
+//! External services that are reached through a proxy, with a private CA and TLS 1.2.
 
 use harness::binary::shanraq;
 use harness::certificates::{CertificateSpec, TestCa};
 use harness::external_server::StubServer;
 use harness::node::Node;
 use harness::wait::eventually;
+use std::io::Write as _;
 use tempfile::TempDir;
 
 const WITNESS_KEY: &str = "witness+96e66161+BAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
@@ -85,4 +86,28 @@ fn a_witness_is_reached_through_the_proxy_and_needs_an_ed25519_key() {
             .any(|head| head.starts_with("POST /add-checkpoint"))
     });
     assert!(!fixture.proxy.take_requests().is_empty());
+}
+
+#[test]
+fn vault_is_reached_through_the_proxy_and_with_tls_1_2_only_if_allowed() {
+    let directory = tempfile::tempdir().unwrap();
+    let paths = TestCa::new("vault").write(directory.path(), &CertificateSpec::default());
+    let server = StubServer::tls12(directory.path(), |_| "{}".to_owned());
+    let proxy = StubServer::proxy(server.address);
+    let mut token = tempfile::NamedTempFile::new().unwrap();
+    token.write_all(b"token").unwrap();
+    for vault_allow_tls12 in [false, true] {
+        let privacy = topology::Privacy {
+            key_store: format!("https://{}/accounts/main", server.address),
+            vault_token_file: Some(token.path().to_owned()),
+            vault_ca_file: paths.authorities.clone(),
+            vault_proxy: Some(format!("http://{}", proxy.address)),
+            vault_allow_tls12,
+            ..topology::Privacy::default()
+        };
+        let store = key_providers::open_key_store(&privacy.key_store, privacy.vault_settings()).unwrap();
+        let _ = store.read("object");
+        assert!(!proxy.take_requests().is_empty());
+        assert_ne!(server.take_requests().is_empty(), vault_allow_tls12);
+    }
 }

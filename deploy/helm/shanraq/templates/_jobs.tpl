@@ -41,6 +41,8 @@ template:
           {{- end }}
           {{- if $vault.address }}
           {{- $settings := set (pick $vault "address" "key" "mount") "token_file" "/vault/token" }}
+          {{- with $vault.proxy }}{{ $_ := set $settings "proxy" . }}{{ end }}
+          {{- if $vault.allowTls12 }}{{ $_ := set $settings "allow_tls12" "true" }}{{ end }}
           {{- with $vault.namespace }}{{ $_ := set $settings "namespace" . }}{{ end }}
           {{- if $vault.privateCa }}{{ $_ := set $settings "ca_file" "/vault/authorities.pem" }}{{ end }}
           - {{ printf "--vault=%s" (merge $settings $login | toJson) | quote }}
@@ -66,6 +68,8 @@ template:
         {{- if $vault.address }}
           # The key file may name the address or the files of an earlier deployment.
           - { name: SHANRAQ_VAULT_ADDRESS, value: {{ quote $vault.address }} }
+          - { name: SHANRAQ_VAULT_PROXY, value: {{ $vault.proxy | default "none" | quote }} }
+          - { name: SHANRAQ_VAULT_ALLOW_TLS12, value: {{ $vault.allowTls12 | default false | quote }} }
           - { name: SHANRAQ_VAULT_TOKEN_FILE, value: /vault/token }
           {{- range $name, $value := $login }}
           - { name: SHANRAQ_VAULT_{{ upper $name }}, value: {{ quote $value }} }

@@ -8,8 +8,7 @@ use crate::settings::{Settings, invalid};
 use account_keys::CredentialState;
 use auth::Login;
 use connect::http::{self, HttpRequest, Options};
-use connect::tls::{Credentials, TlsPaths};
-use connect::{Address, Host, Secret, Tls, Token};
+use connect::{Address, Host, Outbound, Proxy, Secret, Token};
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -22,6 +21,8 @@ pub(crate) const SETTINGS: &[&str] = &[
     "key",
     "token_file",
     "ca_file",
+    "proxy",
+    "allow_tls12",
     "mount",
     "namespace",
     "auth",
@@ -38,7 +39,7 @@ const REASON_CHARACTERS_MAX: usize = 300;
 pub(crate) struct Vault {
     address: Address,
     is_tls: bool,
-    ca_file: Option<PathBuf>,
+    outbound: Outbound,
     token_file: PathBuf,
     login: Option<Login>,
     /// `/v1`, and the namespace, if any. Vault accepts a namespace as a prefix of the path.
@@ -79,11 +80,10 @@ impl Vault {
                 format!("{key:?} is a path; give only the key's name"),
             ));
         }
-        let ca_file = settings.optional("ca_file").map(|_| settings.path("ca_file"));
         Ok(Self {
             address,
             is_tls,
-            ca_file: ca_file.transpose()?,
+            outbound: parse_outbound(&settings, is_tls)?,
             token_file: settings.path("token_file")?,
             login: Login::new(&settings)?,
             api_root,
@@ -93,18 +93,9 @@ impl Vault {
     }
 
     fn options(&self, token: Option<&Secret>) -> Result<Options, String> {
-        let credentials = self.is_tls.then(|| match &self.ca_file {
-            Some(ca_file) => Credentials::read(TlsPaths {
-                authorities: Some(ca_file.clone()),
-                ..TlsPaths::default()
-            }),
-            None => Credentials::of_system(),
-        });
-        let credentials = credentials
-            .transpose()
-            .map_err(|error| format!("ca_file: {error}"))?;
+        let tls = self.outbound.tls(self.is_tls);
         Ok(Options {
-            tls: credentials.map_or(Tls::Off, Tls::On),
+            tls: tls.map_err(|error| format!("ca_file: {error}"))?,
             // Vault accepts its token as a bearer token.
             token: token.cloned().map_or(Token::None, Token::Key),
             ..Options::new(REQUEST_TIMEOUT)
@@ -131,7 +122,13 @@ impl Vault {
         let options = self.options(token)?;
         let mut backoff = Backoff::start();
         loop {
-            let response = http::send(&self.address, &path, request, &options);
+            let response = http::send_through(
+                self.outbound.proxy.as_ref(),
+                &self.address,
+                &path,
+                request,
+                &options,
+            );
             let response = response.map_err(|error| error.to_string())?;
             if !matches!(response.status, 412 | 429) || !backoff.wait() {
                 return Ok(Response {
@@ -177,6 +174,25 @@ impl KeyProvider for Vault {
         }
         Ok(state)
     }
+}
+
+fn parse_outbound(settings: &Settings<'_>, is_tls: bool) -> Result<Outbound, KeyError> {
+    // With `none`, an environment variable can override a key file whose proxy is out of reach.
+    let proxy = settings.optional("proxy").filter(|url| *url != "none");
+    if proxy.is_some() && !is_tls {
+        return Err(invalid("proxy", "applies only to an https:// address"));
+    }
+    let proxy = proxy.map(str::parse::<Proxy>).transpose();
+    let ca_file = settings.optional("ca_file").map(|_| settings.path("ca_file"));
+    let allow_tls12 = settings
+        .optional("allow_tls12")
+        .unwrap_or("false")
+        .parse::<bool>();
+    Ok(Outbound {
+        proxy: proxy.map_err(|error| invalid("proxy", error.to_string()))?,
+        ca_file: ca_file.transpose()?,
+        allow_tls12: allow_tls12.map_err(|_| invalid("allow_tls12", "must be true or false"))?,
+    })
 }
 
 /// Returns the server's address, and whether it uses TLS. Plaintext is allowed only on loopback.

@@ -51,6 +51,7 @@ impl Topology {
         self.identity_providers
             .iter()
             .try_for_each(|it| it.check("identity_providers", "https://"))?;
+        self.privacy.iter().try_for_each(crate::Privacy::check)?;
         self.logs.iter().try_for_each(LogStore::check)?;
         self.traces.iter().try_for_each(Traces::check)?;
         crate::autoscale::check(self)?;

@@ -28,6 +28,7 @@
 {{- $small := include "shanraq.containerSettings" (list $ $values.image 10 128) }}
 {{- $readsArchive := and (has $role (list "reader" "projection")) $.Values.archive.readerSecret }}
 {{- $archive := and (or (eq $role "node") $readsArchive) $.Values.archive.settings }}
+{{- $outbound := and (has $role (list "node" "reader")) $.Values.secrets.outbound }}
 {{- $vault := and (has $role (list "node" "reader" "projection")) $.Values.keyProvider.vault.address }}
 ---
 apiVersion: apps/v1
@@ -130,6 +131,9 @@ spec:
           {{- end }}
           volumeMounts:
             {{- include "shanraq.mounts" . | nindent 12 }}
+            {{- if $outbound }}
+            - { name: outbound, mountPath: /outbound, readOnly: true }
+            {{- end }}
             {{- if $archive }}
             - { name: archive, mountPath: /archive-credentials, readOnly: true }
             {{- end }}
@@ -145,6 +149,9 @@ spec:
         - { name: tmp, emptyDir: {} }
         {{- if $vault }}
         - {{ include "shanraq.vaultVolume" $.Values.keyProvider.vault }}
+        {{- end }}
+        {{- with $outbound }}
+        - { name: outbound, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
         {{- end }}
         {{- if not $values.storage }}
         - { name: data, emptyDir: {} }

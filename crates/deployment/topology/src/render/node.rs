@@ -62,7 +62,7 @@ silent_after_ms = 1200
 [log]
 level = \"info\"
 format = \"ecs\"
-{access}{archive}{privacy}{webhooks}{traces}{tls}",
+{access}{archive}{privacy}{outbound}{traces}{tls}",
         advertise = host_port(host, topology.ports.node),
         compression = if topology.link().compression {
             "compression = true\n"
@@ -72,7 +72,7 @@ format = \"ecs\"
         access = access_table(topology, secrets),
         archive = optional_table("archive", node_archive(topology).as_ref()),
         privacy = optional_table("privacy", topology.privacy.as_ref()),
-        webhooks = optional_table("webhooks", topology.webhooks.as_ref()),
+        outbound = outbound_tables(topology),
         traces = optional_table("traces", topology.traces.as_ref()),
         public = public_url_line(topology),
         data = directories.node().display(),
@@ -131,6 +131,12 @@ fn monitors_line(topology: &Topology, host: &Host) -> String {
 fn node_archive(topology: &Topology) -> Option<Archive> {
     let archive = topology.archive.as_ref().or(topology.archive_of_pruned_blocks());
     archive.map(Archive::for_node)
+}
+
+fn outbound_tables(topology: &Topology) -> String {
+    optional_table("webhooks", topology.webhooks.as_ref())
+        + &optional_table("witnesses", topology.witnesses.as_ref())
+        + &optional_table("identity_providers", topology.identity_providers.as_ref())
 }
 
 /// Copies an optional table from the topology into the node's configuration.

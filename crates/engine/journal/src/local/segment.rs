@@ -230,12 +230,17 @@ impl Segment {
 
     /// Returns the position of the last nonzero byte at or after `offset`, if any.
     pub(crate) fn last_nonzero(&mut self, offset: u64) -> Result<Option<u64>, JournalError> {
+        static ZERO_PAGE: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
         let mut last = None;
         let mut chunk_offset = offset;
         while chunk_offset < self.length {
             let length = self.read_ahead.max(1 << 20).min(self.length - chunk_offset);
             let bytes = self.read_bytes(chunk_offset, length)?;
-            if let Some(position) = bytes.iter().rposition(|&byte| byte != 0) {
+            // Most chunks are all zeros, and comparing slices is much faster than searching byte by byte.
+            let has_data = bytes
+                .chunks(ZERO_PAGE.len())
+                .any(|page| *page != ZERO_PAGE[..page.len()]);
+            if has_data && let Some(position) = bytes.iter().rposition(|&byte| byte != 0) {
                 last = Some(chunk_offset + position as u64);
             }
             chunk_offset += length;

@@ -49,6 +49,8 @@ enum Task {
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
     },
+    /// Run the slowest property tests with all their seeds.
+    Properties,
     /// Run the cluster tests that the merge gate leaves out, such as the migration to TLS. Requires root.
     Clusters {
         /// Run only the tests that match this nextest filterset.
@@ -114,6 +116,7 @@ fn main() -> ExitCode {
         Task::Test(options) => gate::run(&options),
         Task::Setup => setup::install(),
         Task::Bank { first, seeds } => tier::test_bank(first, seeds),
+        Task::Properties => tier::test_properties(),
         Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),
         Task::Bench(options) => bench::run(&options),

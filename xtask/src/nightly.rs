@@ -28,6 +28,12 @@ pub struct Options {
 enum Suite {
     /// Run 200 seeds of the whole-bank test.
     Bank,
+    /// Run the slowest property tests with all their seeds.
+    Properties,
+    /// Compare 300 queries of each kind with the reference model.
+    Scale,
+    /// Send 10 random requests to each operation of the REST API.
+    Schemathesis,
     /// Run the cluster tests that the merge gate leaves out.
     Clusters,
     /// Install, upgrade and remove the Debian package and the container image.
@@ -116,6 +122,9 @@ impl Suite {
     fn arguments(self) -> &'static [&'static str] {
         match self {
             Self::Bank => &["bank"],
+            Self::Properties => &["properties"],
+            Self::Scale => &["scale", "--transfers", "50000", "--seed", "1"],
+            Self::Schemathesis => &["schemathesis", "--examples", "10"],
             Self::Clusters => &["clusters"],
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],

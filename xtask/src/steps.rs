@@ -219,7 +219,7 @@ impl Step {
             ),
             Self::Schemathesis => {
                 let options = schemathesis::Options {
-                    examples: 10,
+                    examples: 3,
                     seed: 1,
                     path: None,
                 };
@@ -233,7 +233,7 @@ impl Step {
             Self::Scale => {
                 let options = ScaleOptions {
                     transfers: 50_000,
-                    questions: 100,
+                    questions: 30,
                     seed: Some(1),
                     release: false,
                 };

@@ -28,6 +28,9 @@ const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|clus
     or package(local-cluster) and test(/^(loopback|netns|alerts::situations)::/))";
 const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
 const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
+/// The property tests that run more seeds if `SHANRAQ_LONG` is 1.
+const PROPERTY_TESTS: &str = "package(shanraq-ledger) and test(/^random_histories::/) \
+    or package(state) and test(/^compliance::/) or package(sql-projection) and test(/^histories::/)";
 const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
 /// Of the ignored tests, these need root.
 const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluster))";
@@ -65,6 +68,13 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
         .env("BANK_FIRST_SEED", first.to_string())
         .env("BANK_SEEDS", count.to_string());
     run(command.arg("--no-capture"))
+}
+
+/// Runs all seeds of the property tests whose first seeds the merge gate runs.
+pub fn test_properties() -> Result<()> {
+    setup::install()?;
+    let mut command = nextest_command(PROPERTY_TESTS, "all")?;
+    run(command.args(["--profile", "long"]).env("SHANRAQ_LONG", "1"))
 }
 
 pub fn test_with_vault() -> Result<()> {

@@ -286,7 +286,7 @@ fn is_long_run() -> bool {
 
 #[test]
 fn the_engine_agrees_with_the_naive_model() {
-    let (seeds, steps) = if is_long_run() { (3_000, 1_000) } else { (400, 500) };
+    let (seeds, steps) = if is_long_run() { (3_000, 1_000) } else { (96, 500) };
     let mut result_counts: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..seeds {
         println!("seed {seed}");

@@ -119,6 +119,8 @@ impl ClientGenerator {
                 .arg(&self.spec_url)
                 .arg("--additional-properties=withGoMod=false")
                 .arg("--global-property=models,apis,supportingFiles,modelTests=false,apiTests=false,modelDocs=false,apiDocs=false")
+                // The optimizing compiler costs more than it saves in so short a run.
+                .env("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1")
                 .env("JAVA_OPTS", "-Dlog.level=warn"),
         )?;
         let go = |arguments: &[&str]| {

@@ -5,7 +5,12 @@ the request without it. The API also parses numbers, nulls and requests that omi
 invalid.
 """
 
+import gc
+
 import schemathesis
+
+# Generating requests allocates many short-lived objects, so the default threshold collects far too often.
+gc.set_threshold(100_000)
 
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]

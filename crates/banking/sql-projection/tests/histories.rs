@@ -7,9 +7,6 @@ use projection::CheckResult;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// Narrow this range to reproduce a failure.
-const SEEDS: std::ops::Range<u64> = 0..4;
-
 fn check(projector: &mut projection::Projector) -> CheckResult {
     std::iter::repeat_with(|| projector.check(300).unwrap())
         .flatten()
@@ -53,7 +50,9 @@ fn the_check_finds_changed_and_deleted_rows() {
 #[ignore = "needs PostgreSQL"]
 fn tables_match_the_model_for_random_histories() {
     let fixture = Fixture::start();
-    for seed in SEEDS {
+    let is_long_run = std::env::var_os("SHANRAQ_LONG").is_some();
+    let seeds = if is_long_run { 0..4 } else { 0..2 };
+    for seed in seeds {
         eprintln!("seed {seed}");
         let database = format!("books_{seed}");
         fixture.create_database(&database, 10);

@@ -268,6 +268,11 @@ fn every_alert_fires_when_it_should_and_not_otherwise() {
         let (succeeded, output) = run("promtool", &["check", "rules", file]);
         assert!(succeeded, "{output}");
     }
+    // The alerts on requests need none of the hourly rules, which are slow to evaluate.
+    let recorded = monitor.read("recorded.yml");
+    let (frequent_rules, _) = recorded.split_once("  - name: hours\n").unwrap();
+    let frequent_file = monitor.0.path().join("frequent.yml");
+    fs::write(&frequent_file, frequent_rules).unwrap();
     // Test each rule in its own file, because Prometheus evaluates every rule of a file at every step.
     let mut tests = Vec::new();
     for (index, case) in CASES.iter().enumerate() {
@@ -288,7 +293,7 @@ fn every_alert_fires_when_it_should_and_not_otherwise() {
         .unwrap();
         let mut files = vec![format!("{:?}", path_string(&rule_file))];
         if case.alert.starts_with("Requests") {
-            files.push(format!("{:?}", monitor.path_of("recorded.yml")));
+            files.push(format!("{:?}", path_string(&frequent_file)));
         }
         let header = format!(
             "rule_files: [{}]\nevaluation_interval: 15s\ntests:\n",

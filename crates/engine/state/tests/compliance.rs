@@ -79,7 +79,9 @@ fn is_one_chain(events: &[ledger::Transfer]) -> bool {
 #[test]
 fn limits_freezes_and_closed_periods_agree_with_the_model_across_restores() {
     let mut total = [0; 4];
-    for seed in 0..150 {
+    let is_long_run = std::env::var_os("SHANRAQ_LONG").is_some();
+    let seeds = if is_long_run { 0..150 } else { 0..40 };
+    for seed in seeds {
         total
             .iter_mut()
             .zip(run_history(seed))

@@ -6,6 +6,7 @@
 
 mod process;
 mod server;
+mod template;
 
 pub use process::binary_path;
 pub use server::{Server, StopMode};
@@ -94,16 +95,7 @@ impl Servers {
 
     fn start_primary(options: &Options, root: &Path, password: &str, settings: &[String]) -> Server {
         let data_directory = root.join("pg1");
-        run_as_postgres(
-            Command::new(process::binary_path("initdb"))
-                .arg("--pgdata")
-                .arg(&data_directory)
-                .args(["--no-sync", "--no-locale", "--encoding=UTF8", "--data-checksums"])
-                .args(["--auth=scram-sha-256", "--username", SUPERUSER])
-                .arg(format!("--wal-segsize={}", options.wal_segment_mib))
-                .arg("--pwfile")
-                .arg(root.join("password")),
-        );
+        template::create_data_directory(&data_directory, options.wal_segment_mib, password);
         let mut text = String::from("listen_addresses = '127.0.0.1'\nlogging_collector = off\n");
         text.push_str("log_min_messages = log\nwal_level = replica\nmax_wal_senders = 10\n");
         text.push_str("hot_standby = on\nwal_keep_size = 256MB\n");

@@ -254,6 +254,7 @@ impl Server {
     pub fn wait_for_in(&self, database: &str, sql: &str, expected: &str) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
+            let attempt_started = Instant::now();
             let output = self.try_sql(database, sql);
             if output.as_deref() == Ok(expected) {
                 return;
@@ -264,7 +265,8 @@ impl Server {
                 self.name,
                 self.log()
             );
-            std::thread::sleep(POLL_INTERVAL);
+            // Every attempt starts psql and a backend, which take the CPU from the awaited work.
+            std::thread::sleep(attempt_started.elapsed().clamp(POLL_INTERVAL, 10 * POLL_INTERVAL));
         }
     }
 

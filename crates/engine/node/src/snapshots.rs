@@ -132,7 +132,7 @@ pub fn prune(
     }
     let is_usable = |path: &PathBuf| {
         read_position(storage, path).is_ok_and(|position| position.is_within(history))
-            && ChunkReader::open(storage, path, keys).is_ok_and(ChunkReader::is_intact)
+            && ChunkReader::open(storage, path, keys).is_ok_and(ChunkReader::ends_intact)
     };
     let recovery_index = paths.iter().rposition(is_usable);
     for (index, path) in paths[..surplus].iter().enumerate() {

@@ -142,7 +142,7 @@ impl ChunkReader {
     }
 
     /// Authenticates the whole file.
-    pub(super) fn is_intact(mut self) -> bool {
+    pub(super) fn ends_intact(mut self) -> bool {
         io::copy(&mut self, &mut io::sink()).is_ok()
     }
 }
@@ -198,10 +198,10 @@ mod tests {
             let open = || ChunkReader::open(&FileSystem, &path, &keys).unwrap();
             let mut read_back = Vec::new();
             open().read_to_end(&mut read_back).unwrap();
-            assert!(read_back == plaintext && open().is_intact(), "{length} bytes");
+            assert!(read_back == plaintext && open().ends_intact(), "{length} bytes");
             let last_chunk_at = HEADER_BYTES + (length - 1) / CHUNK_BYTES * (PREFIX_BYTES + CHUNK_BYTES);
             file.set_length(last_chunk_at as u64).unwrap();
-            assert!(!open().is_intact(), "{length} bytes");
+            assert!(!open().ends_intact(), "{length} bytes");
         }
     }
 }

@@ -223,10 +223,17 @@ fn screened_fields(view: PaymentView<'_>, is_truncated: bool) -> Map<String, Val
         &payment.creditor,
         &payment.ultimate_creditor,
     ];
-    let lines: BTreeSet<&String> = parties.iter().flat_map(|party| &party.address_lines).collect();
+    // The lines keep their order, because a name may continue on the next one.
+    let mut addresses = BTreeSet::new();
+    let lines: Vec<&String> = parties
+        .iter()
+        .map(|party| &party.address_lines)
+        .filter(|address| addresses.insert(*address))
+        .flatten()
+        .collect();
     let bics = parties.iter().filter_map(|party| party.bic.as_ref());
     let agents: BTreeSet<&String> = bics.chain(&payment.other_agents).collect();
-    [("address_lines", lines), ("other_agents", agents)]
+    [("address_lines", lines), ("other_agents", Vec::from_iter(agents))]
         .into_iter()
         .filter(|(_, texts)| !texts.is_empty())
         .map(|(key, texts)| (key.to_owned(), json!(texts)))

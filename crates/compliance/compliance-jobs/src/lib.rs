@@ -6,6 +6,7 @@
 
 #![deny(missing_docs)]
 
+mod bank_accounts;
 mod books;
 mod coverage;
 mod facts;

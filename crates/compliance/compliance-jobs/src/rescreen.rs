@@ -162,14 +162,15 @@ impl Service {
     }
 
     async fn rescreen(&self, screener: &Arc<Screener>, items: Vec<Item>) -> Result<(), ComplianceError> {
-        let (screener, node) = (screener.clone(), self.node.clone());
-        let findings = compute(move || {
-            let mut run = screener.start(&node, "");
+        let searcher = screener.clone();
+        let flagged = compute(move || {
+            let mut search = searcher.start();
             for (target, transfer, json) in items {
-                run.screen(target, transfer.as_ref(), &json);
+                search.screen(target, transfer.as_ref(), &json);
             }
-            run.findings
+            search.flagged
         });
+        let findings = screener.findings(&self.node, String::new(), flagged.await?);
         for findings in findings.await?.chunks(FINDINGS_PER_COMMAND) {
             self.submit(ComplianceAction::Record(findings.to_vec()), Vec::new())
                 .await?;

@@ -1,6 +1,6 @@
 //! Screens metadata against the lists in force, and turns the hits into findings.
 
-mod bank_accounts;
+mod own_numbers;
 mod run;
 mod scope;
 
@@ -132,8 +132,9 @@ impl Service {
         deadline: Instant,
     ) -> Option<(Screened, Vec<Target>)> {
         let (screener, node) = (self.screener().await.ok()??, self.node.clone());
-        let screened = tokio::task::spawn_blocking(move || {
-            let mut run = screener.start(&node, &sender);
+        let searcher = screener.clone();
+        let searched = tokio::task::spawn_blocking(move || {
+            let mut search = searcher.start();
             let mut named = Vec::new();
             for subject in subjects {
                 if Instant::now() >= deadline {
@@ -143,17 +144,20 @@ impl Service {
                     .decrypt_metadata(Some(subject.metadata))
                     .ok()?
                     .unwrap_or_default();
-                if run.screen(subject.target, subject.transfer.as_ref(), &json) {
+                if search.screen(subject.target, subject.transfer.as_ref(), &json) {
                     named.push(subject.target);
                 }
             }
-            let screened = Screened {
-                revision: screener.revision,
-                findings: run.findings,
-            };
-            Some((screened, named))
+            Some((search.flagged, named))
         });
-        screened.await.ok()?
+        let (flagged, named) = searched.await.ok()??;
+        let findings = Box::pin(screener.findings(&self.node, sender, flagged));
+        let findings = tokio::time::timeout_at(deadline.into(), findings).await.ok()?;
+        let screened = Screened {
+            revision: screener.revision,
+            findings: findings.ok()?,
+        };
+        Some((screened, named))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{Obstacle, Service};
 use controls::Controls;
-use controls::compliance::{CaseStatus, Compliance};
+use controls::compliance::CaseStatus;
 use ledger::{Account, AccountId, TransferId};
 use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,19 +26,6 @@ pub(crate) struct SharedText {
     pub co_owners: Vec<Account>,
     /// The transfers whose text needs the account's key although it may not be one of their two accounts.
     transfers: BTreeSet<TransferId>,
-}
-
-/// The accounts that are reconciled or exempt from monitoring. Destruction cannot be undone, so every other account
-/// counts as a customer's.
-fn bank_accounts(compliance: &Compliance) -> BTreeSet<u128> {
-    let rules = compliance
-        .monitoring()
-        .and_then(|json| serde_json::from_str::<aml::Rules>(json).ok());
-    let exempt = rules.and_then(|it| it.exempt_accounts).unwrap_or_default();
-    compliance
-        .clearing_accounts()
-        .chain(exempt.iter().map(|id| id.0))
-        .collect()
 }
 
 impl Protection {
@@ -65,7 +52,8 @@ impl Protection {
             }
         }
         let open_cases = compliance.open_cases_by_account();
-        let bank_accounts = bank_accounts(compliance);
+        // Destruction cannot be undone, so every undeclared account counts as a customer's.
+        let bank_accounts = compliance.declared_bank_accounts().unwrap_or_default();
         Self {
             controls,
             open_cases,

@@ -177,6 +177,10 @@ fn field_forms(entry: &Entry, row: usize) -> Vec<(&'static str, String)> {
     let mut forms = vec![
         ("whole name and address", with_address(&whole, row)),
         ("whole name and town", format!("{whole}{town}")),
+        (
+            "whole name and attached town",
+            format!("{whole}{}", town.trim_start_matches([',', ' '])).to_uppercase(),
+        ),
     ];
     for (label, limit) in [("cut at 35", 35), ("cut at 70", 70)] {
         if whole.chars().count() > limit {

@@ -190,6 +190,7 @@ fn is_named_by(entry: &Entry, address: &BTreeSet<String>) -> bool {
         address.iter().any(|word| {
             word.len().abs_diff(listed.len()) <= listed.len() / 3
                 && (word.starts_with(start) || word.ends_with(end))
+                || listed.len() > 3 && (word.starts_with(*listed) || word.ends_with(*listed))
         })
     };
     let mut strong_names = entry.names.iter().filter(|name| !name.is_weak);

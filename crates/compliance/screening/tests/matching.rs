@@ -233,6 +233,52 @@ fn a_span_matches_unless_it_is_a_fragment_of_another_name() {
 }
 
 #[test]
+fn a_second_given_name_is_not_taken_for_a_surname() {
+    for (list, query, is_hit) in [
+        ("name\nEvaristo Luis Bellozo", "Evaristo Luis Montalvo", false),
+        ("name\nEvaristo Orlo Bellozo", "Evaristo Orlo Montalvo", true),
+        (
+            "name\nEvaristo Orlo Bellozo\nOrlo Vantrek\nOrlo Brumhalt",
+            "Evaristo Orlo Montalvo",
+            false,
+        ),
+        (
+            "name,surname\nEvaristo Orlo,Bellozo",
+            "Evaristo Orlo Montalvo",
+            false,
+        ),
+        (
+            "name,surname\nIlka,Vantrek Brumhalt",
+            "Ilka Vantrek Tinwick",
+            true,
+        ),
+    ] {
+        let hits = index(list).search(query, DEFAULT_THRESHOLD);
+        assert_eq!(!hits.is_empty(), is_hit, "{query} in {list}");
+    }
+}
+
+#[test]
+fn a_town_without_a_delimiter_hides_no_name() {
+    let index = index("name,kind\nViktor Zarubanov,individual\nChristina,vessel\nQuellmar Oil Ltd,entity\n");
+    for (query, hits) in [
+        ("VIKTOR ZARUBANOVTINWICK", 1),
+        ("VIKTOR ZARUBANOVRIGA LATVIA", 1),
+        ("TINWICKVIKTOR ZARUBANOV", 1),
+        ("VIKTORZARUBANOVTINWICK", 1),
+        ("QUELLMAR OIL LTDTINWICK", 1),
+        ("CHRISTINAHONG KONG", 1),
+        ("Christina Bandar Abbas", 1),
+        ("POLINA ZARUBANOVTINWICK", 0),
+        ("Christina Cardenas", 0),
+        ("Christinaland", 0),
+        ("Quellmar Oil Dubai Ltd", 0),
+    ] {
+        assert_eq!(index.search(query, DEFAULT_THRESHOLD).len(), hits, "{query}");
+    }
+}
+
+#[test]
 fn an_entry_has_one_hit_which_explains_itself() {
     let hits = index(UN).search("Mr Vantrek Orloo", DEFAULT_THRESHOLD);
     assert_eq!(hits.len(), 1);
@@ -343,11 +389,13 @@ fn the_canonical_form_ignores_case_spacing_punctuation_and_accents() {
 fn no_amount_of_padding_hides_a_name() {
     let mut random = Random(7);
     let long = [(); 30].map(|()| random.word()).join(" ");
+    let longest = [(); 47].map(|()| random.word()).join(" ");
     for (name, listed) in [
         ("Mirela Vantrek", "Mirela Vantrek"),
         ("M. and Polina Vantrek", "Mirela Vantrek"),
         ("Vantrek, Polina & M.", "Mirela Vantrek"),
         (&long, &long),
+        (&longest, &longest),
     ] {
         let index = index(&format!("name\n{listed}\n"));
         let score = |text: &str| index.search(text, DEFAULT_THRESHOLD).first().map(|hit| hit.score);

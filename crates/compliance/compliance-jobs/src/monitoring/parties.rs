@@ -3,12 +3,13 @@
 //! Text is read only for the payments of those accounts, in batches. Any other account is always its own party, so a
 //! customer cannot escape a rule by stating another number. No number is kept, only its keyed hash.
 
+use crate::bank_accounts::{is_clearing_account, may_be_derived};
 use crate::compute;
 use aml::{OutsideParties, Payment, Rules};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
 use node::{AccountView, Node, ReadError, Withheld};
 use payment_view::{Ancestry, Completeness, Member, Party};
-use payments::account_names::{identification, is_derived};
+use payments::account_names::identification;
 use payments::{AccountKind, AccountRef};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -106,11 +107,10 @@ impl PartyReader {
         if self.known_accounts.len() > KNOWN_ACCOUNTS_MAX {
             self.known_accounts.clear();
         }
-        // The id of an account that a file opened is a 128-bit hash.
         let ids: BTreeSet<AccountId> = page
             .iter()
             .flat_map(|it| [it.payer, it.payee])
-            .filter(|id| *id > u128::from(u64::MAX) && !self.known_accounts.contains(id))
+            .filter(|id| may_be_derived(*id) && !self.known_accounts.contains(id))
             .map(AccountId)
             .collect();
         for ids in Vec::from_iter(ids).chunks(EVENTS_PER_REQUEST_MAX) {
@@ -135,7 +135,7 @@ impl PartyReader {
             self.intermediaries
                 .entry(id.0)
                 .and_modify(|it| *it = Some(number.to_string()));
-        } else if fields["clearing"].is_string() && is_derived(id, currency, metadata) {
+        } else if is_clearing_account(view) {
             self.intermediaries.insert(id.0, None);
         }
     }

@@ -4,11 +4,6 @@ use super::Name;
 use screening::TextKind;
 use std::collections::BTreeMap;
 
-/// The field in which an imported payment stores its lines, sorted alphabetically.
-const SORTED_FIELD: &str = "address_lines";
-/// Bounds the work on metadata that consists of "c/o" lines.
-const CARE_OF_LINES_MAX: usize = 4;
-
 /// The path that the lines of one address share.
 pub(crate) fn address_of(field: &str) -> &str {
     field.trim_end_matches(|it: char| it.is_ascii_digit() || it == '_')
@@ -25,23 +20,11 @@ pub(crate) fn join_address_lines(found: &[Name]) -> Vec<Name> {
     }
     let mut joined = Vec::new();
     for (field, lines) in addresses.into_iter().filter(|(_, lines)| lines.len() > 1) {
-        let mut texts = vec![lines.join(" ")];
-        if field == SORTED_FIELD {
-            let care_of = lines.iter().filter(|it| it.to_ascii_lowercase().contains("c/o"));
-            for first in care_of.take(CARE_OF_LINES_MAX) {
-                texts.extend(
-                    lines
-                        .iter()
-                        .filter(|it| *it != first)
-                        .map(|next| format!("{first} {next}")),
-                );
-            }
-        }
-        joined.extend(texts.into_iter().map(|text| Name {
+        joined.push(Name {
             field: field.to_owned(),
-            text,
+            text: lines.join(" "),
             kind: TextKind::Address,
-        }));
+        });
     }
     joined
 }

@@ -1,17 +1,19 @@
 //! The screening of one batch: turns hits into findings, unless they were cleared for this party.
 
-use super::scope::{StatedParties, compact};
-use super::{Evidence, Screener, bank_accounts};
+use super::own_numbers::OwnNumbers;
+use super::scope::StatedParties;
+use super::{Evidence, Screener};
+use crate::bank_accounts::BankAccounts;
 use crate::{encrypt, names};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::{
     AccountPair, Compliance, ComplianceCase, Confirmation, Finding, HitKey, Observation, Target,
 };
 use data_encoding::BASE64;
-use ledger::{AccountId, Transfer};
-use node::{Node, SystemClock};
+use ledger::Transfer;
+use node::{Node, ReadError, SystemClock};
 use screening::{Hit, TextKind};
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -20,17 +22,31 @@ const SANCTIONS_HIT: &str = "sanctions_hit";
 const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
 const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
 
-pub(crate) struct Run<'a> {
+/// The search of a batch's texts in the lists.
+pub(crate) struct Search<'a> {
+    screener: &'a Screener,
+    /// All payments of a file have the same payer.
+    hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
+    pub flagged: Vec<Flagged>,
+}
+
+/// A payment or an account with hits, which may have been cleared.
+pub(crate) struct Flagged {
+    target: Target,
+    transfer: Option<Transfer>,
+    json: Vec<u8>,
+    suspects: Vec<Suspect>,
+}
+
+/// The comparison of a batch's hits with the clearances and confirmations.
+struct Run<'a> {
     screener: &'a Screener,
     node: &'a Node,
     sender: &'a str,
     controls: Arc<controls::Controls>,
-    /// All payments of a file have the same payer.
-    hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
     confirmations: OnceCell<Vec<Confirmation>>,
-    /// Read at the first hit.
-    bank_accounts: OnceCell<BTreeSet<u128>>,
-    pub findings: Vec<Finding>,
+    bank_accounts: BankAccounts,
+    own_numbers: RefCell<OwnNumbers>,
 }
 
 /// A text that is a hit, unless it was cleared.
@@ -54,17 +70,46 @@ struct Occurrence<'a> {
 }
 
 impl Screener {
-    pub(crate) fn start<'a>(&'a self, node: &'a Node, sender: &'a str) -> Run<'a> {
-        Run {
+    pub(crate) fn start(&self) -> Search<'_> {
+        Search {
             screener: self,
-            node,
-            sender,
-            controls: node.controls(),
             hits_by_name: HashMap::new(),
-            confirmations: OnceCell::new(),
-            bank_accounts: OnceCell::new(),
-            findings: Vec::new(),
+            flagged: Vec::new(),
         }
+    }
+
+    /// The findings for the hits that no clearance covers. A batch without hits reads nothing.
+    pub(crate) async fn findings(
+        self: &Arc<Self>,
+        node: &Node,
+        sender: String,
+        flagged: Vec<Flagged>,
+    ) -> Result<Vec<Finding>, ReadError> {
+        if flagged.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut ids = Vec::new();
+        for transfer in flagged.iter().filter_map(|it| it.transfer.as_ref()) {
+            ids.extend([transfer.debit_account_id, transfer.credit_account_id]);
+        }
+        let (screener, node, controls) = (self.clone(), node.clone(), node.controls());
+        let bank_accounts = BankAccounts::read(&node, controls.compliance(), ids).await;
+        let findings = tokio::task::spawn_blocking(move || {
+            let run = Run {
+                screener: &screener,
+                node: &node,
+                sender: &sender,
+                controls,
+                confirmations: OnceCell::new(),
+                bank_accounts,
+                own_numbers: RefCell::default(),
+            };
+            flagged
+                .into_iter()
+                .flat_map(|it| run.findings(it))
+                .collect::<Vec<_>>()
+        });
+        findings.await.map_err(|_| ReadError::Unavailable)
     }
 
     pub(crate) fn has_name(&self, json: &[u8]) -> bool {
@@ -144,8 +189,8 @@ impl Screener {
     }
 }
 
-impl Run<'_> {
-    /// Adds a finding for each name in the JSON text that is a hit. Returns whether the text has any name.
+impl Search<'_> {
+    /// Flags the subject if a name in its JSON text is a hit. Returns whether the text has any name.
     pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) -> bool {
         let screener = self.screener;
         let (mut suspects, mut has_name) = (Vec::new(), false);
@@ -185,9 +230,22 @@ impl Run<'_> {
         if let Some(sha256) = names::omitted_text(json, &screener.extra_fields) {
             suspects.push(screener.unscreened("whole_sha256", OMITTED_TEXT, &sha256));
         }
-        if suspects.is_empty() {
-            return has_name;
+        if !suspects.is_empty() {
+            self.flagged.push(Flagged {
+                target,
+                transfer: transfer.copied(),
+                json: json.to_vec(),
+                suspects,
+            });
         }
+        has_name
+    }
+}
+
+impl Run<'_> {
+    fn findings(&self, flagged: Flagged) -> Vec<Finding> {
+        let (target, transfer) = (flagged.target, flagged.transfer.as_ref());
+        let json = flagged.json.as_slice();
         let observation = observation(target, transfer, self.sender);
         let occurrence = Occurrence {
             target,
@@ -198,12 +256,12 @@ impl Run<'_> {
             observation,
         };
         let mut keys = BTreeSet::new();
-        for suspect in suspects {
+        let mut findings = Vec::new();
+        for suspect in flagged.suspects {
             let finding = self.finding(&occurrence, suspect);
-            self.findings
-                .extend(finding.filter(|it| keys.insert(it.key.clone())));
+            findings.extend(finding.filter(|it| keys.insert(it.key.clone())));
         }
-        has_name
+        findings
     }
 
     fn finding(&self, at: &Occurrence<'_>, mut suspect: Suspect) -> Option<Finding> {
@@ -272,20 +330,16 @@ impl Run<'_> {
     /// Whether the directory has the number for one of the accounts or for one of the bank's. Many parties may share it.
     fn is_own_number(&self, accounts: AccountPair, number_and_bank: &str) -> bool {
         let stated = number_and_bank.split(' ').next().unwrap_or_default();
-        let ids = accounts.0.into_iter().chain(self.bank_accounts().iter().copied());
-        ids.filter_map(|id| self.node.account_number(AccountId(id)).ok().flatten())
-            .any(|own| {
-                compact(&own) == stated || own.split_once(':').is_some_and(|(_, id)| compact(id) == stated)
-            })
-    }
-
-    fn bank_accounts(&self) -> &BTreeSet<u128> {
-        self.bank_accounts
-            .get_or_init(|| bank_accounts::read(self.node, self.controls.compliance()))
+        let Some(declared) = &self.bank_accounts.declared else {
+            return true;
+        };
+        let mut numbers = self.own_numbers.borrow_mut();
+        let mut ids = accounts.0.iter().chain(declared);
+        ids.any(|id| numbers.may_be_of(self.node, *id, stated))
     }
 
     fn belongs_to_bank(&self, account: u128) -> bool {
-        self.bank_accounts().contains(&account)
+        self.bank_accounts.contains(account)
     }
 
     /// The account on the side of the payment that the field names.

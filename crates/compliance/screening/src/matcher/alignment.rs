@@ -16,6 +16,10 @@ pub(super) enum Relation {
     Equivalent,
     /// The query has only the beginning of the listed word.
     Truncated,
+    /// The query's word is the listed word with other text attached to its end.
+    TextAfter,
+    /// The same, with the text attached to its start.
+    TextBefore,
     Initial,
     SameLegalForm,
     OtherLegalForm,
@@ -36,7 +40,7 @@ impl Pair {
     pub fn rank(&self) -> (i32, u32, Positions, Positions) {
         let distance = match self.relation {
             Relation::Spelling(distance) => i32::from(distance),
-            Relation::Truncated => 150,
+            Relation::Truncated | Relation::TextAfter | Relation::TextBefore => 150,
             _ => 70,
         };
         let parts = (self.query.count_ones() + self.listed.count_ones()) as i32;
@@ -64,8 +68,13 @@ impl Alignment {
     pub fn new(query: &Name, listed: &Name, candidates: &[Pair], window: Positions) -> Self {
         let mut alignment = Self::default();
         for pair in candidates.iter().filter(|pair| pair.query & !window == 0) {
-            // Only the last word of a name can be cut.
-            if pair.relation != Relation::Truncated || pair.query << 1 > window {
+            // Only the last word of a name can be cut, and only its outer words can touch other text.
+            let fits = match pair.relation {
+                Relation::Truncated | Relation::TextAfter => pair.query << 1 > window,
+                Relation::TextBefore => pair.query.trailing_zeros() == window.trailing_zeros(),
+                _ => true,
+            };
+            if fits {
                 alignment.add_if_free(*pair);
             }
         }

@@ -4,8 +4,8 @@
 //! except in the cases here, each of which would flag many unrelated parties.
 
 use super::alignment::Relation;
-use super::lexicon::may_be_iberian;
 use super::name::{Role, Token};
+use super::places::starts_with_place;
 use super::score::Match;
 use super::words::Script;
 use super::{Positions, ends, range, span};
@@ -19,7 +19,13 @@ pub(super) fn stands_alone(found: &Match<'_>) -> bool {
     let (start, end) = (paired.trailing_zeros() as usize, paired.ilog2() as usize + 1);
     let is_attached = |position: &usize| !query.is_delimited_at(*position);
     let before = (0..=start).rev().take(REACH).take_while(is_attached).count();
-    let after = (end..).take(REACH).take_while(is_attached).count();
+    // A town ends a name as a comma does, unless it is a part of a company's name.
+    let mut after = (end..).take(REACH).take_while(is_attached).count();
+    let following = &query.tokens[end..end + after];
+    let is_corporate = |token: &Token| matches!(token.role, Role::Generic | Role::LegalForm(_));
+    if starts_with_place(following) && !following.iter().any(is_corporate) {
+        after = 0;
+    }
     let attached = range(start - before, end + after) & !span(paired);
     let counts = |token: &&Token| {
         token.weight > 0.3 || matches!(token.role, Role::Initial | Role::Number | Role::LegalForm(_))
@@ -118,8 +124,6 @@ fn replaces_word(found: &Match<'_>, attached: Positions) -> bool {
     if listed.is_organization {
         return query.at(neighbor).any(|token| token.role == Role::Generic);
     }
-    // Unless the list marks the family name, only a Spanish or Portuguese name is taken to have two.
-    let may_have_two =
-        listed.family != 0 || listed.tokens.iter().all(|token| may_be_iberian(&token.spelling));
+    let may_have_two = listed.family != 0 || listed.may_have_two_surnames;
     neighbor != 0 && !(may_have_two && found.is_short_name())
 }

@@ -90,6 +90,8 @@ fn describe(found: &Match<'_>, pair: &Pair) -> String {
         Relation::Spelling(_) => "is a distant spelling of",
         Relation::Equivalent => "is a known variant of",
         Relation::Truncated => "is the beginning of",
+        Relation::TextAfter => "starts with",
+        Relation::TextBefore => "ends with",
         Relation::Initial => "has the same initial as",
         Relation::SameLegalForm => "is a legal form equivalent to",
         Relation::OtherLegalForm => "is a different legal form from",

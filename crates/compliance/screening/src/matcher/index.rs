@@ -11,7 +11,8 @@ use super::name::{Name, Segment, TOKENS_MAX, Token, tokenize};
 use super::outline::Outline;
 use super::score::{CONTRADICTION, Match};
 use super::spans::{EXTRA_TOKENS_MAX, best_match};
-use super::spelling::{Distance, Joining, ONE_EDIT, Spelling};
+use super::spelling::{Distance, Joining, LETTERS_MAX, ONE_EDIT, Spelling, exact_key};
+use super::surnames::GivenNames;
 use super::words::{Reading, Script, readings};
 use super::{Hit, Positions, range};
 use crate::list::{EntryKind, List};
@@ -20,12 +21,16 @@ use std::sync::Arc;
 
 /// How many tokens consecutive parts of a long query share. A listed name of this length is always within one part.
 const OVERLAP: usize = 16;
-/// How many they share at most, when a longer listed name may continue beyond a part.
+/// How many they share when a longer listed name may continue beyond a part.
 const OVERLAP_MAX: usize = 32;
 /// How many words of such a name the end of the part must have.
 const CONTINUED_WORDS_MIN: u32 = 6;
 /// The distance beyond which being a known variant is the better explanation for two spellings.
 const EQUIVALENT_DISTANCE: Distance = 50;
+/// The fewest letters of a listed word inside a longer one, and of the text that is attached to it.
+const ATTACHED_LETTERS_MIN: usize = 4;
+/// The size of the table that counts the links of each name. Names that share a counter only cause more work.
+const LINK_COUNTERS: usize = 1 << 14;
 
 /// Where a listed name comes from: the positions of its list and its entry.
 type EntryId = (usize, usize);
@@ -44,7 +49,21 @@ struct IndexedName {
 struct Term {
     spelling: Spelling,
     joining: Joining,
-    occurrences: Vec<(u32, Positions)>,
+    occurrences: Vec<Occurrence>,
+}
+
+struct Occurrence {
+    name: u32,
+    positions: Positions,
+    /// Whether a query may match the name although they share no other term.
+    may_suffice: bool,
+}
+
+/// A term that a segment of the query may stand for.
+struct TermMatch<'a> {
+    segment: &'a Segment,
+    term: &'a Term,
+    relation: Relation,
 }
 
 /// The names of several lists, prepared for searching. It is immutable, so threads can share it.
@@ -74,13 +93,18 @@ impl Index {
     pub fn new(lists: impl IntoIterator<Item = Arc<List>>) -> Self {
         let lists: Vec<Arc<List>> = lists.into_iter().collect();
         let names = indexed_names(&lists);
-        let mut occurrences: HashMap<(Spelling, Joining), Vec<(u32, Positions)>> = HashMap::new();
+        let outlines: Vec<Outline> = names.iter().map(|indexed| Outline::new(&indexed.name)).collect();
+        let mut occurrences: HashMap<(Spelling, Joining), Vec<Occurrence>> = HashMap::new();
         for (IndexedName { name, .. }, id) in names.iter().zip(0..) {
             for segment in name.segments(3).into_iter().chain(name.reordered_segments()) {
                 occurrences
                     .entry((segment.spelling, segment.joining))
                     .or_default()
-                    .push((id, segment.positions));
+                    .push(Occurrence {
+                        name: id,
+                        positions: segment.positions,
+                        may_suffice: outlines[id as usize].may_be_found_by(segment.positions),
+                    });
             }
         }
         let terms = occurrences
@@ -107,7 +131,6 @@ impl Index {
             }
         }
         let keys = KeyTable::new(keys);
-        let outlines = names.iter().map(|indexed| Outline::new(&indexed.name)).collect();
         Self {
             lists,
             names,
@@ -154,14 +177,15 @@ impl Index {
         best: &mut BTreeMap<EntryId, Hit>,
     ) -> usize {
         let mut overlap = OVERLAP;
-        let mut links = self.links(query);
-        links.sort_unstable_by_key(|(name, _)| *name);
         let query_outline = Outline::new(query);
+        let is_selective = threshold > 1.0 - CONTRADICTION && !query_outline.has_initials();
+        let mut links = self.links(query, is_selective);
+        links.sort_unstable_by_key(|(name, _)| *name);
         let mut pairs = Vec::new();
         for links in links.chunk_by(|left, right| left.0 == right.0) {
             let id = links[0].0 as usize;
             let linked = links.iter().fold(0, |set, (_, pair)| set | pair.listed);
-            if threshold > 1.0 - CONTRADICTION && !query_outline.may_match(&self.outlines[id], linked) {
+            if is_selective && !query_outline.may_match(&self.outlines[id], linked) {
                 continue;
             }
             let listed = &self.names[id];
@@ -175,7 +199,7 @@ impl Index {
                 .iter()
                 .filter(|pair| pair.query >> (TOKENS_MAX - OVERLAP) != 0);
             if at_end.fold(0, |set, pair| set | pair.listed).count_ones() >= CONTINUED_WORDS_MIN {
-                overlap = (listed.name.tokens.len() + EXTRA_TOKENS_MAX).clamp(overlap, OVERLAP_MAX);
+                overlap = overlap.max(OVERLAP_MAX.min(listed.name.tokens.len() + EXTRA_TOKENS_MAX));
             }
             let unaligned = Match {
                 query,
@@ -188,6 +212,7 @@ impl Index {
             };
             let is_promising = |covered| query_outline.is_enough(&self.outlines[id], covered);
             let (score, found) = best_match(&unaligned, &pairs, is_promising);
+            overlap = overlap.max(overlap_for_long_name(&listed.name, &pairs));
             // A threshold that is not a number lets every match through, rather than none.
             if score < threshold || score <= best.get(&listed.entry).map_or(0.0, |hit| hit.score) {
                 continue;
@@ -211,81 +236,159 @@ impl Index {
     }
 
     /// Every possible pair of a segment of the query and a segment of a listed name, with the id of that name.
-    fn links(&self, query: &Name) -> Vec<(u32, Pair)> {
+    /// If `is_selective`, it omits the many names that share only one insufficient term, such as a given name.
+    fn links(&self, query: &Name, is_selective: bool) -> Vec<(u32, Pair)> {
+        let (segments, mut matches) = (query.segments(4), Vec::new());
+        for segment in &segments {
+            self.add_similar_terms(segment, &mut matches);
+            self.add_embedded_terms(segment, &mut matches);
+        }
+        let mut counts = [0_u8; LINK_COUNTERS];
+        for found in &matches {
+            for occurrence in &found.term.occurrences {
+                let count = &mut counts[occurrence.name as usize % LINK_COUNTERS];
+                *count = count.saturating_add(1);
+            }
+        }
         let mut links = Vec::new();
-        for segment in query.segments(4) {
-            let group = equivalents_of(&segment.spelling, segment.joining);
-            let equivalents = group
-                .and_then(|group| self.equivalents.get(&group))
-                .map_or(&[][..], Vec::as_slice);
-            let mut candidates = equivalents.to_vec();
-            let exact_key = segment.spelling.exact_key();
-            for (key, id, joining) in segment
-                .spelling
-                .keys(segment.joining)
-                .into_iter()
-                .flat_map(|key| self.keys.get(key))
-            {
-                // Two joined segments match only if their letters are equal.
-                if segment.joining == Joining::Single || joining == Joining::Single || key == exact_key {
-                    candidates.push(id);
+        for TermMatch {
+            segment,
+            term,
+            relation,
+        } in matches
+        {
+            let letters = segment.spelling.text.len().min(term.spelling.text.len()).min(255) as u8;
+            for occurrence in &term.occurrences {
+                let (name, listed) = (occurrence.name as usize, occurrence.positions);
+                if is_selective && !occurrence.may_suffice && counts[name % LINK_COUNTERS] == 1 {
+                    continue;
                 }
-            }
-            let prefix_key = segment
-                .spelling
-                .prefix_key()
-                .filter(|_| segment.joining == Joining::Single);
-            let is_continued_by = |id: u32| {
-                let term = &self.terms[id as usize];
-                prefix_key.is_some()
-                    && term.joining == Joining::Single
-                    && term.spelling.text.starts_with(&*segment.spelling.text)
-            };
-            if let Some(key) = prefix_key {
-                candidates.extend(
-                    self.keys
-                        .get(key)
-                        .map(|(_, id, _)| id)
-                        .filter(|&id| is_continued_by(id)),
-                );
-            }
-            candidates.sort_unstable();
-            candidates.dedup();
-            for id in candidates {
-                let term = &self.terms[id as usize];
-                let relation = match distance(&segment, term) {
-                    Some(distance @ ..=EQUIVALENT_DISTANCE) => Relation::Spelling(distance),
-                    _ if equivalents.contains(&id) => Relation::Equivalent,
-                    Some(distance) => Relation::Spelling(distance),
-                    None if is_continued_by(id) => Relation::Truncated,
-                    None => continue,
-                };
-                let letters = segment.spelling.text.len().min(term.spelling.text.len()).min(255) as u8;
-                for &(name, listed) in &term.occurrences {
-                    let is_redundant = segment.joining != Joining::Single
-                        && term.joining != Joining::Single
-                        && starts_alike(query, segment.positions, &self.names[name as usize].name, listed);
-                    if !is_redundant {
-                        links.push((
-                            name,
-                            Pair {
-                                query: segment.positions,
-                                listed,
-                                relation,
-                                letters,
-                            },
-                        ));
-                    }
+                let is_redundant = segment.joining != Joining::Single
+                    && term.joining != Joining::Single
+                    && starts_alike(query, segment.positions, &self.names[name].name, listed);
+                if !is_redundant {
+                    let pair = Pair {
+                        query: segment.positions,
+                        listed,
+                        relation,
+                        letters,
+                    };
+                    links.push((occurrence.name, pair));
                 }
             }
         }
         links
     }
+
+    fn add_similar_terms<'a>(&'a self, segment: &'a Segment, matches: &mut Vec<TermMatch<'a>>) {
+        let group = equivalents_of(&segment.spelling, segment.joining);
+        let equivalents = group
+            .and_then(|group| self.equivalents.get(&group))
+            .map_or(&[][..], Vec::as_slice);
+        let mut candidates = equivalents.to_vec();
+        let exact_key = exact_key(&segment.spelling.text);
+        for key in segment.spelling.keys(segment.joining) {
+            for (_, id, joining) in self.keys.get(key) {
+                // Two joined segments match only if their letters are equal.
+                if segment.joining != Joining::Single && joining != Joining::Single && key != exact_key {
+                    break;
+                }
+                candidates.push(id);
+            }
+        }
+        let prefix_key = segment
+            .spelling
+            .prefix_key()
+            .filter(|_| segment.joining == Joining::Single);
+        let is_continued_by = |id: u32| {
+            let term = &self.terms[id as usize];
+            prefix_key.is_some()
+                && term.joining == Joining::Single
+                && term.spelling.text.starts_with(&*segment.spelling.text)
+        };
+        if let Some(key) = prefix_key {
+            candidates.extend(
+                self.keys
+                    .get(key)
+                    .map(|(_, id, _)| id)
+                    .filter(|&id| is_continued_by(id)),
+            );
+        }
+        candidates.sort_unstable();
+        candidates.dedup();
+        for id in candidates {
+            let term = &self.terms[id as usize];
+            let relation = match distance(segment, term) {
+                Some(distance @ ..=EQUIVALENT_DISTANCE) => Relation::Spelling(distance),
+                _ if equivalents.contains(&id) => Relation::Equivalent,
+                Some(distance) => Relation::Spelling(distance),
+                None if is_continued_by(id) => Relation::Truncated,
+                None => continue,
+            };
+
+            matches.push(TermMatch {
+                segment,
+                term,
+                relation,
+            });
+        }
+    }
+
+    /// Adds the terms with which a word starts or ends, letter for letter, as in "SMITHLEEDS".
+    fn add_embedded_terms<'a>(&'a self, segment: &'a Segment, matches: &mut Vec<TermMatch<'a>>) {
+        let text = &*segment.spelling.text;
+        if segment.joining != Joining::Single || segment.spelling.script != Script::Alphabet {
+            return;
+        }
+        for length in ATTACHED_LETTERS_MIN..=text.len().saturating_sub(ATTACHED_LETTERS_MIN).min(LETTERS_MAX)
+        {
+            for (part, relation) in [
+                (&text[..length], Relation::TextAfter),
+                (&text[text.len() - length..], Relation::TextBefore),
+            ] {
+                let terms = self
+                    .keys
+                    .get(exact_key(part))
+                    .map(|(_, id, _)| &self.terms[id as usize]);
+                for term in terms.filter(|term| *term.spelling.text == *part) {
+                    matches.push(TermMatch {
+                        segment,
+                        term,
+                        relation,
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// The overlap with which the next part starts where a name does that is too long for [`OVERLAP_MAX`], or else 0.
+fn overlap_for_long_name(listed: &Name, pairs: &[Pair]) -> usize {
+    let length = listed.tokens.len();
+    if length + EXTRA_TOKENS_MAX <= OVERLAP_MAX {
+        return 0;
+    }
+    // The listed tokens that are in their place if the name starts at each position.
+    let mut in_place: [Positions; TOKENS_MAX] = [0; TOKENS_MAX];
+    for pair in pairs {
+        if let Some(start) = pair
+            .query
+            .trailing_zeros()
+            .checked_sub(pair.listed.trailing_zeros())
+        {
+            in_place[start as usize] |= pair.listed;
+        }
+    }
+    let slack = (TOKENS_MAX - length) / 2;
+    (slack + 1..TOKENS_MAX)
+        .find(|&start| in_place[start].count_ones() > listed.required.count_ones() / 3)
+        .map_or(0, |start| TOKENS_MAX - start + slack)
 }
 
 fn indexed_names(lists: &[Arc<List>]) -> Vec<IndexedName> {
-    let mut names = Vec::new();
+    let mut names: Vec<IndexedName> = Vec::new();
     for (list_position, list) in lists.iter().enumerate() {
+        let first = names.len();
         for (entry_position, entry) in list.entries.iter().enumerate() {
             for (position, listed) in entry.names.iter().enumerate() {
                 names.extend(
@@ -300,6 +403,15 @@ fn indexed_names(lists: &[Arc<List>]) -> Vec<IndexedName> {
                         }),
                 );
             }
+        }
+        let mut given_names = GivenNames::default();
+        // Aliases often reorder the words.
+        for main in names[first..].iter().filter(|it| it.position == 0) {
+            given_names.learn(&main.name);
+        }
+        for IndexedName { name, .. } in &mut names[first..] {
+            name.may_have_two_surnames =
+                !name.is_organization && name.family == 0 && given_names.may_have_two_surnames(name);
         }
     }
     names

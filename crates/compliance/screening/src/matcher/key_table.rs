@@ -6,7 +6,7 @@ use super::spelling::Joining;
 pub(super) type KeyEntry = (u32, u32, Joining);
 
 pub(super) struct KeyTable {
-    /// The entries, sorted by key.
+    /// The entries, sorted by key, with single words first.
     entries: Vec<KeyEntry>,
     /// Where each equal share of the key space starts in `entries`. A binary search would miss the cache more often.
     starts: Vec<usize>,
@@ -14,7 +14,7 @@ pub(super) struct KeyTable {
 
 impl KeyTable {
     pub fn new(mut entries: Vec<KeyEntry>) -> Self {
-        entries.sort_unstable_by_key(|entry| entry.0);
+        entries.sort_unstable_by_key(|entry| (entry.0, entry.2 != Joining::Single));
         entries.shrink_to_fit();
         let count = entries.len() / 8 + 1;
         let start = |index| entries.partition_point(|entry| bucket(entry.0, count) < index);
@@ -22,10 +22,16 @@ impl KeyTable {
         Self { entries, starts }
     }
 
+    /// The entries with this key. Single words precede joined ones.
     pub fn get(&self, key: u32) -> impl Iterator<Item = KeyEntry> {
         let index = bucket(key, self.starts.len() - 1);
         let entries = &self.entries[self.starts[index]..self.starts[index + 1]];
-        entries.iter().copied().filter(move |entry| entry.0 == key)
+        // A frequent key makes its bucket long.
+        let start = entries.partition_point(|entry| entry.0 < key);
+        entries[start..]
+            .iter()
+            .copied()
+            .take_while(move |entry| entry.0 == key)
     }
 }
 

@@ -73,12 +73,15 @@ const MUSLIM_NAMES: &str = "\
     amin akbar anwar bilal hamza habib jafar javad mohsen sami saad salah samir walid yasin fatima abdulrahman \
     abdelrahman abdulaziz bakr qasim rahim sharif malik gul mir jan";
 
-const COMMON_NAMES: &str = "\
+const COMMON_GIVEN_NAMES: &str = "\
     john james robert michael william david richard joseph thomas charles christopher daniel paul mark george peter \
-    andrew anthony edward eric frank martin patrick simon stephen steven victor bernard mary maria anna ana elizabeth \
+    andrew anthony edward eric frank patrick simon stephen steven victor bernard mary maria anna ana elizabeth \
     sarah laura jose juan luis carlos jorge pedro manuel miguel antonio francisco jesus javier fernando alberto \
     ricardo roberto eduardo rafael mario joao paulo julio jean pierre marie michel hans alexander aleksandr sergey \
-    vladimir andrey dmitry alexey nikolai ivan igor mikhail yuri oleg elena olga natalia irina smith johnson williams \
+    vladimir andrey dmitry alexey nikolai ivan igor mikhail yuri oleg elena olga natalia irina";
+
+const OTHER_COMMON_NAMES: &str = "\
+    martin smith johnson williams \
     brown jones miller davis wilson taylor garcia rodriguez martinez hernandez lopez gonzalez perez sanchez ramirez \
     torres flores gomez diaz silva santos costa pereira oliveira muller schmidt ivanov kumar singh sharma patel nguyen \
     tran america american arab china chinese europe iran iranian islamic korea korean russia russian syria syrian \
@@ -126,6 +129,7 @@ pub(super) enum Frequency {
 pub(super) struct Lexicon {
     classes: HashMap<&'static str, Class>,
     frequencies: HashMap<Vec<u8>, Frequency>,
+    given_names: HashSet<&'static str>,
     very_common_consonants: HashSet<Vec<u8>>,
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
@@ -145,7 +149,8 @@ impl Lexicon {
         ];
         let spelling = |word| Spelling::new(word, Script::Alphabet);
         let frequencies = tagged([
-            (COMMON_NAMES, Frequency::Common),
+            (COMMON_GIVEN_NAMES, Frequency::Common),
+            (OTHER_COMMON_NAMES, Frequency::Common),
             (MUSLIM_NAMES, Frequency::VeryCommon),
         ]);
         let forms = LEGAL_FORMS
@@ -161,6 +166,7 @@ impl Lexicon {
             frequencies: frequencies
                 .map(|(word, frequency)| (spelling(word).broad_sounds(), frequency))
                 .collect(),
+            given_names: COMMON_GIVEN_NAMES.split_whitespace().collect(),
             very_common_consonants: MUSLIM_NAMES
                 .split_whitespace()
                 .map(|word| spelling(word).consonants())
@@ -202,6 +208,10 @@ pub(super) fn is_conjunction(word: &str) -> bool {
         "and", "or", "und", "oder", "u", "et", "ou", "y", "e", "o", "i", "en", "och", "og", "ve",
     ]
     .contains(&word)
+}
+
+pub(super) fn is_given_name(word: &str) -> bool {
+    LEXICON.given_names.contains(word)
 }
 
 /// Whether a word is spelled as a part of a Spanish or Portuguese name could be.

@@ -4,7 +4,8 @@
 //! listed tokens that are spelled like the query's (`index`, `spelling`). `alignment` pairs the tokens, and `score`
 //! charges for every difference that remains. `spans` and `boundary` choose the part of the query that is scored.
 //!
-//! A score depends only on the two names and the entry's kind, never on the other entries of a list.
+//! A score depends only on the two names and the entry's kind, and on the given names of the entry's own list
+//! (`surnames`).
 
 mod alignment;
 mod boundary;
@@ -14,9 +15,11 @@ mod key_table;
 mod lexicon;
 mod name;
 mod outline;
+mod places;
 mod score;
 mod spans;
 mod spelling;
+mod surnames;
 mod words;
 
 pub use index::Index;

@@ -63,6 +63,8 @@ pub(super) struct Name {
     pub is_organization: bool,
     /// The tokens of a person's family name, if the list tells them apart.
     pub family: Positions,
+    /// Whether the last two words may both be surnames, if the list does not tell.
+    pub may_have_two_surnames: bool,
 }
 
 impl Name {
@@ -73,6 +75,7 @@ impl Name {
             required: 0,
             is_organization: false,
             family: 0,
+            may_have_two_surnames: false,
         };
         name.is_organization = name.with_role(|role| matches!(role, Role::Generic | Role::LegalForm(_))) != 0;
         let is_required = |role| matches!(role, Role::Word | Role::Generic);

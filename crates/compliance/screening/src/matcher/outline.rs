@@ -45,6 +45,21 @@ impl Outline {
         }
     }
 
+    /// Whether the `linked` tokens of this listed name can be enough for any query without initials.
+    pub fn may_be_found_by(&self, linked: Positions) -> bool {
+        let lenient = Self {
+            fills_line: true,
+            initials: 0,
+            other_minor_tokens: 1,
+            ..*self
+        };
+        lenient.may_match(self, linked)
+    }
+
+    pub fn has_initials(&self) -> bool {
+        self.initials > 0
+    }
+
     /// Whether the `linked` tokens of `listed` and the minor tokens of this query can cover enough of it.
     pub fn may_match(&self, listed: &Self, linked: Positions) -> bool {
         let by_minor_tokens = if self.other_minor_tokens > 0 {

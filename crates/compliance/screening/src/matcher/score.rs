@@ -109,6 +109,15 @@ impl Match<'_> {
         {
             return true;
         }
+        // Many words contain a shorter one, so the rest of the name must confirm it.
+        let is_embedded = |pair: &Pair| matches!(pair.relation, Relation::TextAfter | Relation::TextBefore);
+        if self.alignment.pairs.iter().any(is_embedded)
+            && (self.alignment.listed.count_ones() < 2
+                || self.missing() & ends(self.listed.required) != 0
+                    && (self.listed.family == 0 || !self.is_short_name()))
+        {
+            return true;
+        }
         let (lacks_words, adds_words) = (
             self.missing() & self.listed.required != 0,
             self.extra() & self.query.required != 0,
@@ -219,6 +228,7 @@ impl Match<'_> {
             }
             Relation::Truncated if self.cut_off.is_some() => 0.0,
             Relation::Truncated => 0.15,
+            Relation::TextAfter | Relation::TextBefore => 0.1,
             Relation::Equivalent => 0.06,
             Relation::Initial if self.is_organization() => 0.15,
             Relation::Initial => 0.08,

@@ -204,11 +204,6 @@ impl Spelling {
         skeleton
     }
 
-    /// The one of [`Self::keys`] that stands for the unchanged letters.
-    pub fn exact_key(&self) -> u32 {
-        hash(0, self.text.as_bytes().iter())
-    }
-
     /// The key under which a word is found by its beginning, if that is long enough to be searched for.
     pub fn prefix_key(&self) -> Option<u32> {
         Some(hash(3, self.text.as_bytes().get(..5)?.iter()))
@@ -217,7 +212,7 @@ impl Spelling {
     /// The index keys. Two words are compared only if they share one, which they do if their skeletons are equal,
     /// or if their letters, their sounds or their long skeletons differ by one edit.
     pub fn keys(&self, joining: Joining) -> Vec<u32> {
-        let mut keys = Vec::new();
+        let mut keys = Vec::with_capacity(LETTERS_MAX);
         let mut add = |kind: u8, form: &[u8], with_deletions: bool| {
             keys.push(hash(kind, form.iter()));
             if with_deletions && form.len() <= LETTERS_MAX {
@@ -287,6 +282,11 @@ impl Spelling {
     }
 }
 
+/// The one of [`Spelling::keys`] that stands for the unchanged letters.
+pub(super) fn exact_key(text: &str) -> u32 {
+    hash(0, text.as_bytes().iter())
+}
+
 /// FNV-1a. A collision only adds a candidate, which is then compared in full.
 fn hash<'a>(kind: u8, bytes: impl Iterator<Item = &'a u8>) -> u32 {
     let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
@@ -295,6 +295,11 @@ fn hash<'a>(kind: u8, bytes: impl Iterator<Item = &'a u8>) -> u32 {
 
 /// The cost of the one insertion, deletion, substitution or transposition by which two words differ.
 pub(super) fn typing_error(left: &[u8], right: &[u8]) -> Option<Distance> {
+    // One error changes the length by at most 1, and leaves one end of a longer word intact.
+    let has_other_ends = left.len() > 2 && left.first() != right.first() && left.last() != right.last();
+    if left.len().abs_diff(right.len()) > 1 || has_other_ends {
+        return None;
+    }
     let prefix = left.iter().zip(right).take_while(|(a, b)| a == b).count();
     let (left, right) = (&left[prefix..], &right[prefix..]);
     let suffix = left

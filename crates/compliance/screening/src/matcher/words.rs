@@ -1,5 +1,6 @@
 //! Splits a name into words in lower-case ASCII, and undoes the common ways of disguising it.
 
+use super::places::detach_places;
 use any_ascii::any_ascii_char;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
@@ -26,7 +27,7 @@ pub(super) enum Reading {
     Korean,
     /// The text is read from its end.
     Reversed,
-    /// Words that run together are read apart: see [`separate`].
+    /// Words that run together are read apart: see [`separate`] and [`detach_places`].
     Separated,
 }
 
@@ -112,11 +113,12 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
         ));
     }
     readings.extend(separate(text).map(|text| read(Reading::Separated, &split(&text))));
+    readings.extend(detach_places(&readings[0].1).map(|words| (Reading::Separated, words)));
     readings
 }
 
 /// Inserts a space where digits or a change of case show that words run together, as in "INV7Ann SmithLeeds".
-/// Returns `None` if none do. "McLeod" and "SW1A" stay whole, so that few texts are searched twice.
+/// Returns `None` if none do. "McLeod", "GmbH" and "SW1A" stay whole, so that few texts are searched twice.
 pub(crate) fn separate(text: &str) -> Option<String> {
     let characters: Vec<char> = text.chars().filter(|&it| !is_ignored(it)).collect();
     let starts_word = |position: usize| match characters.split_at(position) {
@@ -126,7 +128,7 @@ pub(crate) fn separate(text: &str) -> Option<String> {
                     .iter()
                     .all(|it| it.is_alphabetic())
         }
-        ([.., 'M', 'c'], _) => false,
+        ([.., 'M', 'c'], _) | ([.., 'G' | ' ', 'm', 'b'], ['H', ..]) | ([.., 'S', 'p'], ['A', ..]) => false,
         ([.., before, last], [next, rest @ ..]) if before.is_alphabetic() && last.is_alphabetic() => {
             let is_long = position > 2 && characters[position - 3].is_alphabetic();
             next.is_numeric() && (is_long || last.is_lowercase())

@@ -146,8 +146,11 @@ impl Layout {
             .next()
             .map_or(Ok(EntryKind::Individual), parse_kind)?;
         let entry = list.entry(reference, kind)?;
-        entry.name(&name, NameType::Primary)?;
-        entry.name(&from_parts, NameType::Alias)?;
+        let family = self.values(row, Column::Family).collect::<Vec<_>>().join(" ");
+        for (text, name_type) in [(&name, NameType::Primary), (&from_parts, NameType::Alias)] {
+            let marked = family_first(text, &family).filter(|_| kind == EntryKind::Individual);
+            entry.name(marked.as_ref().unwrap_or(text), name_type)?;
+        }
         if self.source == Source::UsCsl {
             for text in [name.as_str()]
                 .into_iter()
@@ -176,6 +179,17 @@ impl Layout {
         }
         Ok(())
     }
+}
+
+/// Rewrites a name that ends in `family` as "Family, Given", which tells the matcher a second given name from a surname.
+fn family_first(name: &str, family: &str) -> Option<String> {
+    let words: Vec<&str> = name.split_whitespace().collect();
+    if family.is_empty() || words.len() < 3 || name.contains([',', '(', '/']) {
+        return None;
+    }
+    let start = words.len().checked_sub(family.split_whitespace().count())?;
+    let (given, last) = (words[..start].join(" "), words[start..].join(" "));
+    (start > 0 && normalize(&last) == normalize(family)).then(|| format!("{last}, {given}"))
 }
 
 pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<List, ListError> {

@@ -5,6 +5,7 @@
 //! the same block, so a better matcher never changes a replay. Names appear here only as ciphertext and salted hashes.
 //! [`Usage`] enforces this state on each transfer.
 
+mod bank_accounts;
 mod calendar;
 mod cases;
 mod charges;

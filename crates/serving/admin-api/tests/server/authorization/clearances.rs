@@ -193,6 +193,32 @@ async fn a_clearance_between_exempt_accounts_frees_only_that_payment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_clearance_between_the_clearing_accounts_of_files_frees_only_that_payment() {
+    let bank = Bank::with_accounts().await;
+    let key = &bank.root_key;
+    let mut ids = Vec::new();
+    for name in ["sepa", "swift"] {
+        let number = payments::AccountRef::Other {
+            scheme: String::new(),
+            id: name.to_owned(),
+        };
+        let id = payments::account_id(payments::AccountKind::Clearing, &number, "USD").0;
+        let metadata = json!({ "clearing": name, "currency": "USD" });
+        let account = json!({ "id": id.to_string(), "ledger": 840, "code": 10, "metadata": metadata });
+        bank.post(key, "/v1/accounts", json!({ "accounts": [account] }))
+            .await
+            .ok();
+        ids.push(id);
+    }
+    import_list(&bank, LISTED).await;
+    let payment = |id, amount| [transfer(id, ids[0], ids[1], amount, to(LISTED, json!({})))];
+    assert_eq!(bank.book(key, &payment(1, 5)).await, "id_already_failed");
+    take_step(&bank, &cases(&bank).await[0], "clear").await;
+    assert_eq!(bank.book(key, &payment(2, 5)).await, "created");
+    assert_eq!(bank.book(key, &payment(3, 7)).await, "id_already_failed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_name_on_one_or_two_address_lines_needs_one_clearance() {
     let bank = Bank::with_accounts().await;
     let key = &bank.root_key;
@@ -202,7 +228,7 @@ async fn a_name_on_one_or_two_address_lines_needs_one_clearance() {
         (20, json!({ "address": { "line1": "Orlo", "line2": "Vantrek" } })),
         (
             30,
-            json!({ "address_lines": ["Riga", "Vantrek, Main St 2", "c/o Orlo"] }),
+            json!({ "address_lines": ["Riga", "c/o Orlo", "Vantrek, Main St 2"] }),
         ),
         (40, json!({ "address": ["c/o Orlo Vantrek", "Main St 3"] })),
     ] {

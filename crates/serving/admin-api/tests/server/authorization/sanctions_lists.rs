@@ -14,14 +14,20 @@ async fn the_bics_and_addresses_of_a_payment_file_are_screened() {
     let key = &bank.root_key;
     let funding = b"payment_id,debtor_account,creditor_account,amount,currency\nF,CFUND,C1,100.00,EUR\n";
     send_file(&bank.server, key, FILES, funding).await;
-    send_file(&bank.server, key, FRAUD, b"name,bic\nQuellmar,QUELDEFF\n")
-        .await
-        .ok();
+    send_file(
+        &bank.server,
+        key,
+        FRAUD,
+        b"name,bic\nQuellmar,QUELDEFF\nOrlo Vantrek,\n",
+    )
+    .await
+    .ok();
     let parties = [
         "<IntrmyAgt1><FinInstnId><BICFI>QUELDEFFXXX</BICFI></FinInstnId></IntrmyAgt1>",
         "<Cdtr><Id><OrgId><AnyBIC>QUELDEFF</AnyBIC></OrgId></Id></Cdtr>",
         "<Cdtr><PstlAdr><Ctry>DE</Ctry><AdrLine>c/o Quellmar</AdrLine></PstlAdr></Cdtr>",
         "<Cdtr><PstlAdr><AdrLine>1234 Quellmar</AdrLine></PstlAdr></Cdtr>",
+        "<Cdtr><PstlAdr><AdrLine>Warehouse of Orlo</AdrLine><AdrLine>Vantrek, Long Harbour Road 1</AdrLine></PstlAdr></Cdtr>",
     ];
     let mut payments = String::new();
     for (amount, party) in (1..).zip(parties) {
@@ -38,7 +44,7 @@ async fn the_bics_and_addresses_of_a_payment_file_are_screened() {
     let upload = send_file(&bank.server, key, FILES, file.as_bytes()).await;
     assert_eq!(
         outcomes(&upload.json()),
-        ["refused", "refused", "refused", "paid"]
+        ["refused", "refused", "refused", "paid", "refused"]
     );
 }
 

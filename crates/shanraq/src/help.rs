@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 #[rustfmt::skip]
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Run a ledger", &["up", "serve", "config", "keys"]),
+    ("Run a ledger", &["up", "serve", "config", "keys", "doctor"]),
     ("Accounts and payments", &["account", "transfer", "ledger", "import", "payment-file", "statement", "trial-balance", "export"]),
     ("Events", &["webhook"]),
     ("Users and access", &["access", "login", "logout", "user", "role", "key", "session", "issuer", "policy"]),

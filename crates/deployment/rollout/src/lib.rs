@@ -8,6 +8,7 @@ mod announcement;
 mod apply;
 pub mod credentials;
 pub mod data_keys;
+pub mod doctor;
 mod error;
 pub mod etcd_access;
 pub mod etcd_leader;
@@ -30,6 +31,7 @@ pub mod schema;
 mod setup;
 pub mod system;
 mod upgrade;
+mod versions;
 
 pub use apply::roll_out;
 pub use credentials::{operator_credentials, operator_token};

@@ -28,7 +28,7 @@ pub struct RemoteStatus {
     pub healthy: bool,
     /// One sentence per problem.
     pub problems: Vec<String>,
-    /// Checks that could not run. These do not make the cluster unhealthy.
+    /// Checks that could not run, and unsupported versions. These do not make the cluster unhealthy.
     pub warnings: Vec<String>,
     /// The host of the writer node of shard 0; `None` unless there is exactly one.
     pub writer: Option<HostName>,

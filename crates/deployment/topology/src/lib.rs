@@ -75,8 +75,8 @@ pub use regions::{Link, Region, RegionKind, View};
 pub use reload::{HostSelection, ReloadAction, reload_action, rollout_order, sole_reader};
 pub use render::{
     KEYS_FILE, KubernetesObjects, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S,
-    chart, firewall_rules, initdb_options, link_settings, manifests, objects, probe_increase, quorum_loss,
-    render, server_settings,
+    chart, firewall_rules, initdb_options, link_settings, manifests, objects, patroni_settings,
+    probe_increase, quorum_loss, render, server_settings,
 };
 pub use second_archive::ArchiveAddress;
 pub use secrets::{ETCD_PASSWORD_FILE, Secrets};

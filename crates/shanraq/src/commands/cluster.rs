@@ -13,6 +13,7 @@ use crate::commands::cluster_report::{self, ReportArgs};
 use crate::commands::cluster_restore::{self, ClusterRestoreArgs};
 use crate::commands::cluster_up::{self, ClusterDirArgs, LinkArgs, Progress, UpArgs};
 use crate::commands::cluster_upgrade::{self, UpgradeArgs};
+use crate::commands::doctor::spawn_version_check;
 use crate::commands::pooler_metrics::{self, PoolerMetricsArgs};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
@@ -477,8 +478,10 @@ fn cut(args: &CutArgs) -> Result<()> {
 
 fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
     let topology = Topology::read(topology_file)?;
+    let versions = spawn_version_check(topology.clone(), Secrets::directory_for(topology_file));
     let mut status = rollout::observe_remote(&topology, &Secrets::directory_for(topology_file))?;
     rollout::check_firewalls(&topology, &mut status);
+    status.warnings.extend(versions.join().unwrap_or_default());
     if json {
         println!("{}", serde_json::to_string(&status)?);
         return Ok(status.healthy);
@@ -504,9 +507,13 @@ fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
 
 fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     let cluster = LocalCluster::open(&folder.dir)?;
+    let versions = spawn_version_check(cluster.topology().clone(), cluster.secrets_dir());
     let status = local_cluster::observe(&cluster)?;
+    let warnings = versions.join().unwrap_or_default();
     if json {
-        println!("{}", serde_json::to_string(&status)?);
+        let mut report = serde_json::to_value(&status)?;
+        report["warnings"] = warnings.into();
+        println!("{report}");
         return Ok(status.healthy);
     }
     let host_or_none = |host: &Option<HostName>| host.as_ref().map_or("none".to_owned(), ToString::to_string);
@@ -528,6 +535,9 @@ fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     }
     for problem in &status.problems {
         println!("  ! {problem}");
+    }
+    for warning in &warnings {
+        println!("  ? {warning}");
     }
     if status.sentinel_rests {
         println!("  a sentinel acted in the last 30 seconds; a failover now would wait for Patroni's ttl");

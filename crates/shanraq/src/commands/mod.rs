@@ -29,6 +29,7 @@ pub mod cluster_upgrade;
 pub mod completion;
 pub mod compliance;
 pub mod config;
+pub mod doctor;
 pub mod drill;
 pub mod etcd_connection;
 pub mod export;

@@ -18,6 +18,7 @@ mod damaged_archives;
 mod data_keys;
 mod directories;
 mod discarded;
+mod doctor;
 mod drills;
 mod encrypted;
 mod exports;

@@ -2,6 +2,7 @@
 //! of each kind is killed in turn. Afterwards every acknowledged transfer must exist exactly once, and no
 //! process may be left running.
 
+mod doctor;
 mod forced_failover;
 mod incidents;
 mod supervision;
@@ -444,6 +445,7 @@ fn acknowledged_transfers_exist_exactly_once_after_killing_each_kind_of_process(
     let mut cluster = Cluster::start();
     let webhook = Webhook::listen();
     cluster.route_alerts_to(&webhook);
+    doctor::assert_diagnosis(&cluster);
     let load = cluster.start_load(CLIENTS);
     let print_gap = |what: &str| {
         eprintln!(

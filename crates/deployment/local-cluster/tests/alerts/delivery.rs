@@ -5,6 +5,7 @@ use super::{MACHINE, support};
 use connect::Tls;
 use connect::http::{HttpRequest, Options, send};
 use harness::wait::wait_until;
+use rollout::doctor::{Outcome, check_alert_delivery};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -160,4 +161,19 @@ fn two_monitors_notify_once_and_only_the_dedicated_receiver_gets_the_heartbeat()
             "receiver-1 Heartbeat"
         ]
     );
+
+    drop(webhook);
+    for sends_test_page in [false, true] {
+        let outcome = check_alert_delivery(&topology, &options.tls, sends_test_page);
+        assert_eq!(
+            matches!(outcome, Outcome::Fail { .. }),
+            sends_test_page,
+            "{outcome:?}"
+        );
+        let alerts = call(&monitors[0], "/api/v2/alerts", HttpRequest::Get).unwrap();
+        assert_eq!(
+            String::from_utf8_lossy(&alerts).contains("DeliveryTest"),
+            sends_test_page
+        );
+    }
 }

@@ -61,7 +61,7 @@ pub use nftables::firewall_rules;
 pub(crate) use node::FILE as NODE_FILE;
 pub use node::{KEYS_FILE, LEDGER};
 pub use passwords::FILE as PASSWORDS_FILE;
-pub use patroni::initdb_options;
+pub use patroni::{initdb_options, patroni_settings};
 pub(crate) use pgbouncer::METRICS as POOLER_METRICS_FILE;
 pub use postgres::server_settings;
 pub(crate) use probe::FILE as PROBE_FILE;

@@ -203,6 +203,28 @@ fn bootstrap(topology: &Topology, host: &Host, measured: Machine) -> Bootstrap {
     }
 }
 
+/// The dynamic configuration that a host's Patroni should have. A setting that the topology does not determine is
+/// `null`.
+#[must_use]
+pub fn patroni_settings(topology: &Topology, host: &Host) -> Value {
+    let site = &*topology.site_of(host);
+    let unmeasured = Machine {
+        memory_bytes: 0,
+        disk_bytes: 0,
+    };
+    let mut settings = json!(bootstrap(site, host, unmeasured).dcs);
+    settings["slots"] = Value::Null;
+    if site.hosts_with(Role::Postgres).any(|it| it.disk_gb.is_none()) {
+        settings["postgresql"]["parameters"]["wal_keep_size"] = Value::Null;
+    }
+    if topology.has_regions() {
+        // The nodes change these when the home region moves.
+        settings["standby_cluster"] = Value::Null;
+        settings["primary_start_timeout"] = Value::Null;
+    }
+    settings
+}
+
 fn initdb_settings() -> [(&'static str, Option<String>); 6] {
     [
         ("encoding", Some("UTF8".to_owned())),

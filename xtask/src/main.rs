@@ -4,6 +4,7 @@
 //! Checks that need them are in `testing/chaos`. A step fails if its tool fails or is missing; nothing is
 //! skipped silently.
 
+mod aging;
 mod campaigns;
 mod dashboards;
 mod documents;
@@ -65,6 +66,8 @@ enum Task {
     FullDisk(campaigns::FullDiskOptions),
     /// Run every kind of query on a long history, and compare the results with the reference model.
     Scale(campaigns::ScaleOptions),
+    /// Check that recovery, memory and storage meet their targets at ten times the history.
+    Aging(aging::Options),
     /// Inject faults into a cluster under load, and compare the clients' responses with the ledger. Requires root.
     Campaign(campaigns::CampaignOptions),
     /// Inject faults into a cluster, and check that each alert fires in time and resolves. Requires root.
@@ -120,6 +123,7 @@ fn main() -> ExitCode {
         Task::Crash(options) => campaigns::crash(&options, BuildScope::Package),
         Task::FullDisk(options) => campaigns::full_disk(&options, BuildScope::Package),
         Task::Scale(options) => campaigns::scale(&options, BuildScope::Package),
+        Task::Aging(options) => aging::run(&options),
         Task::Campaign(options) => campaigns::campaign(&options),
         Task::Alerts(options) => campaigns::alerts(&options),
         Task::Shards(options) => campaigns::shards(&options, BuildScope::Package),

@@ -28,6 +28,8 @@ pub struct Options {
 enum Suite {
     /// Run 200 seeds of the whole-bank test.
     Bank,
+    /// Measure recovery, memory and storage at ten times the history.
+    Aging,
     /// Run the cluster tests that the merge gate leaves out.
     Clusters,
     /// Install, upgrade and remove the Debian package and the container image.
@@ -116,6 +118,7 @@ impl Suite {
     fn arguments(self) -> &'static [&'static str] {
         match self {
             Self::Bank => &["bank"],
+            Self::Aging => &["aging"],
             Self::Clusters => &["clusters"],
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],

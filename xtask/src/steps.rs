@@ -3,7 +3,7 @@
 use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, LayoutOptions, ScaleOptions};
 use crate::supply_chain::SbomOptions;
 use crate::tier::{self, Tier};
-use crate::{dashboards, documents, edges, manifests, setup, supply_chain};
+use crate::{aging, dashboards, documents, edges, manifests, setup, supply_chain};
 use anyhow::Result;
 use clap::ValueEnum;
 use e2e::{clients, guide, libraries, schemathesis};
@@ -43,6 +43,8 @@ pub enum Step {
     Bank,
     /// Compare every kind of query over 50,000 transfers with the reference model.
     Scale,
+    /// Check that replays and storage stay bounded at ten times a small history.
+    Aging,
     /// Fill the disk of a running node.
     FullDisk,
     /// Kill a node twenty times under load, and then the shards of a ledger.
@@ -128,6 +130,7 @@ impl Step {
             Self::Libraries => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 750),
             Self::Clients => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 200),
             Self::Scale => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 150),
+            Self::Aging => (INTEGRATION, Lane::Shared, SERVICES, 45),
             Self::FullDisk => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 120),
             Self::Bank => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 240),
             Self::Crash => (SYSTEM, Lane::Shared, BUILD_AND_TOOLS, 90),
@@ -229,6 +232,7 @@ impl Step {
             Self::Manifests => manifests::check(),
             Self::Clients => clients::run(BuildScope::Workspace),
             Self::Libraries => libraries::run(),
+            Self::Aging => aging::run_small(),
             Self::Guide => guide::run(),
             Self::Scale => {
                 let options = ScaleOptions {

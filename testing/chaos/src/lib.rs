@@ -5,6 +5,7 @@
 //! This crate generates client requests, records and checks the responses, injects faults and mutations, and
 //! reports the results. The product must not depend on it.
 
+pub mod aging;
 pub mod alerts;
 pub mod crash;
 mod detection;

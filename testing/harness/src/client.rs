@@ -62,6 +62,11 @@ impl Client {
         }
     }
 
+    /// The file that holds this client's key.
+    pub fn key_file(&self) -> Option<&Path> {
+        self.key.as_ref().map(|key| key.file.path())
+    }
+
     fn url(&self) -> String {
         let scheme = if self.ca_file.is_some() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)

@@ -34,6 +34,14 @@ pub fn read_lines(pipe: impl Read + Send + 'static) -> Lines {
     Lines(Mutex::new(receiver), TIMEOUT)
 }
 
+impl Lines {
+    /// Replaces [`TIMEOUT`].
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self(self.0, timeout)
+    }
+}
+
 impl Iterator for Lines {
     type Item = String;
 

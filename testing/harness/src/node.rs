@@ -2,12 +2,13 @@
 
 use crate::binary::{run_checked, shanraq};
 use crate::client::Client;
-use crate::deadlines::read_lines;
+use crate::deadlines::{TIMEOUT, read_lines};
 use serde_json::Value;
 use std::fs::File;
 use std::ops::Deref;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// A node that serves until it is dropped. It dereferences to a client without credentials.
@@ -46,11 +47,16 @@ impl Node {
 
     /// Starts any command that prints its address as JSON once it serves, and waits for that.
     pub fn start(command: &mut Command) -> Self {
+        Self::start_within(command, TIMEOUT)
+    }
+
+    /// Like [`Node::start`], for a start that replays a large ledger.
+    pub fn start_within(command: &mut Command, timeout: Duration) -> Self {
         let mut child = command
             .stdout(Stdio::piped())
             .spawn()
             .expect("the program starts");
-        let mut lines = read_lines(child.stdout.take().expect("stdout is piped"));
+        let mut lines = read_lines(child.stdout.take().expect("stdout is piped")).with_timeout(timeout);
         let listening: Value =
             serde_json::from_str(&lines.next().unwrap_or_default()).expect("the node prints its address");
         Self {

@@ -16,6 +16,7 @@ mod large_history;
 mod monitoring_overhead;
 mod open_loop;
 mod parties;
+mod payments;
 mod reads;
 mod shards;
 mod single_requests;
@@ -43,6 +44,9 @@ pub struct BenchArgs {
     /// Address (host:port) of a running server. By default, a server is started in a temporary directory.
     #[arg(long)]
     pub address: Option<String>,
+    /// File with an API key for the server at `--address`.
+    #[arg(long, requires = "address")]
+    pub key_file: Option<PathBuf>,
     /// Configuration file for the benchmark's server, e.g. for a PostgreSQL journal (use a fresh database for
     /// each run).
     #[arg(long, conflicts_with = "address")]
@@ -88,6 +92,15 @@ pub struct BenchArgs {
     /// Transfers offered per second, in `open-100k`, `two-phase` and `balance`.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..=100_000_000))]
     pub rate: u64,
+    /// Number of accounts in `payments`. Default: 10,000.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(200..=1_000_000_000))]
+    pub accounts: Option<u64>,
+    /// Transfers per request in `payments`. Default: 8,190. Smaller requests are sent one at a time.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=8_190))]
+    pub request_transfers: Option<u64>,
+    /// Percentage of `payments` that carry names and an outside account number. Default: 0.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub named_percent: Option<u64>,
     /// Print one JSON object on stdout and nothing else.
     #[arg(long)]
     pub json: bool,
@@ -154,6 +167,8 @@ pub enum Workload {
     Engine,
     /// One shard against four, each with the same CPU quota, and the latency across shards. Requires root.
     Shards,
+    /// Customers' payments with random ids. With `--address`, each run with a new seed adds to the same ledger.
+    Payments,
 }
 
 /// Results common to all workloads. Workload-specific results are in `extra`.
@@ -243,6 +258,12 @@ pub fn run(args: &BenchArgs) -> Result<bool> {
         supports_names || !args.named_payments,
         "--named-payments needs --workload batch or batch-random"
     );
+    for (flag, value) in payments::options(&args) {
+        ensure!(
+            value.is_none() || args.workload == Workload::Payments,
+            "{flag} needs --workload payments"
+        );
+    }
     if args.all_controls {
         args.named_payments = supports_names;
         (args.tls, args.limits) = (TlsMode::On, Some(LimitMode::On));

@@ -58,11 +58,17 @@ impl BenchServer {
     /// Like [`BenchServer::start`], on a given address.
     pub fn start_at(args: &BenchArgs, listen: &str) -> Result<Self> {
         if let Some(address) = &args.address {
+            let key = args
+                .key_file
+                .as_deref()
+                .map(Secret::from_file)
+                .transpose()
+                .context("--key-file")?;
             return Ok(Self {
                 endpoint: ServerEndpoint {
                     address: address.clone(),
                     tls: Tls::Off,
-                    token: Token::None,
+                    token: key.map_or(Token::None, Token::Key),
                 },
                 process: None,
             });

@@ -41,6 +41,8 @@ pub struct TrafficGenerator {
     generated_count: u64,
     has_metadata: bool,
     has_parties: bool,
+    payment_accounts: u64,
+    named_percent: u64,
     shards: Option<ShardTraffic>,
 }
 
@@ -67,6 +69,8 @@ impl TrafficGenerator {
             generated_count: 0,
             has_metadata: false,
             has_parties: false,
+            payment_accounts: ACCOUNT_COUNT,
+            named_percent: 100,
             shards: None,
         }
     }
@@ -79,6 +83,17 @@ impl TrafficGenerator {
     /// Chooses whether each transfer is a named payment. Those have their own distribution and metadata.
     pub fn with_parties(self, has_parties: bool) -> Self {
         Self { has_parties, ..self }
+    }
+
+    /// Generates payments among this many accounts, of which only some carry their parties' names.
+    pub fn with_payments(self, accounts: u64, named_percent: u64) -> Self {
+        Self {
+            has_parties: true,
+            // The last customer who pays needs a neighbour.
+            payment_accounts: accounts - accounts % 2,
+            named_percent,
+            ..self
+        }
     }
 
     /// Places the ids on shards. It needs ordered ids, and fewer than 2^24 transfers.
@@ -136,11 +151,12 @@ impl TrafficGenerator {
     }
 
     /// A first-time payer pays a merchant, or a customer deals with a regular counterparty. Customers with odd numbers pay,
-    /// and the others are paid. A party above [`ACCOUNT_COUNT`] is at another bank.
+    /// and the others are paid. A party above the last account is at another bank.
     fn next_named_payment(&mut self) -> proto::Transfer {
-        let customer: u64 = self.rng.random_range(LAST_MERCHANT + 1..=ACCOUNT_COUNT);
+        let accounts = self.payment_accounts;
+        let customer: u64 = self.rng.random_range(LAST_MERCHANT + 1..=accounts);
         let choice: u64 = self.rng.random_range(0..COUNTERPARTIES);
-        let regular = customer + (choice + 1) * ACCOUNT_COUNT;
+        let regular = customer + (choice + 1) * accounts;
         let (debtor, creditor): (u64, u64) = if self.rng.random_ratio(1, 5) {
             let new_payer = self.rng.random_range(1_000_000..u64::MAX / 2);
             (
@@ -155,16 +171,15 @@ impl TrafficGenerator {
             (customer, regular)
         };
         let roles = [("debtor", debtor), ("creditor", creditor)];
-        let outside = roles.into_iter().find(|(_, party)| *party > ACCOUNT_COUNT);
+        let outside = roles.into_iter().find(|(_, party)| *party > accounts);
         let account_of = |party: u64| {
-            if party > ACCOUNT_COUNT {
-                CLEARING_ACCOUNT
-            } else {
-                party
-            }
+            if party > accounts { CLEARING_ACCOUNT } else { party }
         };
         proto::Transfer {
-            metadata_json: parties::metadata(debtor, creditor, outside, self.generated_count),
+            metadata_json: match self.generated_count % 100 < self.named_percent {
+                true => parties::metadata(debtor, creditor, outside, self.generated_count),
+                false => String::new(),
+            },
             debit_account_id: account_of(debtor),
             credit_account_id: account_of(creditor),
             amount: self.rng.random_range(1..10_000),

@@ -40,6 +40,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Report => large_history::report(args).await,
         Workload::Reads => crate::reads::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
+        Workload::Payments => crate::payments::run(args).await,
         Workload::Engine => {
             ensure!(
                 args.server.is_none() && !args.all_controls,
@@ -77,7 +78,10 @@ impl<'a> Bench<'a> {
         let durability = describe_durability(args)?;
         let server = BenchServer::start(args)?;
         let mut client = stream::connect(server.endpoint()).await?;
-        create_accounts(&mut client, 1, ACCOUNT_COUNT).await?;
+        match args.accounts {
+            Some(count) => crate::payments::open_accounts(&mut client, count).await?,
+            None => create_accounts(&mut client, 1, ACCOUNT_COUNT).await?,
+        }
         crate::control_overhead::configure(args, server.endpoint())?;
         let mut bench = Self {
             args,
@@ -199,6 +203,11 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     );
     if let Some(transfers) = args.transfers {
         command += &format!(" --transfers {transfers}");
+    }
+    for (flag, value) in crate::payments::options(args) {
+        if let Some(value) = value {
+            command += &format!(" {flag} {value}");
+        }
     }
     if let Some(server) = &args.server {
         command += &format!(" --server {}", server.display());

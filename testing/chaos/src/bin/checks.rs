@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail};
 use chaos::faults::Fault;
-use chaos::{alerts, crash, full_disk, fuzz, history, regions, scale, shards, steady, units, update};
+use chaos::{aging, alerts, crash, full_disk, fuzz, history, regions, scale, shards, steady, units, update};
 use clap::{Parser, Subcommand};
 use rand::TryRng;
 use rand::rngs::SysRng;
@@ -21,6 +21,8 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Check {
+    /// Compare a ledger with itself at ten times the history. `CARGO_BIN_EXE_shanraq` names the binary.
+    Aging(aging::Options),
     /// Fuzz every parser of untrusted input.
     Fuzz(FuzzOptions),
     /// Repeatedly kill a real node under load.
@@ -165,6 +167,7 @@ fn main() -> ExitCode {
         return run_as_systemd(&args.collect::<Vec<_>>());
     }
     let result = match Cli::parse().campaign {
+        Check::Aging(options) => aging::run(&options),
         Check::Fuzz(options) => run_fuzz(&options),
         Check::Crash(options) => run_crash(&options),
         Check::FullDisk(options) => run_full_disk(&options),

@@ -54,6 +54,11 @@ pub struct Environment {
 impl Environment {
     /// Starts a new ledger, and turns the controls on, together with those that they depend on.
     pub fn start(layout: Layout, controls: &[Control]) -> Self {
+        Self::start_with(layout, controls, |_| String::new())
+    }
+
+    /// Like [`Environment::start`]. `prepare` gets the environment's directory, and returns further configuration tables.
+    pub fn start_with(layout: Layout, controls: &[Control], prepare: impl FnOnce(&Path) -> String) -> Self {
         let controls = Control::with_prerequisites(controls);
         let directory = public_directory();
         let webhook = Endpoint::listen();
@@ -71,6 +76,7 @@ impl Environment {
             .iter()
             .map(|control| control.settings(directory.path(), &webhook))
             .collect();
+        let settings = settings + &prepare(directory.path());
         let (servers, address) = start_servers(layout, directory.path(), &settings);
         let mut environment = Self {
             servers,
@@ -147,12 +153,17 @@ impl Environment {
     })
     }
 
-    /// Kills a standalone node, and starts it again after `work`.
-    pub fn while_stopped<T>(&mut self, work: impl FnOnce(&Self) -> T) -> T {
+    /// Kills a standalone node, and keeps its files.
+    pub fn kill(&mut self) {
         let Servers::Standalone(node) = &mut self.servers else {
             panic!("a cluster cannot be stopped")
         };
         node.kill();
+    }
+
+    /// Kills a standalone node, and starts it again after `work`.
+    pub fn while_stopped<T>(&mut self, work: impl FnOnce(&Self) -> T) -> T {
+        self.kill();
         let result = work(self);
         self.servers = Servers::Standalone(start_node(self.directory.path(), &self.admin.address));
         result

@@ -1,0 +1,54 @@
+//! The command line of the aging test in `testing/chaos`.
+
+use anyhow::{Context, Result};
+use std::path::PathBuf;
+use std::process::Command;
+use tooling::binary::{self, BuildScope};
+
+#[derive(clap::Args, Default)]
+pub struct Options {
+    /// Test this `shanraq` binary instead of building one.
+    #[arg(long, value_name = "PATH")]
+    binary: Option<PathBuf>,
+    /// Run only these comma-separated parts: recovery, compaction, pruning, takeover, memory or sizing.
+    #[arg(long, value_name = "PARTS", conflicts_with = "large")]
+    only: Option<String>,
+    /// Run the gate's size with the debug binary, and check only counts and sizes.
+    #[arg(long, conflicts_with = "large")]
+    small: bool,
+    /// Measure throughput, restart and restore of one large ledger with the default constants.
+    #[arg(long)]
+    large: bool,
+    /// Transfers of the large ledger. Default: 100 million.
+    #[arg(long, requires = "large")]
+    transfers: Option<u64>,
+    /// Accounts of the large ledger. Default: 5 million.
+    #[arg(long, requires = "large")]
+    accounts: Option<u64>,
+}
+
+pub fn run_small() -> Result<()> {
+    run(&Options {
+        small: true,
+        ..Options::default()
+    })
+}
+
+pub fn run(options: &Options) -> Result<()> {
+    let binary = match &options.binary {
+        Some(path) => path
+            .canonicalize()
+            .with_context(|| format!("--binary: cannot find {}", path.display()))?,
+        None if options.small => binary::build_debug("shanraq", BuildScope::Workspace)?,
+        None => binary::build_release("shanraq")?,
+    };
+    // `cargo xtask setup` has already built this scope.
+    let mut command = Command::new(binary::build_debug("checks", BuildScope::Workspace)?);
+    command.arg("aging").env("CARGO_BIN_EXE_shanraq", binary);
+    command.args(options.small.then_some("--small"));
+    command.args(options.large.then_some("--large"));
+    command.args(options.only.as_ref().map(|parts| format!("--only={parts}")));
+    command.args(options.transfers.map(|count| format!("--transfers={count}")));
+    command.args(options.accounts.map(|count| format!("--accounts={count}")));
+    tooling::process::run(&mut command)
+}

@@ -34,6 +34,8 @@ enum Suite {
     Scale,
     /// Send 10 random requests to each operation of the REST API.
     Schemathesis,
+    /// Measure recovery, memory and storage at ten times the history.
+    Aging,
     /// Run the cluster tests that the merge gate leaves out.
     Clusters,
     /// Install, upgrade and remove the Debian package and the container image.
@@ -125,6 +127,7 @@ impl Suite {
             Self::Properties => &["properties"],
             Self::Scale => &["scale", "--transfers", "50000", "--seed", "1"],
             Self::Schemathesis => &["schemathesis", "--examples", "10"],
+            Self::Aging => &["aging"],
             Self::Clusters => &["clusters"],
             Self::Packages => &["package", "--try"],
             Self::Upgrade => &["update"],

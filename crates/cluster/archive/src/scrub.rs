@@ -139,8 +139,12 @@ impl Scrubber<'_> {
                     if consecutive_failures + 1 < CONSECUTIVE_READ_FAILURES_MAX =>
                 {
                     consecutive_failures += 1;
+                    let last = match error {
+                        ArchiveError::Journal(_) => self.last_block_in(entry)?,
+                        _ => entry.last_height,
+                    };
                     read_error = Some(error);
-                    entry.last_height
+                    last
                 }
                 Err(error) => return Err(error.into()),
             };
@@ -153,6 +157,12 @@ impl Scrubber<'_> {
         }
         self.repair(next_height, until, open_gap)?;
         read_error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// The catalog only estimates this for a small object, which would hide a gap after it.
+    fn last_block_in(&self, entry: &CatalogEntry) -> Result<Height, ArchiveError> {
+        let (content, _) = self.store.load_object(entry)?;
+        Ok(content.last_header().map_or(entry.first_height, |it| it.height))
     }
 
     /// Checks that an object holds the journal's blocks, and returns the last one that the journal could

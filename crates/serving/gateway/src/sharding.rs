@@ -90,6 +90,7 @@ impl Gateway {
             tokio::select! {
                 never = gateway.node.run_channels() => never,
                 never = gateway.book_approved_payments() => never,
+                never = gateway.activate_needed_rules() => never,
             }
         }
     }

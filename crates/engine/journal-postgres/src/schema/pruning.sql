@@ -7,7 +7,17 @@ create table shanraq.pruning_policy (
 );
 
 -- What remains of dropped partitions. The highest block is the last one of the last dropped partition.
-create table shanraq.kept_blocks (like shanraq.journal including all, timestamp_ns bigint not null);
+create table shanraq.kept_blocks (
+    shard integer not null,
+    height bigint not null,
+    chunk smallint not null,
+    epoch bigint not null,
+    writer uuid not null,
+    bytes bytea not null,
+    timestamp_ns bigint not null,
+    primary key (shard, height, chunk)
+);
+alter table shanraq.kept_blocks alter column bytes set storage plain;
 create index on shanraq.kept_blocks (shard, timestamp_ns);
 
 -- The little-endian timestamp in the header of a block's first chunk.

@@ -13,10 +13,14 @@ use axum::http::{HeaderMap, HeaderValue, Request};
 use axum::response::Response;
 use futures::StreamExt as _;
 use node::ShardId;
+use std::time::Duration;
 use tonic::{Code, Status};
 use tower::util::BoxService;
 use wire::v1::ledger_client::LedgerClient;
 use wire::v1::{FeedBlock, FeedRequest};
+
+const OPEN_ATTEMPTS: u32 = 20;
+const OPEN_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 type Transport = BoxService<Request<tonic::body::Body>, Response, Status>;
 
@@ -33,10 +37,6 @@ struct MergedFeed {
     /// On the shared connections, a slow consumer would use up the flow control window of the cross-shard protocol.
     forwarder: Forwarder,
     sources: Vec<Source>,
-}
-
-pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
-    headers.get(wire::SHARD).is_some_and(|it| *it == wire::ALL_SHARDS)
 }
 
 fn parse_heights(value: &HeaderValue) -> Option<Vec<u64>> {
@@ -142,11 +142,24 @@ impl MergedFeed {
         let blocks: BlockStream = if shard == self.state.gateway.shard().0 {
             feed::start(&self.state, &self.call, request, true)
         } else {
-            let mut client = LedgerClient::new(self.transport(shard)).max_decoding_message_size(usize::MAX);
-            Box::pin(client.feed(request).await?.into_inner())
+            self.open_remote(shard, request).await?
         };
         self.sources.push(Source { blocks, next: None });
         Ok(())
+    }
+
+    /// A shard that was just added rejects the caller until it has received the users from shard 0.
+    async fn open_remote(&mut self, shard: u32, request: FeedRequest) -> Result<BlockStream, Status> {
+        let mut client = LedgerClient::new(self.transport(shard)).max_decoding_message_size(usize::MAX);
+        for _ in 0..OPEN_ATTEMPTS {
+            match client.feed(request).await {
+                Err(status) if status.code() == Code::Unauthenticated => {
+                    tokio::time::sleep(OPEN_RETRY_DELAY).await
+                }
+                response => return Ok(Box::pin(response?.into_inner())),
+            }
+        }
+        Err(unavailable(shard))
     }
 
     /// Calls another shard as the feed's caller.

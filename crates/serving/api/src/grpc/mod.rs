@@ -14,6 +14,7 @@ mod submit;
 
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::{Call, RequestContext};
+use crate::service::shard_network::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiState, check_count};
 use auth::{Filtered, RequestKey, TransferResults};
@@ -310,7 +311,7 @@ impl Ledger for Service {
     async fn feed(&self, request: Request<v1::FeedRequest>) -> GrpcResult<Self::FeedStream> {
         self.handle(request, |call, request| async move {
             let headers: &HeaderMap = request.metadata().as_ref();
-            if merged_feed::is_requested(headers) {
+            if names_all_shards(headers) {
                 return merged_feed::start(&self.state, call, *request.get_ref(), headers);
             }
             let include_progress = headers.contains_key(wire::SHARD);

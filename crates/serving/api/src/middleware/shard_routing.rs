@@ -4,7 +4,7 @@ use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
 use crate::operations::{Operation, RequiredShard};
 use crate::service::call::RequestContext;
 use crate::service::cluster::{ForwardedTo, no_writer_error, prepare_forwarding};
-use crate::service::shard_network::{EXPECTED_SHARD, REPORT_PATH};
+use crate::service::shard_network::{EXPECTED_SHARD, REPORT_PATH, names_all_shards};
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
 use auth::{Caller, Identity, Permission};
@@ -111,8 +111,7 @@ impl ApiState {
             }
             return Ok(Some(ShardId::FIRST));
         }
-        if crate::grpc::merged_feed::is_requested(headers) && operation.action.name == auth::action::FEED.name
-        {
+        if names_all_shards(headers) && operation.action.name == auth::action::FEED.name {
             return Ok((own != ShardId::FIRST).then_some(ShardId::FIRST));
         }
         let shard = match (operation.required_shard, self.requested_shard(headers)?) {

@@ -33,6 +33,11 @@ pub(crate) const EXPECTED_SHARD: &str = "shanraq-expected-shard";
 /// Before rules version 9, a trial balance for a restricted caller carries all accounts of a shard.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 31;
 
+/// Whether a request asks for the merged feed.
+pub(crate) fn names_all_shards(headers: &axum::http::HeaderMap) -> bool {
+    headers.get(wire::SHARD).is_some_and(|it| *it == wire::ALL_SHARDS)
+}
+
 pub struct ShardNetwork {
     pub(super) config: ShardsConfig,
     directory: Mutex<Directory>,

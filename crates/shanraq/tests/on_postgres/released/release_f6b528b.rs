@@ -45,6 +45,21 @@ fn two_shards_open_completely_and_their_evidence_verifies() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn an_added_shard_follows_the_rules_of_shard_0() {
+    let ledger = sharded_ledger();
+    let node = ledger.serve("data", "");
+    let admin = ledger.user(&node, "admin");
+    let version = || {
+        let (_, status) = admin.try_request("GET", "/status", "shanraq-shard: 1\r\n", "")?;
+        status["rules_version"].as_u64()
+    };
+    assert_eq!(wait_for("shard 1 answers", version), 8);
+    admin.post("/cluster/activate", "");
+    wait_for("shard 1 has the new rules", || version().filter(|it| *it > 8));
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn the_journals_alone_give_the_same_responses() {
     for (ledger, shards) in [
         (Recording::of(RELEASE), &["data"][..]),

@@ -29,6 +29,13 @@ impl Node {
         self.inner.shared.outbox.wait_for_reachable().await
     }
 
+    /// The rules version of shard 0, or `None` if the ledger has no shards or shard 0 does not answer.
+    pub async fn first_shard_rules_version(&self) -> Option<u32> {
+        let shards = self.all_shards()?;
+        let answer = timeout(PROBE_TIMEOUT, shards.on(ShardId::FIRST).rules_version()).await;
+        answer.ok()?.ok()
+    }
+
     pub(super) async fn probe_shard(self, peer: ShardId) -> Infallible {
         let outbox = &self.inner.shared.outbox;
         let mut has_pins = false;

@@ -25,7 +25,7 @@ fn configure(environment: &Environment, servers: &Servers) {
     let file = environment.path("node.toml");
     let config = fs::read_to_string(&file).unwrap();
     let config = format!(
-        "{}[archive.second]\nurl = '{}'\n[node]\nsnapshot_every_blocks = 4\nindex_flush_rows = 1\n\
+        "{}[archive.second]\nurl = '{}'\n[node]\nkey_file = 'data/keys'\nsnapshot_every_blocks = 4\nindex_flush_rows = 1\n\
          [journal.postgres]\nhosts = ['127.0.0.1:{}']\nuser = '{SUPERUSER}'\npassword_file = '{}'\ndurability = 'local'\n",
         config.replace(
             "[archive]\n",

@@ -3,7 +3,7 @@
 use crate::{ComplianceError, Service, compute};
 use controls::compliance::{ComplianceAction, ListSummary};
 use ledger::TimestampNs;
-use node::SubmitError;
+use node::{ReadError, SubmitError};
 use screening::{List, ListError, Source};
 
 /// How many removed names a proposal shows.
@@ -36,7 +36,7 @@ impl Service {
     /// Describes what importing this list would remove from one of the bank's own lists, if anything.
     ///
     /// # Errors
-    /// [`ComplianceError`] if a list cannot be read.
+    /// [`ComplianceError`] if the node cannot serve reads.
     pub async fn names_removed_from_own_list(
         &self,
         summary: &ListSummary,
@@ -45,9 +45,23 @@ impl Service {
         if !summary.source.parse().is_ok_and(Source::is_own) {
             return Ok(None);
         }
-        let removed = self.removed_by_import(&summary.source, encoded).await?;
+        let item = format!("sanctions list {}", summary.source);
+        let removed = match self.removed_by_import(&summary.source, encoded).await {
+            // An import repairs an unreadable list, but may remove any name.
+            Err(
+                ComplianceError::Unreadable(_)
+                | ComplianceError::Read(ReadError::HistoryUnreadable | ReadError::BlockUnavailable),
+            ) => {
+                return Ok(Some(controls::Difference {
+                    item,
+                    before: "the list in force cannot be read".to_owned(),
+                    after: format!("any name may be removed by the list {}", summary.sha256),
+                }));
+            }
+            removed => removed?,
+        };
         Ok((!removed.is_empty()).then(|| controls::Difference {
-            item: format!("sanctions list {}", summary.source),
+            item,
             before: removed[..removed.len().min(NAMES_SHOWN_MAX)].join("\n"),
             after: format!(
                 "{} names are removed by the list {}",

@@ -85,6 +85,12 @@ impl Service {
         Ok(cached.clone())
     }
 
+    /// Whether the last attempt to load the lists in force failed.
+    #[must_use]
+    pub fn cannot_load_lists(&self) -> bool {
+        self.metrics.cannot_screen.load(Ordering::Relaxed)
+    }
+
     async fn load(&self, screening: &Screening) -> Result<Option<Screener>, ComplianceError> {
         if !screening.is_on() {
             return Ok(None);

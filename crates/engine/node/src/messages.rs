@@ -249,6 +249,9 @@ pub enum ReadError {
     /// The node cannot read its own files.
     #[error("the node cannot read its history")]
     HistoryUnreadable,
+    /// The storage that holds a block has failed or is unreachable.
+    #[error("a block cannot be read from the journal or its archives")]
+    BlockUnavailable,
     /// Privacy is on, but the node has not been able to load the account keys.
     #[error("the account keys cannot be loaded from the key store")]
     AccountKeysUnavailable,

@@ -263,6 +263,9 @@ pub enum ApiError {
         "the account keys cannot be loaded from the key store; nothing was done. Retry with the same ids"
     )]
     AccountKeysUnavailable,
+    /// The storage that holds a block has failed or is unreachable.
+    #[error("a block cannot be read, because the journal or the archives of pruned blocks are unavailable")]
+    BlockUnavailable,
     /// The described field holds a card number, and those are refused.
     #[error("{0} holds a card number; nothing was done. Send a token from the card vault instead")]
     CardNumber(String),
@@ -404,6 +407,7 @@ impl ApiError {
             Self::StatementRefused(_) => problem_type("API-0043", "statement-refused", "The statement cannot be produced", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StatementTooLarge { .. } => problem_type("API-0044", "statement-too-large", "The statement is too large", S::UNPROCESSABLE_ENTITY, Code::OutOfRange),
             Self::ProposalRejected { .. } => problem_type("API-0074", "proposal-rejected", "An approver has rejected the request", S::FORBIDDEN, Code::PermissionDenied),
+            Self::BlockUnavailable => problem_type("API-0076", "block-unavailable", "A block is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::AwaitsReplay => problem_type("API-0075", "awaits-replay", "The transfer waits for a replay", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::ApprovalRequired { .. } | Self::RepeatAfterApproval { .. } => problem_type("API-0060", "approval-required", "A second person must approve the request", S::FORBIDDEN, Code::PermissionDenied),
             Self::ControlsRefused(controls::Refusal::StaleSecondFactor) => problem_type("API-0062", "second-factor-too-old", "A recent second factor is required", S::FORBIDDEN, Code::PermissionDenied),
@@ -458,6 +462,7 @@ impl ApiError {
             | Self::ShardUnavailable(_)
             | Self::AccountKeysUnavailable
             | Self::AwaitsReplay
+            | Self::BlockUnavailable
             | Self::ScreeningUnavailable => Some(UNHEALTHY_RETRY_AFTER),
             _ => None,
         }

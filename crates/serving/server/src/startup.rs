@@ -26,6 +26,8 @@ use tokio::runtime::Runtime;
 
 /// A reader serves for this long after its stop signal, so that the load balancer and busy clients leave it first.
 const READER_DRAIN: std::time::Duration = std::time::Duration::from_secs(4);
+/// How long a stopped node waits for blocking work that no request needs, such as a read from a hanging archive.
+const BLOCKING_WORK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// The output of `serve --json`, printed once the node is serving.
 #[derive(Debug, Deserialize, Serialize)]
@@ -258,6 +260,7 @@ impl Server {
             Ok(())
         })?;
         self.shut_down();
+        self.runtime.shutdown_timeout(BLOCKING_WORK_TIMEOUT);
         tracing::info!("stopped; every accepted request was answered");
         Ok(())
     }
@@ -272,6 +275,7 @@ impl Server {
             stop,
         ))?;
         self.shut_down();
+        self.runtime.shutdown_timeout(BLOCKING_WORK_TIMEOUT);
         Ok(())
     }
 

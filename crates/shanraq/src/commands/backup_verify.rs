@@ -81,6 +81,10 @@ fn verify_shard(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing) -> Resu
         problems.push(format!(
             "ARC-0009: the recovery bundle {object} is damaged or missing; run `shanraq backup bundle` again"
         ));
+    } else if bundle.created_at.is_none() && store.shard().0 == 0 {
+        eprintln!(
+            "warning: this archive has no recovery bundle, so a restore needs the key file; run `shanraq backup bundle`"
+        );
     } else if bundle.created_at.is_some() && !bundle.missing_keys.is_empty() {
         eprintln!(
             "warning: the newest recovery bundle may not contain all of these keys; run `shanraq backup bundle` again"

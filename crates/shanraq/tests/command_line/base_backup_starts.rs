@@ -97,7 +97,11 @@ fn a_node_repairs_itself_from_the_newest_usable_backup_or_from_its_journal() {
     ledger.book();
     ledger.back_up_damaged_index();
     fs::remove_dir_all(path("data/snapshots")).unwrap();
+    let check = format!("{} earlier-check\n", jiff::Timestamp::now().as_second());
+    fs::write(path("data/base-backup-checks"), &check).unwrap();
     let log = ledger.start("data");
+    let checks = fs::read_to_string(path("data/base-backup-checks")).unwrap_or_default();
+    assert!(!checks.contains(&check), "the files are read back again");
     assert!(
         log.contains("is unusable") && log.contains(STARTED_FROM_BACKUP),
         "{log}"

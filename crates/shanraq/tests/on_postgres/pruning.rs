@@ -89,6 +89,8 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     );
     fs::create_dir(path("second")).unwrap();
     wait_until("two partitions are pruned", || lowest_height() >= 32);
+    let second = archive_url(&fixture, "second");
+    run(&fixture, &format!("backup bundle --to {second} --key-file keys"));
 
     node.kill();
     fs::rename(path("first"), path("first-away")).unwrap();
@@ -96,6 +98,8 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     let mut node = fixture.serve("a");
     assert_eq!(pay_to(&node, 200, "Shop")["result"], "created");
     assert_eq!(pay_to(&node, 201, LISTED_NAME)["refused_by"], "compliance");
+    let (_, problem) = node.request("", "GET", "/v1/events?limit=50", &Value::Null);
+    assert_eq!(problem["code"], "API-0076");
 
     // The first archive is lost, and a new node fills it from the second.
     node.kill();
@@ -111,6 +115,10 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     node.run_ok(&format!("export --anonymized --to {}", path("anonymized")));
     wait_until("the first archive is filled", || {
         !node.get_text("/metrics").contains("\nshanraq_archive_height 0\n")
+    });
+    wait_until("the first archive has the recovery bundle", || {
+        let mut ledgers = fs::read_dir(path("first")).unwrap();
+        ledgers.any(|ledger| ledger.unwrap().path().join("kit-index").exists())
     });
 
     node.kill();

@@ -8,8 +8,8 @@ use journal::{BlockHash, BlockReader};
 use ledger::Height;
 use node::{Checkpoint, NodeOptions};
 use service::tasks::{BackgroundTask, NextRun, Shutdown};
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use storage::{FileSystem, KeyRing, Storage};
 
@@ -141,12 +141,12 @@ impl BaseBackupTask {
     }
 
     fn check_bundle(&mut self, store: &Store, ledger: &str) -> Result<(), ArchiveError> {
-        if let Some(first) = &self.shared.first
-            && let Err(error) = first
+        if let Some(other) = self.shared.other.get().and_then(Weak::upgrade)
+            && let Err(error) = other
                 .store()
                 .and_then(|source| store.copy_bundle_from(&source, ledger))
         {
-            tracing::info!(%error, "cannot copy the recovery bundle to the second archive");
+            tracing::info!(%error, "cannot copy the recovery bundle from the other archive");
         }
         let newest_bundle = store.newest_bundle_time_ms(ledger)?;
         if self

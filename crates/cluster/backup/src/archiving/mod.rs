@@ -20,7 +20,7 @@ use service::tasks::TaskRunner;
 use service::tasks::lock;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 
 /// `restore --test` leaves this file in the data directory.
 pub const TEST_RESTORE_MARKER: &str = "test-restore";
@@ -58,8 +58,8 @@ struct ArchivingState {
     needs_scrub: AtomicBool,
     /// The base backups at the last hourly check, and any stored since.
     base_backups: Mutex<Vec<BaseBackup>>,
-    /// The first archive, if this is the second.
-    first: Option<Arc<ArchivingState>>,
+    /// The other archive, if there are two.
+    other: OnceLock<Weak<ArchivingState>>,
 }
 
 impl ArchivingState {
@@ -73,7 +73,7 @@ impl ArchivingState {
             settled_time: Mutex::default(),
             needs_scrub: AtomicBool::new(false),
             base_backups: Mutex::default(),
-            first: None,
+            other: OnceLock::new(),
         }
     }
 

@@ -28,10 +28,9 @@ pub(super) fn start(
         prune_after: None,
         ..settings.archive.clone()
     };
-    let second = Arc::new(ArchivingState {
-        first: Some(first.clone()),
-        ..ArchivingState::new(config, &first.node)
-    });
+    let second = Arc::new(ArchivingState::new(config, &first.node));
+    let _ = first.other.set(Arc::downgrade(&second));
+    let _ = second.other.set(Arc::downgrade(first));
     let _ = first.metrics.second.set(second.metrics.clone());
     let (merge_sender, merge_receiver) = mpsc::channel();
     tasks.spawn(Second(SettledTimeTask::new(second.clone(), members)))?;

@@ -1,6 +1,7 @@
 //! Gives a starting node a base backup. After any failure, the node replays its whole journal instead.
 
 use super::{BaseBackups, STAGING_DIRECTORY, remove_directory};
+use crate::archiving::base_backups::CHECK_LOG_FILE;
 use anyhow::{Context, Result};
 use archive::{ArchiveLocation, Store};
 use ledger::Height;
@@ -66,7 +67,11 @@ impl ArchivedCheckpoints {
         if !backups.listed.is_empty() {
             tracing::info!("there is no usable snapshot; downloading a base backup");
         }
-        let warn = |error: String| tracing::warn!(%error, "a base backup is unusable");
+        let warn = |error: String| {
+            tracing::warn!(%error, "a base backup is unusable");
+            // As the writer, this node then reads the files back, and replaces the damaged ones.
+            let _ = std::fs::remove_file(options.directory.join(CHECK_LOG_FILE));
+        };
         if let Some(download) = backups.download_newest(&options.directory, warn)? {
             download.install(&options.directory, &journal.keys)?;
             tracing::info!(height = %download.height, "starting from a base backup");

@@ -58,7 +58,7 @@ impl Node {
     /// The final block at `height`; `None` if it is not readable yet. Blocking.
     ///
     /// # Errors
-    /// [`ReadError::HistoryUnreadable`].
+    /// [`ReadError::HistoryUnreadable`] or [`ReadError::BlockUnavailable`].
     pub fn final_block(&self, height: Height) -> Result<Option<Arc<Block>>, ReadError> {
         self.block_sources().find(height)
     }
@@ -101,7 +101,7 @@ impl ChangeFeed {
     /// The next block. Cancel safe.
     ///
     /// # Errors
-    /// [`ReadError::HistoryUnreadable`] if the journal cannot be read; the next call retries the same block.
+    /// [`ReadError`] if the journal cannot be read; the next call retries the same block.
     pub async fn next(&mut self) -> Option<Result<Arc<Block>, ReadError>> {
         let height = self.next_height;
         self.wait_for_next().await.then_some(())?;
@@ -137,7 +137,10 @@ impl BlockSources {
             Err(JournalError::NoBlock { .. }) => Ok(None),
             Err(error) => {
                 tracing::error!(%error, code = "NOD-0020", %height, "cannot read a block");
-                Err(ReadError::HistoryUnreadable)
+                Err(match error {
+                    JournalError::Io { .. } => ReadError::BlockUnavailable,
+                    _ => ReadError::HistoryUnreadable,
+                })
             }
         }
     }

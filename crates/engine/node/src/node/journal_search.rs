@@ -157,13 +157,29 @@ impl JournalSearch {
             high = high.min(bounds.end().0);
         }
         while low < high {
-            let middle = low + (high - low).div_ceil(2);
-            match self.read_block(Height(middle))?.timestamp <= at {
-                true => low = middle,
-                false => high = middle - 1,
+            let pivot = self.read_pivot(low, high)?;
+            match pivot.timestamp <= at {
+                true => low = pivot.height.0,
+                false => high = pivot.height.0 - 1,
             }
         }
         Ok(Height(low))
+    }
+
+    /// Reads the middle block of those after `low` and up to `high`. If it is damaged, reads one nearer to either end,
+    /// so that damage does not hide the blocks around it.
+    fn read_pivot(&mut self, low: u64, high: u64) -> Result<Arc<Block>, ReadError> {
+        let mut distance = (high - low).div_ceil(2);
+        while distance > 0 {
+            for height in [low + distance, high + 1 - distance] {
+                match self.read_block(Height(height)) {
+                    Err(ReadError::HistoryUnreadable) => {}
+                    result => return result,
+                }
+            }
+            distance /= 2;
+        }
+        Err(ReadError::HistoryUnreadable)
     }
 
     fn find_author(&mut self, accepted_at: TimestampNs) -> Result<ActorId, ReadError> {

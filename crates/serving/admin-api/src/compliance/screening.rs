@@ -76,7 +76,10 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
     let lacks_aliases = ofac.filter(|it| it.entries > 1_000 && it.names < it.entries / 2 * 3);
     let warning = lacks_aliases
         .map(|_| "the OFAC list has few aliases; import sdn.csv together with alt.csv".to_owned());
-    let coverage = state.gateway.screening_service(call.auth_request())?.coverage();
+    let service = state.gateway.screening_service(call.auth_request())?;
+    let load_warning = (screening.is_on() && service.cannot_load_lists())
+        .then(|| "a list cannot be read, so no name can be screened; see the node's log".to_owned());
+    let coverage = service.coverage();
     let name_count = |it: compliance::NameCount| api_types::compliance::cases::NameCount {
         since: Uint64(it.since),
         total: Uint64(it.total),
@@ -94,7 +97,7 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
             .map_or(default_percent, u32::from),
         fields: screening.settings.fields.iter().cloned().collect(),
         lists: lists.collect(),
-        warnings: warning.into_iter().collect(),
+        warnings: warning.into_iter().chain(load_warning).collect(),
         imports: Vec::new(),
     })
 }
@@ -165,7 +168,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let controls = state.gateway.controls(call.auth_request())?;
     let in_force = controls.compliance().screening().lists.get(&list.summary.source);
     let mut removed = Vec::new();
-    if in_force.is_none_or(|it| it.summary != list.summary) {
+    if in_force.is_none_or(|it| it.summary != list.summary) || service.cannot_load_lists() {
         // An import is how an unreadable list is repaired.
         match service
             .removed_by_import(&list.summary.source, &list.encoded)

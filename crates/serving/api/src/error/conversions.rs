@@ -139,6 +139,7 @@ impl From<ReadError> for ApiError {
             ReadError::ShardUnavailable(shard) => Self::ShardUnavailable(shard.0),
             ReadError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
             ReadError::HistoryUnreadable => Self::Internal,
+            ReadError::BlockUnavailable => Self::BlockUnavailable,
             ReadError::AccountKeysUnavailable => Self::AccountKeysUnavailable,
         }
     }

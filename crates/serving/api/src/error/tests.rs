@@ -25,6 +25,7 @@ fn every_error() -> Vec<ApiError> {
         ApiError::NoRegions,
         ApiError::ScreeningUnavailable,
         ApiError::AwaitsReplay,
+        ApiError::BlockUnavailable,
         ApiError::ProposalRejected {
             proposal: 1,
             reason: String::new(),
@@ -88,6 +89,7 @@ fn every_error_keeps_its_code_and_statuses() {
         "API-0066 422 FailedPrecondition urn:shanraq:problem:no-regions",
         "API-0067 503 Unavailable urn:shanraq:problem:screening-unavailable",
         "API-0075 503 Unavailable urn:shanraq:problem:awaits-replay",
+        "API-0076 503 Unavailable urn:shanraq:problem:block-unavailable",
         "API-0074 403 PermissionDenied urn:shanraq:problem:proposal-rejected",
         "API-0068 422 FailedPrecondition urn:shanraq:problem:compliance-refused",
         "API-0069 503 Unavailable urn:shanraq:problem:account-keys-unavailable",

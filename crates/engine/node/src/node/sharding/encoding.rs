@@ -408,13 +408,14 @@ enum EncodedReadError {
     Unavailable,
     AccountNotFound(ledger::AccountId),
     HistoryUnreadable,
+    BlockUnavailable,
     AccountKeysUnavailable,
     NotAcrossShards(NotAcrossShards),
 }
 enum_codec! {
     EncodedReadError {
         1 => Unavailable, 2 => AccountNotFound(id), 3 => HistoryUnreadable, 4 => AccountKeysUnavailable,
-        5 => NotAcrossShards(reason),
+        5 => NotAcrossShards(reason), 6 => BlockUnavailable,
     }
 }
 codec_via! {
@@ -422,6 +423,7 @@ codec_via! {
     |it| match *it {
         Self::AccountNotFound(id) => EncodedReadError::AccountNotFound(id),
         Self::HistoryUnreadable => EncodedReadError::HistoryUnreadable,
+        Self::BlockUnavailable => EncodedReadError::BlockUnavailable,
         Self::AccountKeysUnavailable => EncodedReadError::AccountKeysUnavailable,
         Self::NotAcrossShards(reason) => EncodedReadError::NotAcrossShards(reason),
         Self::Unavailable | Self::ShardUnavailable(_) | Self::Filter(_) | Self::InvalidIdCount => EncodedReadError::Unavailable,
@@ -430,6 +432,7 @@ codec_via! {
         EncodedReadError::Unavailable => Self::Unavailable,
         EncodedReadError::AccountNotFound(id) => Self::AccountNotFound(id),
         EncodedReadError::HistoryUnreadable => Self::HistoryUnreadable,
+        EncodedReadError::BlockUnavailable => Self::BlockUnavailable,
         EncodedReadError::AccountKeysUnavailable => Self::AccountKeysUnavailable,
         EncodedReadError::NotAcrossShards(reason) => Self::NotAcrossShards(reason),
     })

@@ -144,7 +144,7 @@ impl Suite {
             Self::Alerts => &["alerts", "--release"],
             Self::Campaign => &["campaign", "--release"],
             Self::Regions => &["regions", "--release", "--targets"],
-            Self::Shards => &["shards", "--release", "--cluster"],
+            Self::Shards => &["shards", "--release", "--cluster", "--tls"],
         }
     }
 }

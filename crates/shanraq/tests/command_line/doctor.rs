@@ -39,8 +39,10 @@ fn a_missing_second_archive_is_found() {
     let path = |name: &str| directory.path().join(name);
     fs::create_dir(path("first")).unwrap();
     let root = directory.path().display();
-    let config =
-        format!("[archive]\nurl = 'file://{root}/first'\n[archive.second]\nurl = 'file://{root}/second'\n");
+    let config = format!(
+        "[archive]\nurl = 'file://{root}/first'\nallow_other_ledgers = true\n\
+         [archive.second]\nurl = 'file://{root}/second'\n"
+    );
     fs::write(path("node.toml"), config).unwrap();
     let node = Node::start(
         serve_command(&path("data"))

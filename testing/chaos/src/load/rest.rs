@@ -7,9 +7,14 @@ use anyhow::{Context, Result, bail, ensure};
 use ledger::{AccountId, Amount, Balances, CreateTransferResult, TimestampNs, Transfer, TransferReply};
 use serde_json::{Map, Value, json};
 use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use wire::CONSISTENCY;
 
 /// A generous limit: a page of transfers is a few megabytes.
@@ -17,6 +22,11 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// A dead host drops packets, so move on to the next address quickly.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+
+trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Stream for T {}
+
+type Connection = BufReader<Box<dyn Stream>>;
 
 #[derive(Debug)]
 pub struct RestResponse {
@@ -43,10 +53,11 @@ pub enum RequestFailure {
 pub struct RestClient {
     addresses: Vec<String>,
     address_index: usize,
-    connection: Option<BufReader<TcpStream>>,
+    connection: Option<Connection>,
     timeout: Duration,
     /// Header lines that every request has.
     headers: String,
+    tls: Option<TlsConnector>,
 }
 
 impl RestClient {
@@ -59,6 +70,7 @@ impl RestClient {
             connection: None,
             timeout,
             headers: String::new(),
+            tls: None,
         }
     }
 
@@ -67,6 +79,22 @@ impl RestClient {
     pub fn with_header(mut self, name: &str, value: &str) -> Self {
         self.headers += &format!("{name}: {value}\r\n");
         self
+    }
+
+    /// Connects with TLS, and trusts the CAs in this file.
+    ///
+    /// # Errors
+    /// The file is not a CA bundle.
+    pub fn with_ca_file(mut self, file: &Path) -> Result<Self> {
+        let mut roots = RootCertStore::empty();
+        for certificate in CertificateDer::pem_file_iter(file)? {
+            roots.add(certificate?)?;
+        }
+        let config = ClientConfig::builder()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        self.tls = Some(Arc::new(config).into());
+        Ok(self)
     }
 
     /// Sends a request once. The body, if any, must be JSON.
@@ -100,6 +128,16 @@ impl RestClient {
         self.address_index = (self.address_index + 1) % self.addresses.len();
     }
 
+    async fn connect(&self, address: &str) -> Result<Connection> {
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
+        stream.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            Some(tls) => Box::new(tls.connect(stream.peer_addr()?.ip().into(), stream).await?),
+            None => Box::new(stream),
+        };
+        Ok(BufReader::new(stream))
+    }
+
     async fn connect_and_send(
         &mut self,
         method: &str,
@@ -110,13 +148,7 @@ impl RestClient {
         let address = &self.addresses[self.address_index];
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => {
-                let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-                let stream = connecting.map_err(|_| RequestFailure::NotSent)?;
-                let stream = stream.map_err(|_| RequestFailure::NotSent)?;
-                stream.set_nodelay(true).map_err(|_| RequestFailure::NotSent)?;
-                BufReader::new(stream)
-            }
+            None => self.connect(address).await.map_err(|_| RequestFailure::NotSent)?,
         };
         let consistency_header = match consistency {
             Consistency::Linearizable => String::new(),
@@ -140,8 +172,9 @@ impl RestClient {
     }
 }
 
-async fn exchange(connection: &mut BufReader<TcpStream>, request: &str) -> Result<(RestResponse, bool)> {
+async fn exchange(connection: &mut Connection, request: &str) -> Result<(RestResponse, bool)> {
     connection.get_mut().write_all(request.as_bytes()).await?;
+    connection.get_mut().flush().await?;
     let mut line = String::new();
     connection.read_line(&mut line).await?;
     let status = line.split(' ').nth(1).context("no status")?.parse()?;
@@ -182,7 +215,7 @@ async fn exchange(connection: &mut BufReader<TcpStream>, request: &str) -> Resul
     Ok((response, keep_alive))
 }
 
-async fn read_bytes(connection: &mut BufReader<TcpStream>, length: usize) -> Result<Vec<u8>> {
+async fn read_bytes(connection: &mut Connection, length: usize) -> Result<Vec<u8>> {
     ensure!(
         length <= BODY_BYTES_MAX,
         "the response is too large: {length} bytes"
@@ -192,7 +225,7 @@ async fn read_bytes(connection: &mut BufReader<TcpStream>, length: usize) -> Res
     Ok(bytes)
 }
 
-async fn read_chunks(connection: &mut BufReader<TcpStream>) -> Result<Vec<u8>> {
+async fn read_chunks(connection: &mut Connection) -> Result<Vec<u8>> {
     let (mut body, mut line) = (Vec::new(), String::new());
     loop {
         line.clear();

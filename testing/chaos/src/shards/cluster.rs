@@ -9,7 +9,7 @@ use local_cluster::{HostMode, LocalCluster};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use topology::{Role, Secrets, host_port};
+use topology::{Role, Secrets, TlsMode, host_port};
 
 /// How long a shard stays unreachable. It exceeds the coordinator's timeout.
 const OUTAGE: Duration = Duration::from_secs(15);
@@ -32,13 +32,18 @@ pub(super) struct ShardedCluster {
 
 impl ShardedCluster {
     /// Starts one shard without monitoring and poolers, which two cores cannot carry beside the load.
-    pub(super) fn up(directory: &Path, program: &Path) -> Result<Self> {
+    pub(super) fn up(directory: &Path, program: &Path, has_tls: bool) -> Result<Self> {
         remove_cluster(directory, program)?;
         let mut cluster = Self {
             program: program.to_owned(),
             local: local_cluster::prepare(directory, Some(HostMode::Netns), program)?,
         };
+        if has_tls {
+            cluster.local = cluster.local.with_tls()?;
+        }
         let (mut topology, (archive, _)) = (cluster.local.topology().clone(), cluster.archive());
+        // Every health check is a TLS handshake, and six hosts share the machine.
+        topology.balance.check_slowdown = has_tls.then_some(4);
         for host in &mut topology.hosts {
             host.roles
                 .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
@@ -103,6 +108,11 @@ impl Deployment for ShardedCluster {
             .collect()
     }
 
+    fn ca_file(&self) -> Option<PathBuf> {
+        let has_tls = self.local.topology().tls == Some(TlsMode::On);
+        has_tls.then(|| self.local.operator_files().join("authorities.pem"))
+    }
+
     fn archive(&self) -> (PathBuf, PathBuf) {
         let directory = self.local.directory();
         (directory.join("archive"), directory.join("secrets/ledger-keys"))
@@ -136,14 +146,13 @@ impl Deployment for ShardedCluster {
         };
         let (commands, heals_itself) = match fault.split_once(": ").map_or("", |(_, name)| name) {
             "move the writer" => {
-                let arguments = [
-                    "shard",
-                    "--address",
-                    &self.addresses()[0],
-                    "move",
-                    &shard.to_string(),
-                ];
-                return run_command(Command::new(&self.program).args(arguments)).map(drop);
+                let scheme = if self.ca_file().is_some() { "https://" } else { "" };
+                let address = format!("{scheme}{}", self.addresses()[0]);
+                let mut command = Command::new(&self.program);
+                command
+                    .args(["shard", "--address", &address, "move", &shard.to_string()])
+                    .envs(self.ca_file().map(|file| ("SHANRAQ_CA_FILE", file)));
+                return run_command(&mut command).map(drop);
             }
             "kill the writer" => (vec![format!("kill {writer}/node")], true),
             "freeze the writer" => (vec![format!("freeze {writer}/node")], true),

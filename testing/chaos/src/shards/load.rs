@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -74,11 +75,15 @@ pub(super) struct Api {
 }
 
 impl Api {
-    pub(super) fn new(addresses: &[String], first: usize) -> Self {
-        Self {
-            client: RestClient::new(addresses, first, REQUEST_TIMEOUT),
-            failures: Vec::new(),
+    pub(super) fn new(addresses: &[String], ca_file: Option<&Path>, first: usize) -> Result<Self> {
+        let mut client = RestClient::new(addresses, first, REQUEST_TIMEOUT);
+        if let Some(file) = ca_file {
+            client = client.with_ca_file(file)?;
         }
+        Ok(Self {
+            client,
+            failures: Vec::new(),
+        })
     }
 
     /// Sends a GET if there is no body, and a POST otherwise.
@@ -135,17 +140,24 @@ pub(super) struct Load {
 
 impl Load {
     /// Continues a history.
-    pub(super) async fn start(addresses: &[String], mut history: History, seed: u64) -> Result<Self> {
+    pub(super) async fn start(
+        addresses: &[String],
+        ca_file: Option<&Path>,
+        mut history: History,
+        seed: u64,
+    ) -> Result<Self> {
         if history.accounts.is_empty() {
             let accounts = json!({ "accounts": [{ "id": TREASURY.to_string(), "ledger": 1, "code": 1 }] });
-            Api::new(addresses, 0).call("/v1/accounts", &accounts).await?;
+            Api::new(addresses, ca_file, 0)?
+                .call("/v1/accounts", &accounts)
+                .await?;
             history.accounts.push(TREASURY);
         }
         let (shared, mut tasks) = (Arc::new(Shared::default()), JoinSet::new());
         *shared.history() = history;
         for index in 0..=WRITERS {
             let mut client = Client {
-                api: Api::new(addresses, index),
+                api: Api::new(addresses, ca_file, index)?,
                 random: StdRng::seed_from_u64(seed ^ index as u64),
                 shared: shared.clone(),
             };

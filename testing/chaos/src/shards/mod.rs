@@ -32,6 +32,9 @@ pub struct Options {
     /// Test two shards on PostgreSQL, Patroni and etcd in network namespaces, instead of three standalone processes.
     #[arg(long)]
     cluster: bool,
+    /// Encrypt all connections of the cluster.
+    #[arg(long, requires = "cluster")]
+    tls: bool,
     /// Inject only the faults whose names contain this text.
     #[arg(long, default_value = "")]
     faults: String,
@@ -50,6 +53,10 @@ pub struct Options {
 trait Deployment {
     /// Where clients send their requests.
     fn addresses(&self) -> Vec<String>;
+    /// The CAs that clients trust, if they must use TLS.
+    fn ca_file(&self) -> Option<PathBuf> {
+        None
+    }
     /// The archive's directory, and the data key file.
     fn archive(&self) -> (PathBuf, PathBuf);
     /// Adds the other shards.
@@ -68,7 +75,7 @@ trait Deployment {
 pub fn run(options: &Options) -> Result<()> {
     match options.cluster {
         true => run_on(
-            cluster::ShardedCluster::up(&options.dir, &options.binary)?,
+            cluster::ShardedCluster::up(&options.dir, &options.binary, options.tls)?,
             options,
         ),
         false => run_on(processes::Processes::start(&options.binary)?, options),
@@ -100,12 +107,13 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
     println!(
         "| Fault | Chains | Across shards | Repeated requests | Slowest answer |\n| --- | --- | --- | --- | --- |"
     );
+    let ca_file = deployment.ca_file();
     let mut growth_failures = BTreeSet::new();
     for fault in [None].into_iter().chain(faults) {
         let name = fault.as_deref().unwrap_or("shards are added");
         let (first, addresses) = (history.chains.len(), deployment.addresses());
         let round = async {
-            let load = Load::start(&addresses, history, random.random()).await?;
+            let load = Load::start(&addresses, ca_file.as_deref(), history, random.random()).await?;
             load.wait_for_chains(|_| true).await?;
             match &fault {
                 None => deployment.grow().await?,
@@ -113,7 +121,12 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
             }
             load.wait_for_chains(load::Chain::crosses_shards).await?;
             let history = load.stop().await?;
-            checker::check(&mut Api::new(&addresses, 0), &history, Duration::MAX).await?;
+            checker::check(
+                &mut Api::new(&addresses, ca_file.as_deref(), 0)?,
+                &history,
+                Duration::MAX,
+            )
+            .await?;
             anyhow::Ok(history)
         };
         history = round.await.context(name.to_owned())?;
@@ -188,7 +201,7 @@ async fn check_restore(
     node.verify()?;
     node.spawn()?;
     node.wait_until_ready()?;
-    let count = checker::check(&mut Api::new(&[node.address()], 0), history, time).await?;
+    let count = checker::check(&mut Api::new(&[node.address()], None, 0)?, history, time).await?;
     node.stop()?;
     node.verify()?;
     Ok(format!("{count} transfers, balanced and verified"))

@@ -20,6 +20,7 @@ mod schedule;
 pub(crate) mod sharding;
 #[cfg(test)]
 mod supply_tests;
+mod unbooked_index;
 mod unbooked_text;
 
 pub use customer_text::StoredText;
@@ -82,7 +83,7 @@ struct Inner {
     clock: Arc<SystemClock>,
     receive_state: Mutex<ReceiveState>,
     search_cache: Arc<Mutex<journal_search::SearchCache>>,
-    unbooked_index: Arc<tokio::sync::Mutex<unbooked_text::UnbookedIndex>>,
+    unbooked_index: Arc<tokio::sync::Mutex<unbooked_index::UnbookedIndex>>,
     paths: NodePaths,
     /// Held for the whole of a promotion.
     promotion_lock: Mutex<()>,

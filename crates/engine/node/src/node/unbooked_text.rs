@@ -1,10 +1,11 @@
 //! Finds the text of transfers that the history index does not hold: refused, cancelled, scheduled and proposed ones.
 //!
-//! A process reads each block since privacy was enabled once, on demand, and remembers which ones matter to which account.
+//! A node reads each block since privacy was enabled once, on demand, and remembers which ones matter to which account.
 
 use super::Node;
 use super::inventory::owners_of;
 use super::queries::run_query;
+use super::unbooked_index::UnbookedIndex;
 use crate::{ReadError, TransferRecord};
 use controls::Action;
 use journal::{Block, Entry, Results};
@@ -16,6 +17,9 @@ use shards::accounts_of;
 use shards::codec::{enum_codec, struct_codec};
 use state::Command;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const SAVE_EVERY_BLOCKS: u64 = 10_000;
 
 /// Why a transfer is not in the books.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +45,6 @@ impl UnbookedText {
     pub(super) fn owners(&self) -> Vec<AccountId> {
         owners_of(&self.transfer, &self.encrypted)
     }
-}
-
-/// The blocks with unbooked text. It needs no invalidation because final blocks never change.
-#[derive(Default)]
-pub(super) struct UnbookedIndex {
-    /// The first block that has not been read, or 0 before the first use.
-    next_height: u64,
-    blocks: BTreeSet<(AccountId, u64)>,
 }
 
 fn submitted_transfers(entry: &Entry) -> Option<&Events<Transfer>> {
@@ -102,21 +98,24 @@ impl Node {
             return Ok(Vec::new());
         };
         let mut index = self.inner.unbooked_index.clone().lock_owned().await;
-        if index.next_height == 0 {
-            index.next_height = self.height_at(TimestampNs(keys.since)).await?.0;
+        let is_first_scan = index.next_height == 0;
+        if is_first_scan {
+            let since_ns = keys.since;
+            let node = self.clone();
+            let saved = run_query(move || Ok(node.load_unbooked_index(since_ns))).await?;
+            *index = match saved {
+                Some(saved) => saved,
+                None => UnbookedIndex {
+                    since_ns,
+                    next_height: self.height_at(TimestampNs(since_ns)).await?.0,
+                    ..UnbookedIndex::default()
+                },
+            };
         }
         let head = self.inner.shared.durable_height.borrow().0;
         let node = self.clone();
         run_query(move || {
-            while index.next_height <= head {
-                let height = index.next_height;
-                for text in node.unbooked_at(height)? {
-                    index
-                        .blocks
-                        .extend(text.owners().into_iter().map(|id| (id, height)));
-                }
-                index.next_height += 1;
-            }
+            node.extend_unbooked_index(&mut index, head, is_first_scan)?;
             let heights: BTreeSet<u64> = accounts
                 .iter()
                 .flat_map(|id| index.blocks.range((*id, 0)..=(*id, u64::MAX)))
@@ -125,7 +124,8 @@ impl Node {
             drop(index);
             let mut found = Vec::new();
             for height in heights {
-                let texts = node.unbooked_at(height)?.into_iter();
+                let block = node.block_to_scan(height)?;
+                let texts = unbooked_in(&block).into_iter();
                 found.extend(texts.filter(|it| it.owners().iter().any(|id| accounts.contains(id))));
             }
             Ok(found)
@@ -133,9 +133,33 @@ impl Node {
         .await
     }
 
-    fn unbooked_at(&self, height: u64) -> Result<Vec<UnbookedText>, ReadError> {
+    /// Reads the blocks up to `head`, and saves the index at intervals.
+    pub(super) fn extend_unbooked_index(
+        &self,
+        index: &mut UnbookedIndex,
+        head: u64,
+        saves_at_head: bool,
+    ) -> Result<(), ReadError> {
+        while index.next_height <= head {
+            let height = index.next_height;
+            let block = self.block_to_scan(height)?;
+            for text in unbooked_in(&block) {
+                index
+                    .blocks
+                    .extend(text.owners().into_iter().map(|id| (id, height)));
+            }
+            index.last_hash = block.hash.0.to_vec();
+            index.next_height += 1;
+            if height.is_multiple_of(SAVE_EVERY_BLOCKS) || (saves_at_head && height == head) {
+                self.save_unbooked_index(index);
+            }
+        }
+        Ok(())
+    }
+
+    fn block_to_scan(&self, height: u64) -> Result<Arc<Block>, ReadError> {
         match self.final_block(Height(height))? {
-            Some(block) if !self.is_stopping() => Ok(unbooked_in(&block)),
+            Some(block) if !self.is_stopping() => Ok(block),
             _ => Err(ReadError::Unavailable),
         }
     }

@@ -416,6 +416,30 @@ groups:
           summary: Service {{ $labels.job }} on {{ $labels.host }} cannot load its key file. It is running with the previous keys and may be unable to restart.
           runbook_url: docs/runbooks/audit.md
           cause_url: http://192.0.2.1:7482/alerts/KeyFileWasRejected?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: KeyProviderIsFailing
+        expr: |-
+          (shanraq_key_provider_failing > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="KeyProviderIsFailing", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 5m
+        keep_firing_for: 20s
+        labels:
+          severity: page
+        annotations:
+          summary: Service {{ $labels.job }} on {{ $labels.host }} cannot use Vault or its HSM. It keeps running, but could not load its keys after a restart.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/KeyProviderIsFailing?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: VaultTokenIsExpiring
+        expr: |-
+          (shanraq_vault_token_expiring > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="VaultTokenIsExpiring", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 30m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: Service {{ $labels.job }} on {{ $labels.host }} has a Vault token that expires soon and cannot be extended.
+          runbook_url: docs/runbooks/audit.md
+          cause_url: http://192.0.2.1:7482/alerts/VaultTokenIsExpiring?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
   - name: compliance
     interval: 15s
     rules:
@@ -1070,6 +1094,18 @@ groups:
           summary: No monitor can read or verify the feed of releases and advisories.
           runbook_url: docs/runbooks/updates.md
           cause_url: http://192.0.2.1:7482/alerts/UpdateFeedFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: WebhookIsStuck
+        expr: |-
+          (max(max_over_time(shanraq_webhooks_failing[1m])) > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="WebhookIsStuck", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 15m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: A webhook cannot deliver an event, which holds up all its later events.
+          runbook_url: docs/runbooks/webhooks.md
+          cause_url: http://192.0.2.1:7482/alerts/WebhookIsStuck?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: AbuseDetected
         expr: |-
           (sum by (what) (increase(shanraq_guard_noticed_total[10m])) > 0)

@@ -48,7 +48,7 @@ pub fn check_alert_delivery(site: &Topology, tls: &Tls, sends_test_page: bool) -
         ),
         Ok(_) => unknown(
             "no notification has failed, but no page was tried",
-            "Warn whoever is on call, and use --send-test-page.",
+            "Warn the on-call engineer, and use --send-test-page.",
         ),
         Err(error) => unobserved(error),
     }

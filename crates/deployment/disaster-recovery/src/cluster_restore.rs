@@ -69,7 +69,10 @@ pub fn run(options: &ClusterRestoreOptions<'_>, progress: &dyn Fn(&str)) -> Resu
         "{} has no secrets for this cluster, and newly generated ones cannot decrypt its ledger",
         secrets.display()
     );
-    require_no_writing_region(&whole, &secrets)?;
+    // The steps below would overwrite a live cluster's settings before its journal refused the restore.
+    if let Some(host) = rollout::remote_status::find_writer(&whole, &secrets)? {
+        bail!("{host} has a running writer; restore only into a new cluster whose nodes have not started");
+    }
     let shards = topology.shards();
     shards
         .iter()
@@ -112,20 +115,6 @@ pub fn run(options: &ClusterRestoreOptions<'_>, progress: &dyn Fn(&str)) -> Resu
     }
     run_step(&mut restore_command)?;
     chown_archive_for_nodes(&topology)?;
-    Ok(())
-}
-
-/// In a live cluster, the first region may be a standby, whose primary the restore would wait for in vain.
-fn require_no_writing_region(topology: &Topology, secrets: &Path) -> Result<()> {
-    for region in topology.full_regions() {
-        let nodes = rollout::observe_region(&topology.site(region), secrets)?.region_maps;
-        // Only a writer reports the lag.
-        ensure!(
-            nodes.iter().all(|node| node["state"]["lag_seconds"].is_null()),
-            "{} has a running writer; restore only into a new cluster whose nodes have not started",
-            region.name
-        );
-    }
     Ok(())
 }
 

@@ -222,6 +222,15 @@ pub fn wait_for_standbys(
     Ok(())
 }
 
+/// A host whose node is a writer, in any shard or region.
+///
+/// # Errors
+/// The certificates in the secrets directory cannot be used.
+pub fn find_writer(topology: &Topology, secrets_dir: &Path) -> Result<Option<HostName>, ClusterError> {
+    let status = observe_remote(topology, secrets_dir)?;
+    Ok(status.hosts.into_iter().find(|it| it.writes).map(|it| it.name))
+}
+
 fn check_host(checker: &HealthChecker<'_>, host: &Host, tls: &Tls) -> RemoteHostStatus {
     let ports = &checker.topology.ports;
     let kinds = checker.topology.processes(host);

@@ -50,6 +50,7 @@ impl HostsTest<'_> {
     fn restore_etcd(&self) -> Result<()> {
         let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::Write)?;
         clients.report("baseline", SETTLE_PERIOD)?;
+        self.run_as_operator("shanraq cluster restore 2>&1 | grep 'has a running writer'")?;
         self.run_manual_section(ETCD_GUIDE, "Take a snapshot")?;
         self.wait_until_healthy()?;
         self.run_as_operator(HANDOVER_COMMAND)?;

@@ -127,7 +127,7 @@ impl HostsTest<'_> {
         self.run_as_operator(
             "shanraq cluster apply --topology cluster.toml | grep -x 'nothing has changed'",
         )?;
-        self.run_as_operator("shanraq cluster restore 2>&1 | grep 'west has a running writer'")?;
+        self.run_as_operator("shanraq cluster restore 2>&1 | grep 'has a running writer'")?;
         self.upgrade_postgres(&mut clients)?;
         require_writes(&mut clients, "upgraded")?;
         clients.finish()

@@ -4,12 +4,13 @@
 use super::packages_directory;
 use anyhow::Result;
 use e2e::guide;
+use std::path::PathBuf;
 use std::process::Command;
 use tooling::node::Node;
 use tooling::process::{cargo, run, target_folder, workspace_root};
 
-/// Installs the binary into its own directory and runs the quick start with it.
-pub fn install_and_test() -> Result<()> {
+/// Installs the binary into its own directory, runs the quick start with it, and returns its path.
+pub fn install_and_test() -> Result<PathBuf> {
     let prefix = packages_directory().join("install");
     let repository_url = format!("file://{}", workspace_root().display());
     // Share the target directory, so that dependencies are compiled once for all packages.
@@ -34,5 +35,5 @@ pub fn install_and_test() -> Result<()> {
     guide::run_readme(&mut Command::new("bash"), &node.address)?;
     node.stop()?;
     println!("{}", shanraq.display());
-    Ok(())
+    Ok(shanraq)
 }

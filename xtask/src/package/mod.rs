@@ -56,10 +56,15 @@ pub fn run(options: &Options) -> Result<()> {
     if options.is_tried || kinds.contains(&Kind::Install) {
         install_packages(&[("curl", "curl")])?;
     }
+    // The installed binary is a `dist` build of the packaged commit, so the other kinds need no second one.
+    let installed = kinds
+        .contains(&Kind::Install)
+        .then(install::install_and_test)
+        .transpose()?;
     if kinds.iter().any(|kind| *kind != Kind::Install) {
         let commit = Commit::head()?;
         remove_old_packages()?;
-        let program = match &options.program {
+        let program = match options.program.as_ref().or(installed.as_ref()) {
             Some(program) => program.canonicalize()?,
             None => binary::build_dist()?,
         };
@@ -76,9 +81,6 @@ pub fn run(options: &Options) -> Result<()> {
                 image_smoke::test(&image)?;
             }
         }
-    }
-    if kinds.contains(&Kind::Install) {
-        install::install_and_test()?;
     }
     if let Some(key) = &options.key {
         signature::sign(key)?;

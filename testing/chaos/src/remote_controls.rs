@@ -51,6 +51,7 @@ pub fn run(options: &Options) -> Result<()> {
     loop {
         let pending = bank.approvers[0].try_request("GET", "/v1/proposals?pending=true", "", "");
         if let Some(proposal) = pending.as_ref().and_then(|(_, list)| list["proposals"].get(0)) {
+            bank.renew_approver_logins();
             println!(
                 "{}",
                 bank.approve(proposal["id"].as_str().context("the proposal has no id")?)

@@ -4,6 +4,7 @@
 
 mod base_backups;
 mod contracts;
+mod control_failures;
 mod keys;
 mod lifetime_caps;
 mod planted;

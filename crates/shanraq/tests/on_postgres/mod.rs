@@ -2,6 +2,7 @@
 
 mod clocks;
 mod configuration;
+mod control_failures;
 mod data_keys;
 mod drills;
 mod external;

@@ -20,10 +20,16 @@ structs! {
     ScheduledRecord { transfer, accepted, metadata_json }
     FeedPosition { shards }
     ShardEntry { shard, entry }
+    money::Details { reference, metadata, idempotency_key }
+    money::FollowUp { id, metadata, idempotency_key }
+    money::LegAmount { leg, amount }
+    money::NewTransaction { head, postings, hold_timeout_s, details }
+    webhooks::WebhookSettings { url, types, batch_max }
 }
 
 enums! {
     Error { Unknown, NotDone(_), Invalid(_), Endpoint(_), Protocol(_), NotFound(_) }
     Change { Epoch, Accounts(_), Transfers(_), Expired(_), Described(_, _) }
     Freshness { Latest, Within(_), Any }
+    webhooks::ReplayFrom<'static> { Cursor(_), Since(_) }
 }

@@ -12,6 +12,7 @@ structs! {
         hosts, database, user, password, tls, connect_timeout_ms, tcp_user_timeout_ms, hears_all_out,
         primary_within_ms, application_name
     }
+    Outbound { proxy, ca_file, allow_tls12 }
     ProxyError {}
     tls::TlsPaths { authorities, own, revoked, plain }
     tls::KeyPairPaths { certificate, key }
@@ -25,6 +26,7 @@ enums! {
     postgres::TargetSession { Any, Writable }
     postgres::OpenError { Refused(_), Silent(_) }
     postgres::Durability { Local, Standbys { names: _, flushed: _ } }
+    OutboundError { Authorities(_), PlaintextWithProxy }
     SecretError { Unreadable { path: _, source: _ }, Empty { path: _ } }
     tls::ClientAuthPolicy { Anybody, Members, Known }
     tls::PeerFault {

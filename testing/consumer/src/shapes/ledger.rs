@@ -8,6 +8,7 @@ structs! {
     Events<()> { events, metadata }
     EventMetadata { index, sealed }
     Candidate<'static> { stage, transfer, debit, credit, now }
+    envelope::Envelope<'static> { transaction_id, reference_hash, ciphertext }
     NoGuard {}
     AccountId { 0 }
     TransferId { 0 }

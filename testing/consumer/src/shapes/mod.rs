@@ -1,4 +1,4 @@
-//! Builds every public struct of release f6b528b from all its fields, and matches every public enum without a wildcard,
+//! Builds every public struct of release 1a6ae8b from all its fields, and matches every public enum without a wildcard,
 //! as a user's program may. An added, removed or renamed field or variant stops this module from compiling.
 //!
 //! Never change an entry to make it compile: add a new type or a method to the library instead. Types that have a

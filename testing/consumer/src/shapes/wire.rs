@@ -6,6 +6,7 @@ structs! {
     v1::CreateTransfersRequest { transfers }
     v1::CreateTransfersReply { results }
     convert::ConvertError { field, detail }
+    reference::Parts<'static> { reference, json }
     keys::Marks { key, request }
     v1::Uint128 { high, low }
     v1::Balances {

@@ -1,7 +1,9 @@
 //! Tests that data stored by an earlier release opens completely and gives the same responses as in that
 //! release.
 
+mod cards;
 mod recording;
+mod release_1a6ae8b;
 mod release_3974bf1;
 mod release_790cf8f;
 mod release_f6b528b;
@@ -54,6 +56,19 @@ impl Release {
                 .arg(folder.path()),
         );
         folder
+    }
+
+    /// Opens the ledger that has every control on, and uses its logins, payment files, evidence and routes.
+    fn assert_main_ledger_opens(self, request_count: usize) {
+        let ledger = Recording::of(self);
+        assert_eq!(items(&ledger.expected["requests"]).len(), request_count);
+        ledger.assert_opens(|node| {
+            ledger.assert_logins_work(node);
+            assert_accepts_writes(&ledger.user(node, "admin"));
+            ledger.assert_repeated_import_books_nothing(node);
+            ledger.assert_evidence_verifies(node);
+            surface::assert_routes_and_metrics_exist(self, &ledger.user(node, "admin"));
+        });
     }
 
     /// PostgreSQL servers with the release's dump, migrated to the current schemas.

@@ -3,10 +3,12 @@
 use super::{Release, assert_matches_recorded, items, mismatch, text, verify, write_secret};
 use harness::binary::{CommandOutput, shanraq};
 use harness::client::Client;
+use harness::endpoint::Endpoint;
 use harness::node::{Node, serve_command};
 use harness::totp::totp_code;
 use harness::wait::wait_for;
 use serde_json::{Value, json};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
@@ -21,6 +23,24 @@ impl Recording {
         Self {
             expected: release.read_json("expected.json.gz"),
             folder: release.unpack("embedded.tar.gz"),
+        }
+    }
+
+    /// One of the release's further ledgers.
+    pub fn named(release: Release, name: &str) -> Self {
+        Self {
+            expected: release.read_json(&format!("{name}-expected.json.gz")),
+            folder: release.unpack(&format!("{name}.tar.gz")),
+        }
+    }
+
+    /// Removes what each shard can rebuild from its journal.
+    pub fn remove_derived_files(&self) {
+        let shards = ["data", "data/shards/1", "shard-1"].map(|shard| self.path(shard));
+        for shard in shards.iter().filter(|shard| shard.exists()) {
+            for derived in ["snapshots", "history", "transparency-log"] {
+                std::fs::remove_dir_all(shard.join(derived)).unwrap();
+            }
         }
     }
 
@@ -39,8 +59,12 @@ impl Recording {
 
     /// Serves a data directory with a new archive and these further tables.
     pub fn serve(&self, directory: &str, tables: &str) -> Node {
-        let archive = self.path("new-archive");
-        std::fs::create_dir(&archive).unwrap();
+        std::fs::create_dir(self.path("new-archive")).unwrap();
+        self.serve_with_archive(directory, "new-archive", tables)
+    }
+
+    pub fn serve_with_archive(&self, directory: &str, archive: &str, tables: &str) -> Node {
+        let archive = self.path(archive);
         std::fs::write(
             self.path("node.toml"),
             format!("[archive]\nurl = 'file://{}'\n{tables}", archive.display()),
@@ -93,8 +117,12 @@ impl Recording {
         self.run(&format!(
             "backup unpack {from} --recovery-key-file shares --out kept"
         ));
+        let timeline = self.expected["timeline"]
+            .as_str()
+            .map(|name| format!("--timeline {name}"))
+            .unwrap_or_default();
         self.run(&format!(
-            "restore {from} --key-file kept/keys --to restored {}",
+            "restore {from} {timeline} --key-file kept/keys --to restored {}",
             self.key_store_options().join(" ")
         ));
         let node = self.serve("restored", "");
@@ -116,6 +144,12 @@ impl Recording {
 
     fn assert_response(&self, node: &Client, request: &Value) {
         let user = self.user(node, text(&request["who"]));
+        if let Some(arguments) = request.get("command") {
+            let output =
+                CommandOutput::capture(user.command(&command_line(arguments)).current_dir(&self.folder));
+            assert_eq!(output.code, request["status"], "{output:?}");
+            return assert_matches_recorded(&output.json(), &request["answer"], &command_line(arguments));
+        }
         let (method, path) = (text(&request["method"]), text(&request["path"]));
         let headers = request["headers"].as_object().unwrap().iter();
         let mut headers: String = headers
@@ -135,7 +169,10 @@ impl Recording {
             let (status, response) = user.try_request(method, path, &headers, &body).unwrap();
             let event_count = |page: &Value| page["events"].as_array().map(Vec::len);
             let is_cut_short = response["has_more"] == true && event_count(&response) < event_count(recorded);
-            (status != 503 && !is_cut_short).then_some((status, response))
+            let is_loading = status == 503 && response["code"] != recorded["code"];
+            let is_unfinished =
+                request["eventually"] == true && mismatch(&response, recorded, false).is_some();
+            (!is_loading && !is_cut_short && !is_unfinished).then_some((status, response))
         });
         assert_eq!(status, request["status"], "{method} {path}: {response}");
         assert_eq!(
@@ -156,6 +193,18 @@ impl Recording {
                 &json!({ "name": user["name"], "password": user["password"], "code": code }),
             );
         }
+    }
+
+    pub fn assert_webhook_resumes(&self) {
+        let webhook = &self.expected["webhook"];
+        let stored_address = format!("127.0.0.1:{}", webhook["port"]);
+        let endpoint = Endpoint::serve(wait_for("the stored port is free", || {
+            TcpListener::bind(&stored_address).ok()
+        }));
+        let _node = self.serve("data", &format!("[webhooks]\nallow = ['{}']", endpoint.origin));
+        let delivery = wait_for("a delivery", || endpoint.deliveries().into_iter().next());
+        assert_matches_recorded(&delivery.events()[0], &webhook["next_event"], "event");
+        assert!(delivery.is_signed_with(text(&webhook["secret"])));
     }
 
     pub fn assert_repeated_import_books_nothing(&self, node: &Client) {
@@ -188,6 +237,6 @@ impl Recording {
     }
 }
 
-fn command_line(arguments: &Value) -> String {
+pub fn command_line(arguments: &Value) -> String {
     items(arguments).iter().map(text).collect::<Vec<_>>().join(" ")
 }

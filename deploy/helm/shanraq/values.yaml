@@ -204,7 +204,7 @@ rotation:
   # Distributes the new data key, but does not encrypt with it yet.
   stageOnly: false
 
-# Needs KEDA 2.17 or later.
+# Needs KEDA 2.18 or later.
 autoscaling:
   enabled: false
   minReaders: 0

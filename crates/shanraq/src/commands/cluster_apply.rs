@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use topology::{Secrets, Topology};
 
-/// Apply changes in `cluster.toml`, `secrets/` and its certificates to a running cluster without downtime.
+/// Apply changes in `cluster.toml`, `secrets/` and its certificates to a running cluster.
 ///
 /// Renders all files, copies them to each host, and reloads or restarts services one at a time, each once its
 /// peers are healthy. Does nothing if nothing has changed. An interrupted change is resumed.

@@ -8,7 +8,7 @@ use rollout::{PostgresUpgrade, PostgresUpgradeGoal, Upgrade, preview};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Upgrade a running cluster to a new shanraq binary, host by host, without downtime.
+/// Upgrade a running cluster to a new shanraq binary, host by host, with a short pause in writes.
 ///
 /// Each host is upgraded once the cluster is healthy. The writer's host goes last, after a switchover. If the
 /// cluster is unhealthy afterwards, or requests fail or slow down, all hosts are rolled back. Finally the new

@@ -89,7 +89,7 @@ fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
         "export" => return eu::read_xml(document),
         "Designations" => return uk::read_xml(document),
         "Sanctions" | "sanctionsData" => "for OFAC, use sdn.xml instead of the advanced or enhanced edition",
-        "ArrayOfFinancialSanctionsTarget" => "for OFSI, use the CSV edition",
+        "ArrayOfFinancialSanctionsTarget" => "OFSI's list is closed, so use the UK Sanctions List",
         "html" | "HTML" => "the download returned a web page",
         _ => "use an OFAC, UN, EU or UK list",
     };

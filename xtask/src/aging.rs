@@ -1,15 +1,11 @@
 //! The command line of the aging test in `testing/chaos`.
 
-use anyhow::{Context, Result};
-use std::path::PathBuf;
+use anyhow::Result;
 use std::process::Command;
 use tooling::binary;
 
 #[derive(clap::Args, Default)]
 pub struct Options {
-    /// Test this `shanraq` binary instead of building one.
-    #[arg(long, value_name = "PATH")]
-    binary: Option<PathBuf>,
     /// Run only these comma-separated parts: recovery, compaction, pruning, takeover, memory or sizing.
     #[arg(long, value_name = "PARTS", conflicts_with = "large")]
     only: Option<String>,
@@ -38,13 +34,7 @@ pub fn run_small() -> Result<()> {
 }
 
 pub fn run(options: &Options) -> Result<()> {
-    let binary = match &options.binary {
-        Some(path) => path
-            .canonicalize()
-            .with_context(|| format!("--binary: cannot find {}", path.display()))?,
-        None if options.small => binary::build_debug("shanraq")?,
-        None => binary::build_release("shanraq")?,
-    };
+    let binary = crate::campaigns::shanraq(!options.small)?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command.arg("aging").env("CARGO_BIN_EXE_shanraq", binary);
     command.args(options.small.then_some("--small"));

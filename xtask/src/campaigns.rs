@@ -1,10 +1,10 @@
 //! Command lines for the long-running fault-injection and fuzz tests in `testing/chaos`.
 
-use anyhow::{Context, Result};
-use perf::earlier_release;
+use anyhow::{Context, Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
 use tooling::binary;
+use tooling::earlier_release;
 use tooling::kernel::KernelTuning;
 use tooling::process::{install_packages, run, target_folder};
 
@@ -17,7 +17,7 @@ pub struct CrashOptions {
     /// Seed for the load and the timing of the kills. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the release binary instead of the debug binary.
+    /// Test the `dist` build instead of the debug build.
     #[arg(long)]
     pub release: bool,
 }
@@ -53,7 +53,7 @@ pub struct ScaleOptions {
     /// Seed for the load and the queries. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the release binary instead of the debug binary.
+    /// Test the `dist` build instead of the debug build.
     #[arg(long)]
     pub release: bool,
 }
@@ -79,7 +79,7 @@ pub struct CampaignOptions {
     /// with `--hold-minutes`.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=60_000))]
     pub think_ms: Option<u64>,
-    /// Test the release binary instead of the debug binary.
+    /// Test the `dist` build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Number of clusters that take turns: while one is being checked, the next one gets a fault.
@@ -108,7 +108,7 @@ pub struct AlertsOptions {
     /// Seed for the load and the fault targets. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the release binary instead of the debug binary.
+    /// Test the `dist` build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Reuse the cluster from an earlier run if it is healthy, and leave it running.
@@ -126,6 +126,9 @@ pub struct UpdateOptions {
     /// The commit to upgrade from. Default: the last release.
     #[arg(long, default_value = earlier_release::LAST_RELEASE)]
     pub from: String,
+    /// Upgrade from this `shanraq` instead of a commit's.
+    #[arg(long, value_name = "FILE", value_parser = binary::parse_path, conflicts_with = "from")]
+    pub old: Option<PathBuf>,
     /// Skip the second cluster, with TLS and every control on, which needs release 0.3.0 or later.
     #[arg(long)]
     pub plain_only: bool,
@@ -134,17 +137,21 @@ pub struct UpdateOptions {
     pub seed: Option<u64>,
 }
 
-fn build(name: &str, release: bool) -> Result<PathBuf> {
-    match release {
-        true => binary::build_release(name),
-        false => binary::build_debug(name),
+/// The binary to test. `--binary` overrides both kinds.
+pub fn shanraq(is_optimized: bool) -> Result<PathBuf> {
+    match is_optimized {
+        true => binary::candidate(),
+        false => binary::under_test(),
     }
 }
 
 /// Builds the earlier and the current version, and upgrades a cluster under load.
 pub fn update(options: &UpdateOptions) -> Result<()> {
-    let old = earlier_release::build_commit(&options.from)?;
-    let new = binary::build_release("shanraq")?;
+    let old = options
+        .old
+        .clone()
+        .map_or_else(|| earlier_release::binary(&options.from), Ok)?;
+    let new = binary::candidate()?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command.arg("update").arg("--old").arg(old).arg("--new").arg(new);
     command.args(options.plain_only.then_some("--plain-only"));
@@ -159,7 +166,7 @@ const FILE_SYSTEMS: &[&str] = &["tmpfs", "ext4"];
 
 /// Runs the full-disk test in a private mount namespace, so that no mount outlives it.
 pub fn full_disk(options: &FullDiskOptions) -> Result<()> {
-    let binary = binary::build_debug("shanraq")?;
+    let binary = binary::under_test()?;
     let checks = binary::build_debug("checks")?;
     for file_system in FILE_SYSTEMS {
         let mut command = Command::new("unshare");
@@ -179,7 +186,7 @@ pub fn full_disk(options: &FullDiskOptions) -> Result<()> {
 
 /// Runs the scale test, which compares a node's query results with a naive model.
 pub fn scale(options: &ScaleOptions) -> Result<()> {
-    let binary = build("shanraq", options.release)?;
+    let binary = shanraq(options.release)?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command.arg("scale").arg("--binary").arg(binary);
     command.arg("--transfers").arg(options.transfers.to_string());
@@ -192,7 +199,7 @@ pub fn scale(options: &ScaleOptions) -> Result<()> {
 
 /// Runs the crash test.
 pub fn crash(options: &CrashOptions) -> Result<()> {
-    let binary = build("shanraq", options.release)?;
+    let binary = shanraq(options.release)?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command
         .arg("crash")
@@ -209,7 +216,7 @@ pub fn crash(options: &CrashOptions) -> Result<()> {
 /// Runs the fault-injection suite. The hosts share this machine's disk, so the kernel gets the settings
 /// rendered for a host.
 pub fn campaign(options: &CampaignOptions) -> Result<()> {
-    let binary = build("shanraq", options.release)?;
+    let binary = shanraq(options.release)?;
     let mut command = Command::new(binary::build_debug("campaign")?);
     command.arg("--binary").arg(binary);
     command.arg("--out").arg(target_folder().join("campaign"));
@@ -249,7 +256,7 @@ pub fn campaign(options: &CampaignOptions) -> Result<()> {
 /// Runs the merge gate's part of the campaign: three failovers of one cluster, under a load that a debug build can carry.
 pub fn failover() -> Result<()> {
     let mut command = Command::new(binary::build_debug("campaign")?);
-    command.arg("--binary").arg(binary::build_debug("shanraq")?);
+    command.arg("--binary").arg(binary::under_test()?);
     command.arg("--out").arg(target_folder().join("campaign"));
     run(command.args([
         "--faults=writer-kill,primary-kill,host-silent",
@@ -261,12 +268,21 @@ pub fn failover() -> Result<()> {
 /// Options of the campaigns for regions and shards.
 #[derive(clap::Args)]
 pub struct LayoutOptions {
-    /// Test the release build.
+    /// Test the `dist` build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Further options, such as `--faults`; `-- --help` lists them.
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_parser = parse_further_option)]
     pub arguments: Vec<String>,
+}
+
+/// Everything after the first unknown option is passed on, so a late `--binary` would be noticed only after a build.
+fn parse_further_option(text: &str) -> Result<String> {
+    ensure!(
+        !text.starts_with("--binary"),
+        "give --binary before the suite's own options"
+    );
+    Ok(text.to_owned())
 }
 
 /// Injects faults into two regions under load, or measures them.
@@ -282,15 +298,18 @@ pub fn shards(options: &LayoutOptions) -> Result<()> {
 
 /// Overloads a cluster. The clients are built like the nodes, or they could not outpace them.
 pub fn overload(options: &LayoutOptions) -> Result<()> {
-    let mut command = Command::new(build("checks", options.release)?);
+    let mut command = Command::new(match options.release || binary::supplied().is_some() {
+        true => binary::build_dist("checks")?,
+        false => binary::build_debug("checks")?,
+    });
     run(command
         .args(["overload", "--binary"])
-        .arg(build("shanraq", options.release)?)
+        .arg(shanraq(options.release)?)
         .args(&options.arguments))
 }
 
 fn run_on_layout(check: &str, options: &LayoutOptions) -> Result<()> {
-    let binary = build("shanraq", options.release)?;
+    let binary = shanraq(options.release)?;
     let mut command = Command::new(binary::build_debug("checks")?);
     run(command
         .arg(check)
@@ -301,7 +320,7 @@ fn run_on_layout(check: &str, options: &LayoutOptions) -> Result<()> {
 
 /// Injects each fault into a cluster and checks that its alert fires in time and then resolves.
 pub fn alerts(options: &AlertsOptions) -> Result<()> {
-    let binary = build("shanraq", options.release)?;
+    let binary = shanraq(options.release)?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command.arg("alerts").arg("--binary").arg(binary);
     command.arg("--out").arg(target_folder().join("alerts.md"));

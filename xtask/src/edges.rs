@@ -1,6 +1,7 @@
 //! Checks the structure of the workspace: dependencies point inward, `crates/` never depends on `testing/`,
 //! and no test file is left out of its crate's test binary.
 
+mod features;
 mod rules;
 
 use anyhow::{Result, ensure};
@@ -22,15 +23,10 @@ const PACKAGE_PREFIX: &str = "shanraq-";
 
 /// Checks every rule against what Cargo resolves.
 pub fn check() -> Result<()> {
-    let metadata = capture(&mut cargo(&[
-        "metadata",
-        "--no-deps",
-        "--format-version=1",
-        "--locked",
-    ]))?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
+    let metadata = crate::workspace::metadata()?;
     let mut problems = pinned_dependencies(&metadata);
     problems.extend(folder_violations(&metadata, &workspace_root()));
+    problems.extend(features::differences()?);
     let members: BTreeSet<&str> = packages(&metadata)
         .filter_map(|package| package["name"].as_str())
         .collect();

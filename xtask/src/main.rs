@@ -12,6 +12,7 @@ mod documents;
 mod edges;
 mod gate;
 mod guided_fuzz;
+mod inputs;
 mod manifests;
 mod markdown;
 mod nightly;
@@ -21,12 +22,16 @@ mod requirements;
 mod setup;
 mod steps;
 mod supply_chain;
+mod targets;
 mod tier;
+mod workspace;
 
 use clap::{Parser, Subcommand};
 use e2e::{clients, hosts, kubernetes, log_shipping, real_services, schemathesis, screenshots, suite};
-use perf::{bench, dist, earlier_release, measure};
+use perf::{bench, compare, dist, measure};
+use std::path::PathBuf;
 use std::process::ExitCode;
+use tooling::{binary, earlier_release};
 
 /// Shanraq's development commands. Exit codes: 0 success, 1 a check failed, 2 invalid command line.
 #[derive(Parser)]
@@ -34,12 +39,17 @@ use std::process::ExitCode;
 struct Cli {
     #[command(subcommand)]
     task: Task,
+    /// Test, measure or package this `shanraq` wherever one would be built.
+    #[arg(long, global = true, alias = "program", value_name = "FILE", value_parser = binary::parse_path)]
+    binary: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
 enum Task {
     /// Run the merge gate, as CI does, and report the time of each step. Its system tier requires root.
     Test(gate::Options),
+    /// Build the debug binary that the tests run, and print its path.
+    Build,
     /// Install everything that the Rust tests need. Requires root.
     Setup,
     /// Run the whole-bank test: every control, money route and kind of change, with kills, restores and replays.
@@ -86,7 +96,7 @@ enum Task {
     /// Upgrade a cluster under load from an earlier release, host by host, and check the clients' responses. Requires root.
     Update(campaigns::UpdateOptions),
     /// Compare performance with an earlier commit in alternating runs, and report the noise.
-    Compare(earlier_release::CompareOptions),
+    Compare(compare::CompareOptions),
     /// Take every cluster measurement of docs/reference/benchmarks.md. Takes hours.
     Measure(measure::Options),
     /// Measure how long a standby takes to catch up on 5 million transfers.
@@ -113,16 +123,16 @@ enum Task {
         options: suite::Options,
         /// Start from this `shanraq` instead of building the last release.
         #[arg(long, value_name = "FILE")]
-        old: Option<std::path::PathBuf>,
+        old: Option<PathBuf>,
     },
     /// Fuzz every parser of untrusted input.
     Fuzz(campaigns::FuzzOptions),
     /// Fuzz the same parsers with coverage guidance, in an instrumented build of their own.
     GuidedFuzz(guided_fuzz::Options),
     /// Sign on through a real Keycloak in a browser, with a group and a second factor.
-    Keycloak(real_services::Options),
+    Keycloak,
     /// Run a host's units, sandbox and firewall under real systemd in QEMU, and reboot it. Requires root.
-    Systemd(real_services::Options),
+    Systemd,
     /// Send requests generated from the OpenAPI specification to a node.
     Schemathesis(schemathesis::Options),
     /// Write the software bill of materials (CycloneDX).
@@ -140,8 +150,13 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let result = match Cli::parse().task {
-        Task::Test(options) => gate::run(&options),
+    let cli = Cli::parse();
+    if let Some(path) = cli.binary {
+        binary::supply(path);
+    }
+    let result = match cli.task {
+        Task::Test(options) => gate::run(options),
+        Task::Build => binary::under_test().map(|path| println!("{}", path.display())),
         Task::Setup => setup::install(),
         Task::Bank { first, seeds } => tier::test_bank(first, seeds),
         Task::Properties => tier::test_properties(),
@@ -159,7 +174,7 @@ fn main() -> ExitCode {
         Task::Overload(options) => campaigns::overload(&options),
         Task::Regions(options) => campaigns::regions(&options),
         Task::Update(options) => campaigns::update(&options),
-        Task::Compare(options) => earlier_release::compare(&options),
+        Task::Compare(options) => compare::compare(&options),
         Task::Measure(options) => measure::measure(&options),
         Task::CatchUp => measure::catch_up(),
         Task::Logs(options) => log_shipping::run_test(&options),
@@ -169,17 +184,14 @@ fn main() -> ExitCode {
         Task::Recovery(options) => hosts::recovery::run(&options),
         Task::PostgresUpgrade(options) => hosts::postgres_upgrade::run(&options),
         Task::DebianUpgrade { options, old } => old
-            .map_or_else(
-                || earlier_release::build_commit(earlier_release::LAST_RELEASE),
-                Ok,
-            )
+            .map_or_else(|| earlier_release::binary(earlier_release::LAST_RELEASE), Ok)
             .and_then(|old| hosts::debian_upgrade::run(&options, &old)),
         Task::Hosts(options) => hosts::run(&options),
         Task::Fuzz(options) => campaigns::fuzz(&options),
         Task::HostRegions(options) => hosts::regions::run(&options),
         Task::GuidedFuzz(options) => guided_fuzz::run(&options),
-        Task::Keycloak(options) => real_services::keycloak(&options),
-        Task::Systemd(options) => real_services::systemd(&options),
+        Task::Keycloak => real_services::keycloak(),
+        Task::Systemd => real_services::systemd(),
         Task::Schemathesis(options) => schemathesis::run(&options),
         Task::Sbom(options) => supply_chain::sbom(&options),
         Task::Advisories(options) => supply_chain::advisories(&options),

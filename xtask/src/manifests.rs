@@ -38,7 +38,7 @@ pub fn check_helm_chart() -> Result<()> {
     run(values.current_dir(workspace_root()))?;
     let mut forms = Command::new(python::MANIFESTS.tool_path("python")?);
     forms.arg("testing/e2e/deployment-forms/check.py").arg(&helm);
-    forms.arg(binary::build_debug("shanraq")?);
+    forms.arg(binary::under_test()?);
     run(forms.current_dir(workspace_root()))
 }
 
@@ -122,7 +122,7 @@ fn check_chart(helm: &Path, values: &str) -> Result<()> {
         .skip_while(|line| !line.ends_with("name: TOPOLOGY"));
     let quoted = lines.nth(1).and_then(|line| line.trim().strip_prefix("value: "));
     let topology: String = serde_json::from_str(quoted.context("the chart's jobs have no topology")?)?;
-    let mut check = Command::new(binary::build_debug("shanraq")?);
+    let mut check = Command::new(binary::under_test()?);
     check.args(["cluster", "helm", "check", "--keys=none", "--work-directory=."]);
     run(check.env("TOPOLOGY", topology).current_dir(folder.path()))
 }

@@ -71,7 +71,20 @@ pub fn install_services(tiers: &[Tier]) -> Result<()> {
         return Ok(());
     }
     run(Command::new(binary::build_debug("checks")?).arg("install"))?;
-    install_packages(&[("pgbackrest", "pgbackrest")])
+    install_packages(&[("pgbackrest", "pgbackrest")])?;
+    Ok(fs::write(services_marker(), "")?)
+}
+
+/// Like [`install_services`], but only once per machine, because building the installer compiles most of the product.
+pub fn install_services_once(tiers: &[Tier]) -> Result<()> {
+    match services_marker().exists() {
+        true => Ok(()),
+        false => install_services(tiers),
+    }
+}
+
+fn services_marker() -> PathBuf {
+    installed::tools_folder().join("services-installed")
 }
 
 /// The path of `cargo-nextest`. It comes from conda-forge if `micromamba` is installed, and is built from

@@ -1,7 +1,10 @@
 //! The steps of the merge gate: what each does, what it needs, and how long it should take.
 
+mod dependencies;
+
 use crate::campaigns::{self, CrashOptions, FullDiskOptions, FuzzOptions, LayoutOptions, ScaleOptions};
 use crate::supply_chain::SbomOptions;
+use crate::targets::Targets;
 use crate::tier::{self, Tier};
 use crate::{aging, dashboards, documents, edges, manifests, setup, supply_chain};
 use anyhow::Result;
@@ -15,7 +18,7 @@ use tooling::process::{cargo, find_program, run as run_command};
 /// The steps, in the order in which they start within their lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Step {
-    /// Compile the workspace and its tests.
+    /// Compile what the other selected steps run, or everything.
     Build,
     /// Install the test tools.
     Tools,
@@ -104,6 +107,25 @@ pub struct Plan {
     pub budget: Duration,
 }
 
+/// What one run of the gate covers.
+pub struct Scope<'a> {
+    pub steps: Vec<Step>,
+    pub tiers: &'a [Tier],
+    pub targets: &'a Targets,
+    /// A nextest filterset for [`Step::Test`].
+    pub filter: Option<&'a str>,
+}
+
+impl Scope<'_> {
+    fn build(&self) -> Result<()> {
+        // One build of everything keeps the cores busier than a build for each step.
+        if self.steps == [Step::Build] || self.steps.contains(&Step::Lint) && self.targets.is_workspace() {
+            return self.targets.build_all();
+        }
+        self.steps.iter().try_for_each(|step| step.build(self.targets))
+    }
+}
+
 const ANY: Option<Tier> = None;
 const FAST: Option<Tier> = Some(Tier::Fast);
 const INTEGRATION: Option<Tier> = Some(Tier::Integration);
@@ -172,28 +194,23 @@ impl Step {
             .then(|| format!("{tool} comes from conda-forge, and micromamba is not installed"))
     }
 
-    /// Does the step's work. `filter` is a nextest filterset for [`Step::Test`].
-    pub fn execute(self, tiers: &[Tier], filter: Option<&str>) -> Result<()> {
+    /// Does the step's work.
+    pub fn execute(self, scope: &Scope) -> Result<()> {
         match self {
             Self::Format => run_command(&mut cargo(&["fmt", "--all", "--check"])),
             Self::Edges => edges::check(),
             Self::Documents => documents::check(),
             Self::Crates => supply_chain::check_dependencies(),
-            Self::Build => binary::build_debug("shanraq").map(drop),
-            Self::Lint => binary::check_lints(),
-            Self::Tools => setup::install_tools(tiers),
-            Self::Services => setup::install_services(tiers),
-            Self::Test => tier::test(tiers, filter),
+            Self::Build => scope.build(),
+            Self::Lint => scope.targets.check_lints(),
+            Self::Tools => setup::install_tools(scope.tiers),
+            Self::Services if scope.targets.is_workspace() => setup::install_services(scope.tiers),
+            Self::Services => setup::install_services_once(scope.tiers),
+            Self::Test => tier::test(scope.tiers, scope.targets, scope.filter),
             Self::Bank => tier::test_bank(0, 24),
             Self::ClusterTests => tier::test_gate_clusters(),
             Self::Vault => tier::test_with_vault(),
-            Self::Doctests => run_command(binary::with_clippy(&mut cargo(&[
-                "test",
-                "--workspace",
-                "--locked",
-                "--doc",
-                "--quiet",
-            ]))),
+            Self::Doctests => scope.targets.run_doctests(),
             Self::Failover => campaigns::failover(),
             Self::Chart => manifests::check_helm_chart(),
             Self::RegionFailover => {
@@ -264,7 +281,7 @@ impl Step {
 /// Runs the quick start twice. The first run books the bundled payments. The second finds them booked and
 /// must verify too.
 fn run_quick_start_twice() -> Result<()> {
-    let binary = binary::build_debug("shanraq")?;
+    let binary = binary::under_test()?;
     let folder = tempfile::tempdir()?;
     for _ in 0..2 {
         run_command(

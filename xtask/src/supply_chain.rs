@@ -1,11 +1,12 @@
 //! Supply chain checks: audits the dependencies with cargo-deny (`deny.toml`) and cargo-audit, and generates
 //! the SBOM (CycloneDX).
 
+use crate::workspace::Workspace;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use tooling::process::{capture, cargo, run, target_folder, workspace_root};
 use tooling::{installed, python};
@@ -96,18 +97,8 @@ fn generate_sbom() -> Result<String> {
 
 /// The folders of the workspace's crates.
 fn member_directories() -> Result<Vec<PathBuf>> {
-    let metadata = capture(&mut cargo(&[
-        "metadata",
-        "--no-deps",
-        "--format-version=1",
-        "--locked",
-    ]))?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let manifests = packages.filter_map(|package| package["manifest_path"].as_str());
-    Ok(manifests
-        .filter_map(|path| Some(Path::new(path).parent()?.to_owned()))
-        .collect())
+    let packages = Workspace::read()?.packages;
+    Ok(packages.iter().map(|it| it.directory().to_owned()).collect())
 }
 
 /// The names and versions of all the binary's dependencies on this platform.

@@ -4,13 +4,16 @@
 //! A test that needs more than Rust is marked `#[ignore = "needs …"]`, so that plain `cargo test` passes on
 //! any machine.
 
+use crate::report::name_of;
 use crate::setup;
+use crate::targets::Targets;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use std::path::PathBuf;
 use std::process::Command;
+use tooling::binary;
 use tooling::conda::NEWER_POSTGRES;
-use tooling::process::{capture, run, workspace_root};
+use tooling::process::{capture, run, target_folder, workspace_root};
 
 /// What a test or a step needs from the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -37,33 +40,57 @@ const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluste
 const POSTGRES_VERSION_TESTS: &str = "package(sql-projection) and test(/^postgres::/) \
     or package(journal-postgres) and test(/^schema::/) or package(postgres-failover) and kind(test) and test(/^fence::/)";
 
+/// The tests that run the binary.
+pub fn binary_tests() -> Targets {
+    Targets {
+        test: Some("main".to_owned()),
+        ..Targets::all_tests(&["shanraq"])
+    }
+}
+
+pub fn postgres_version_tests() -> Targets {
+    Targets::all_tests(&["sql-projection", "journal-postgres", "postgres-failover"])
+}
+
 /// Runs the Rust tests of these tiers that no other step runs, or all of the gate's that match a nextest filterset.
-pub fn test(tiers: &[Tier], filter: Option<&str>) -> Result<()> {
+pub fn test(tiers: &[Tier], targets: &Targets, filter: Option<&str>) -> Result<()> {
     let selection = match filter {
         Some(filter) => format!("({filter}) - {LONG_TESTS}"),
         None => format!("all() - {LONG_TESTS} - {CLUSTER_TESTS} - {VAULT_TESTS} - {BANK_SEEDS}"),
     };
+    let run_tests = |name: &str, filterset: &str, run_ignored: &str| {
+        // A crate may have no tests in a tier, but a filter that matches nothing is a mistake.
+        let may_be_empty = filter.is_none() && !targets.is_workspace();
+        run(nextest_command(name, targets, filterset, run_ignored)?
+            .args(may_be_empty.then_some("--no-tests=warn")))
+    };
     if Tier::value_variants().iter().all(|tier| tiers.contains(tier)) {
-        return run(&mut nextest_command(&selection, "all")?);
+        return run_tests("test", &selection, "all");
     }
     let mut result = Ok(());
     for tier in tiers {
-        result = result.and(run(&mut match tier {
-            Tier::Fast => nextest_command(&selection, "default")?,
-            Tier::Integration => nextest_command(&format!("{selection} - {SYSTEM_TESTS}"), "only")?,
-            Tier::System => nextest_command(&format!("{selection} and {SYSTEM_TESTS}"), "only")?,
-        }));
+        let name = name_of(tier);
+        result = result.and(match tier {
+            Tier::Fast => run_tests(&name, &selection, "default"),
+            Tier::Integration => run_tests(&name, &format!("{selection} - {SYSTEM_TESTS}"), "only"),
+            Tier::System => run_tests(&name, &format!("{selection} and {SYSTEM_TESTS}"), "only"),
+        });
     }
     result
 }
 
 pub fn test_gate_clusters() -> Result<()> {
-    run(&mut nextest_command(CLUSTER_TESTS, "all")?)
+    run(&mut nextest_command(
+        "cluster-tests",
+        &binary_tests(),
+        CLUSTER_TESTS,
+        "all",
+    )?)
 }
 
 /// Runs seeds of the whole-bank test.
 pub fn test_bank(first: u64, count: u64) -> Result<()> {
-    let mut command = nextest_command(BANK_SEEDS, "all")?;
+    let mut command = nextest_command("bank", &binary_tests(), BANK_SEEDS, "all")?;
     command
         .env("BANK_FIRST_SEED", first.to_string())
         .env("BANK_SEEDS", count.to_string());
@@ -73,12 +100,18 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
 /// Runs all seeds of the property tests whose first seeds the merge gate runs.
 pub fn test_properties() -> Result<()> {
     setup::install()?;
-    let mut command = nextest_command(PROPERTY_TESTS, "all")?;
+    let targets = Targets::all_tests(&["shanraq-ledger", "state", "sql-projection"]);
+    let mut command = nextest_command("properties", &targets, PROPERTY_TESTS, "all")?;
     run(command.args(["--profile", "long"]).env("SHANRAQ_LONG", "1"))
 }
 
 pub fn test_with_vault() -> Result<()> {
-    run(&mut nextest_command(VAULT_TESTS, "all")?)
+    run(&mut nextest_command(
+        "vault",
+        &binary_tests(),
+        VAULT_TESTS,
+        "all",
+    )?)
 }
 
 /// Runs the cluster tests that do not fit into the merge gate's time.
@@ -86,6 +119,8 @@ pub fn test_clusters(filter: Option<&str>) -> Result<()> {
     setup::install()?;
     tooling::go::WITNESS.install()?;
     run(&mut nextest_command(
+        "clusters",
+        &Targets::all_tests(&["shanraq", "local-cluster"]),
         &format!("{LONG_TESTS} and ({})", filter.unwrap_or("all()")),
         "all",
     )?)
@@ -100,12 +135,36 @@ pub fn test_newer_postgres() -> Result<()> {
     println!("with {}", version.trim());
     // The tests ask `pg_config` where PostgreSQL is.
     let path = std::env::join_paths([bin_directory].into_iter().chain(path_entries()?))?;
-    run(nextest_command(POSTGRES_VERSION_TESTS, "all")?.env("PATH", path))
+    run(nextest_command(
+        "newer-postgres",
+        &postgres_version_tests(),
+        POSTGRES_VERSION_TESTS,
+        "all",
+    )?
+    .env("PATH", path))
 }
 
-fn nextest_command(filterset: &str, run_ignored: &str) -> Result<Command> {
+/// The setting that makes nextest write each test's time to `test-times/NAME.xml` in the target directory.
+fn report_setting(name: &str) -> Result<String> {
+    let folder = std::path::absolute(target_folder().join("test-times"))?;
+    std::fs::create_dir_all(&folder)?;
+    let (settings, report) = (
+        folder.join(format!(".{name}.toml")),
+        folder.join(format!("{name}.xml")),
+    );
+    std::fs::write(
+        &settings,
+        format!("profile.default.junit.path = {}", toml::Value::try_from(report)?),
+    )?;
+    Ok(format!("--tool-config-file=xtask:{}", settings.display()))
+}
+
+fn nextest_command(name: &str, targets: &Targets, filterset: &str, run_ignored: &str) -> Result<Command> {
     let mut command = Command::new(setup::install_nextest()?);
-    command.args(["nextest", "run", "--workspace", "--locked"]);
+    command
+        .args(["nextest", "run", "--locked", &report_setting(name)?])
+        .args(targets.test_arguments());
+    command.envs(binary::supplied().map(|path| (binary::OVERRIDE_VARIABLE, path)));
     command.args(["--filterset", filterset, "--run-ignored", run_ignored]);
     if run_ignored != "default" {
         // The object store's directory goes last, because its environment may have its own `python3`.
@@ -115,7 +174,7 @@ fn nextest_command(filterset: &str, run_ignored: &str) -> Result<Command> {
             .chain([setup::install_object_store()?]);
         command.env("PATH", std::env::join_paths(path)?);
     }
-    tooling::binary::with_clippy(&mut command).current_dir(workspace_root());
+    binary::with_clippy(&mut command).current_dir(workspace_root());
     Ok(command)
 }
 

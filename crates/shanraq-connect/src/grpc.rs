@@ -132,11 +132,12 @@ impl Server {
     /// Fails if the server is unreachable or the TLS handshake fails. [`PeerFault::find`] identifies TLS
     /// failures.
     pub async fn connect(&self) -> Result<Channel, Error> {
-        let inner = self
-            .endpoint
-            .connect_with_connector(self.connector.clone())
-            .await?;
-        Ok(self.wrap_channel(inner))
+        Ok(self.wrap_channel(self.open_channel().await?))
+    }
+
+    /// The future is boxed so that the HTTP/2 client is compiled here, and not in every crate that connects.
+    fn open_channel(&self) -> Pin<Box<dyn Future<Output = Result<TonicChannel, Error>> + Send + '_>> {
+        Box::pin(self.endpoint.connect_with_connector(self.connector.clone()))
     }
 
     /// Connects on the first request, and reconnects whenever the connection breaks.

@@ -19,14 +19,11 @@ mod terminal;
 mod time_arg;
 mod usage;
 
+use allocator as _;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::LazyLock;
-
-/// A request makes dozens of small allocations, and the index's tables gain from the huge pages that mimalloc asks for.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Packaging reads the release number as the second word of `--version`.
 static VERSION: LazyLock<String> =

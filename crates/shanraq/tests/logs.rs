@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::sync::{Arc, Mutex};
 
-const SHANRAQ: &str = env!("CARGO_BIN_EXE_shanraq");
 const LINE_COUNT: usize = 1_500;
 const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 
@@ -119,6 +118,7 @@ struct Host(tempfile::TempDir);
 
 impl Host {
     fn new(store_url: &str) -> Self {
+        let program = harness::binary::path();
         let host = Self(tempfile::tempdir().unwrap());
         let directory = host.0.path().display();
         let text = format!(
@@ -126,7 +126,7 @@ impl Host {
 name = "shanraq"
 durability = {{ mode = "local" }}
 tls = "off"
-programs = {{ shanraq = "{SHANRAQ}" }}
+programs = {{ shanraq = "{program}" }}
 logs = {{ to = "{store_url}" }}
 
 [[hosts]]
@@ -156,7 +156,7 @@ directories = {{ config = "{directory}/etc", data = "{directory}/data", run = "{
     }
 
     fn run(&self, args: &[&str]) -> Output {
-        let mut command = Command::new(SHANRAQ);
+        let mut command = Command::new(harness::binary::path());
         command.args(args).current_dir(self.0.path()).output().unwrap()
     }
 

@@ -40,7 +40,7 @@ pub struct NodeTarget {
 /// Starts the nodes, generates each client, and runs its sample program against every node.
 pub fn run() -> Result<()> {
     let tools = python::CLIENTS.ensure_installed()?;
-    let shanraq = binary::build_debug("shanraq")?;
+    let shanraq = binary::under_test()?;
     let node = Node::start(&shanraq)?;
     let secured = [SecuredNode::start(&shanraq)?, SecuredNode::start(&shanraq)?];
     let url = format!("http://{}", node.address);

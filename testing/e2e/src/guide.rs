@@ -13,7 +13,8 @@ use tooling::binary;
 use tooling::node::Node;
 use tooling::process::{capture, workspace_root};
 
-const PAGES: &[&str] = &[
+/// The pages whose examples run.
+pub const PAGES: &[&str] = &[
     "README.md",
     "docs/how-to/client-libraries.md",
     "docs/how-to/policies.md",
@@ -56,7 +57,7 @@ struct Example {
 
 /// Runs the examples of every page and reports each mismatch.
 pub fn run() -> Result<()> {
-    let shanraq = binary::build_debug("shanraq")?;
+    let shanraq = binary::under_test()?;
     let mut failures = Vec::new();
     for page in PAGES {
         check_excerpts(page)?;

@@ -19,13 +19,13 @@ const SUITE: &str = "clients/conformance";
 
 /// Checks every library, even after one has failed.
 pub fn run() -> Result<()> {
-    let shanraq = binary::build_debug("shanraq")?;
+    let shanraq = binary::under_test()?;
     let folder = tempfile::Builder::new().prefix("shanraq-libraries-").tempdir()?;
     let checks = Checks {
         path: provide_toolchains(&folder.path().join("bin"))?,
         shanraq,
     };
-    let rust_driver = checks.shanraq.with_file_name("examples/conformance_driver");
+    let rust_driver = build_rust_driver()?;
     let mut results = vec![
         ("the suite's lints", checks.lint_suite()),
         ("rust", checks.run_suite("rust", &rust_driver)),
@@ -43,6 +43,11 @@ pub fn run() -> Result<()> {
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
+}
+
+/// Builds the program through which the conformance suite calls the Rust client.
+pub fn build_rust_driver() -> Result<PathBuf> {
+    binary::build_example("conformance_driver")
 }
 
 struct Checks {

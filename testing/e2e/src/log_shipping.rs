@@ -26,9 +26,6 @@ pub struct Options {
     /// Duration of the log store's outage.
     #[arg(long, default_value_t = 10)]
     minutes: u64,
-    /// Use this binary instead of building one.
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
 }
 
 /// Line counts by host and service.
@@ -36,10 +33,7 @@ type LineCounts = BTreeMap<(String, String), u64>;
 
 /// Runs the test. Fails if the store has missing or duplicate lines.
 pub fn run_test(options: &Options) -> Result<()> {
-    let program = match &options.program {
-        Some(program) => program.clone(),
-        None => binary::build_release("shanraq")?,
-    };
+    let program = binary::candidate()?;
     let folder = target_folder().join("logs-campaign");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;

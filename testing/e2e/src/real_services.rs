@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use tooling::process::{install_packages, run, workspace_root};
 use tooling::{binary, chroot, installed};
@@ -11,25 +11,8 @@ use tooling::{binary, chroot, installed};
 pub const SCRIPTS: &str = "testing/e2e/python";
 const KEYCLOAK_VERSION: &str = "26.7.3";
 
-/// Options of both suites.
-#[derive(clap::Args)]
-pub struct Options {
-    /// Test this `shanraq` instead of building one.
-    #[arg(long, value_name = "FILE")]
-    binary: Option<PathBuf>,
-}
-
-impl Options {
-    fn shanraq(&self) -> Result<PathBuf> {
-        match &self.binary {
-            Some(path) => Ok(path.clone()),
-            None => binary::build_release("shanraq"),
-        }
-    }
-}
-
 /// Signs on through Keycloak, which comes from its makers' Maven artifact.
-pub fn keycloak(options: &Options) -> Result<()> {
+pub fn keycloak() -> Result<()> {
     install_packages(&[
         ("chromium-headless-shell", "chromium-headless-shell"),
         ("maven", "mvn"),
@@ -56,18 +39,18 @@ pub fn keycloak(options: &Options) -> Result<()> {
             .current_dir(folder))?;
         Ok(fs::remove_file(archive)?)
     })?;
-    run_script("keycloak_login.py", &options.shanraq()?, &home)
+    run_script("keycloak_login.py", &binary::candidate()?, &home)
 }
 
 /// Installs and reboots a Debian 13 host in QEMU.
-pub fn systemd(options: &Options) -> Result<()> {
+pub fn systemd() -> Result<()> {
     install_packages(&[
         ("e2fsprogs", "/usr/sbin/mkfs.ext4"),
         ("openssh-client", "ssh"),
         ("python3", "python3"),
         ("qemu-system-x86", "qemu-system-x86_64"),
     ])?;
-    let shanraq = options.shanraq()?;
+    let shanraq = binary::candidate()?;
     let recipe = workspace_root().join(SCRIPTS).join("systemd");
     // The guest cannot download anything, so other Patroni pins need a new image.
     let inputs = [

@@ -23,7 +23,7 @@ pub struct Options {
 
 /// Starts a node, runs Schemathesis against it and stops it.
 pub fn run(options: &Options) -> Result<()> {
-    let node = Node::start(&binary::build_debug("shanraq")?)?;
+    let node = Node::start(&binary::under_test()?)?;
     // Schemathesis leaves files in its working directory.
     let folder = tempfile::tempdir()?;
     let mut schemathesis = Command::new(python::SCHEMATHESIS.tool_path("schemathesis")?);

@@ -24,9 +24,6 @@ pub struct Options {
     /// The directory for the images. Default: `docs/images`.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// The binary to run. Default: a release build.
-    #[arg(long)]
-    binary: Option<PathBuf>,
 }
 
 /// Books the demo, and saves one image of each page that the manual shows.
@@ -39,10 +36,7 @@ pub fn run(options: &Options) -> Result<()> {
         .clone()
         .unwrap_or_else(|| workspace_root().join("docs/images"));
     std::fs::create_dir_all(&out).with_context(|| format!("--out: cannot create {}", out.display()))?;
-    let binary = options
-        .binary
-        .clone()
-        .map_or_else(|| binary::build_release("shanraq"), Ok)?;
+    let binary = binary::candidate()?;
     let node = Node::start_demo(&binary)?;
     let origin = format!("http://{}", node.address);
     let save_page = |name: &str, path: &str, browser_args: &[&str]| {

@@ -1,6 +1,6 @@
 //! What the end-to-end cluster tests share: the binaries under test and the observation periods.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -41,11 +41,15 @@ pub struct TestBinaries {
 impl Options {
     /// Copies the binaries into `folder`, so that a concurrent build cannot replace them.
     pub fn copy_binaries(&self, folder: &Path) -> Result<TestBinaries> {
+        ensure!(
+            self.programs.is_none() || binary::supplied().is_none(),
+            "give either --programs or --binary"
+        );
         fs::create_dir_all(folder)?;
-        let copy = |name: &str, build: fn(&str) -> Result<PathBuf>| -> Result<PathBuf> {
+        let copy = |name: &str, build: fn() -> Result<PathBuf>| -> Result<PathBuf> {
             let built = match &self.programs {
                 Some(built) => built.join(name),
-                None => build(name)?,
+                None => build()?,
             };
             let destination = folder.join(name);
             // Stripping the debug information shrinks a binary to a tenth of its size.
@@ -53,8 +57,8 @@ impl Options {
             Ok(destination)
         };
         Ok(TestBinaries {
-            shanraq: copy("shanraq", binary::build_release)?,
-            checks: copy("checks", binary::build_debug)?,
+            shanraq: copy("shanraq", binary::candidate)?,
+            checks: copy("checks", || binary::build_debug("checks"))?,
         })
     }
 

@@ -3,13 +3,22 @@
 use crate::deadlines::OutputWithTimeout as _;
 use serde_json::Value;
 use std::process::{Command, Output};
+use std::sync::LazyLock;
+
+/// The binary under test: that of `cargo xtask --binary`, or else the one that `CARGO_BIN_EXE_shanraq` names. Cargo and
+/// nextest set that variable for the tests of `crates/shanraq`.
+pub fn path() -> &'static str {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        std::env::var(tooling::binary::OVERRIDE_VARIABLE)
+            .or_else(|_| std::env::var("CARGO_BIN_EXE_shanraq"))
+            .expect("CARGO_BIN_EXE_shanraq names the binary under test")
+    });
+    &PATH
+}
 
 /// Returns a command for the binary, which ignores the address and the key file of the developer's shell.
-///
-/// `CARGO_BIN_EXE_shanraq` names the binary. Cargo and nextest set it for the tests of `crates/shanraq`.
 pub fn shanraq() -> Command {
-    let binary = std::env::var_os("CARGO_BIN_EXE_shanraq");
-    let mut command = Command::new(binary.expect("CARGO_BIN_EXE_shanraq names the binary under test"));
+    let mut command = Command::new(path());
     command
         .env_remove("SHANRAQ_ADDRESS")
         .env_remove("SHANRAQ_KEY_FILE");

@@ -82,9 +82,6 @@ pub struct Options {
     /// Measure only the peer.
     #[arg(long, requires = "peer")]
     peer_only: bool,
-    /// Measure this `shanraq` instead of building it, to compare versions.
-    #[arg(long, conflicts_with_all = ["peer", "budget"])]
-    binary: Option<PathBuf>,
     /// Print one JSON object and nothing else.
     #[arg(long)]
     json: bool,
@@ -103,13 +100,6 @@ impl Options {
             clients: self.clients,
             seed: self.seed,
         }
-    }
-
-    /// The binary to measure.
-    pub fn binary(&self) -> Result<PathBuf> {
-        self.binary
-            .clone()
-            .map_or_else(|| binary::build_release("shanraq"), Ok)
     }
 
     /// Additional PostgreSQL settings.
@@ -145,7 +135,7 @@ pub fn run(options: &Options) -> Result<()> {
     if options.cluster {
         return cluster::run(
             &options.cluster_options,
-            &options.binary()?,
+            &binary::candidate()?,
             options.seed,
             options.json,
         );
@@ -178,7 +168,7 @@ fn compare_with_postgres(options: &Options, folder: &Path, machine: &Machine) ->
     let binary = if options.peer_only {
         None
     } else {
-        Some(binary::build_release("shanraq")?)
+        Some(binary::candidate()?)
     };
     let settings = tuned_settings(machine.memory_mib, &options.settings);
     if !options.json {

@@ -162,7 +162,7 @@ fn format_number(number: f64) -> String {
 pub fn run(only: &[String], folder: &Path, seed: u64, json: bool) -> Result<()> {
     let budgets = Budgets::read()?;
     let workloads = budgets.workloads(only)?;
-    let binary = binary::build_release("shanraq")?;
+    let binary = binary::candidate()?;
     let mut verdicts = Vec::new();
     for workload in workloads {
         eprintln!("measuring {workload}");

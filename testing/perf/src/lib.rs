@@ -3,8 +3,8 @@
 pub mod bench;
 mod budget;
 mod cluster;
+pub mod compare;
 pub mod dist;
-pub mod earlier_release;
 pub mod measure;
 mod peer;
 mod postgres;

@@ -78,7 +78,7 @@ pub fn measure(options: &Options) -> Result<()> {
         }
         let path = folder.join(format!("{name}.log"));
         let log = File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = binary::xtask();
         command.args(*arguments).stdin(Stdio::null());
         command.stdout(log.try_clone()?).stderr(log);
         println!("{} > {}", format_command(&command), path.display());
@@ -99,7 +99,7 @@ pub fn measure(options: &Options) -> Result<()> {
 /// Measures how long a host's node and PostgreSQL take to catch up after missing `MISSED_TRANSFERS`
 /// transfers.
 pub fn catch_up() -> Result<()> {
-    let shanraq = binary::build_release("shanraq")?;
+    let shanraq = binary::candidate()?;
     let cluster_command = |arguments: &[&str]| {
         let mut command = Command::new(&shanraq);
         command

@@ -23,7 +23,7 @@ const WORKLOADS: &[&str] = &["batch", "single", "open-100k"];
 
 /// Runs the benchmark and prints the results.
 pub fn run(options: &Options, folder: &Path, machine: &Machine) -> Result<()> {
-    let binary = options.binary()?;
+    let binary = tooling::binary::candidate()?;
     make_traversable(folder)?;
     let kernel_tuning = KernelTuning::apply()?;
     // Three servers share the memory.

@@ -1,72 +1,81 @@
-//! Builds the binaries that checks run, in the debug or release profile.
+//! Builds the programs that checks run, and chooses the `shanraq` that they test.
 
-use crate::process::{capture, cargo, format_command};
+use crate::process::{cargo, format_command};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
-/// Builds a binary in the debug profile, as tests run it, and returns its path.
-///
-/// This builds everything that the merge gate does. Cargo unifies features across the packages built together, so a smaller
-/// selection would rebuild dependencies and their dependents.
-pub fn build_debug(name: &str) -> Result<PathBuf> {
-    build_with(name, &mut workspace_build())
+/// The environment variable that makes the Rust tests run another `shanraq` than the one that Cargo built for them.
+pub const OVERRIDE_VARIABLE: &str = "XTASK_TESTED_BINARY";
+
+static SUPPLIED: OnceLock<PathBuf> = OnceLock::new();
+
+/// Parses an argument that names a `shanraq` binary into its absolute path.
+pub fn parse_path(text: &str) -> Result<PathBuf> {
+    let path = Path::new(text).canonicalize()?;
+    let version = Command::new(&path).arg("--version").output()?.stdout;
+    ensure!(version.starts_with(b"shanraq "), "it is not a shanraq binary");
+    Ok(path)
 }
 
-/// Builds a binary in the release profile, as users run it, and returns its path.
-pub fn build_release(name: &str) -> Result<PathBuf> {
-    build(name, &["-p", package_of(name), "--bin", name, "--release"])
+/// Makes every check of this process test this binary instead of building one.
+pub fn supply(path: PathBuf) {
+    SUPPLIED.set(path).expect("only one binary is supplied");
 }
 
-/// Builds the fully optimized `shanraq` that packages and images ship, and returns its path.
-pub fn build_dist() -> Result<PathBuf> {
-    build(
-        "shanraq",
-        &["-p", "shanraq", "--bin", "shanraq", "--profile", "dist"],
-    )
+/// The binary of `--binary`, if that was given.
+pub fn supplied() -> Option<&'static Path> {
+    SUPPLIED.get().map(PathBuf::as_path)
 }
 
-fn package_of(binary: &str) -> &str {
-    match binary {
-        "checks" => "chaos",
-        other => other,
+/// Builds a command that runs this program again, with the same `--binary`.
+pub fn xtask() -> Command {
+    // A build may have replaced the file that this process was started from.
+    let mut command = Command::new(format!("/proc/{}/exe", std::process::id()));
+    if let Some(path) = supplied() {
+        command.arg("--binary").arg(path);
     }
+    command
+}
+
+/// The `shanraq` for benchmarks, long suites and packages: the supplied one, or else the `dist` build that ships.
+pub fn candidate() -> Result<PathBuf> {
+    supplied().map_or_else(|| build_dist("shanraq"), |path| Ok(path.to_owned()))
+}
+
+/// The `shanraq` for checks in which speed does not matter: the supplied one, or else a debug build.
+pub fn under_test() -> Result<PathBuf> {
+    supplied().map_or_else(|| build_debug("shanraq"), |path| Ok(path.to_owned()))
+}
+
+/// Builds one program in the debug profile, and returns its path.
+pub fn build_debug(name: &str) -> Result<PathBuf> {
+    build_with(name, with_clippy(&mut build_command("--bin", name)))
+}
+
+/// Builds one example in the debug profile, and returns its path.
+pub fn build_example(name: &str) -> Result<PathBuf> {
+    build_with(name, with_clippy(&mut build_command("--example", name)))
+}
+
+/// Builds one program fully optimized, and returns its path.
+pub fn build_dist(name: &str) -> Result<PathBuf> {
+    build_with(name, build_command("--bin", name).arg("--profile=dist"))
+}
+
+/// Selecting the workspace gives every program the same features, so that they share their compiled dependencies.
+fn build_command(kind: &str, name: &str) -> Command {
+    cargo(&["build", "--locked", "--workspace", kind, name])
 }
 
 /// Makes a Cargo command compile our crates with Clippy's driver, so that linting needs no second compilation. Every
-/// lint is a warning there, which [`check_lints`] rejects.
+/// lint is a warning there, which the gate's `lint` step rejects.
 pub fn with_clippy(command: &mut Command) -> &mut Command {
     command
         .env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver")
         .env("CLIPPY_ARGS", "--cap-lints=warn")
-}
-
-/// Fails if the workspace's build has any warning. Cargo repeats the warnings of crates that are already built.
-pub fn check_lints() -> Result<()> {
-    let messages = capture(workspace_build().arg("--message-format=json"))?;
-    let warnings: BTreeSet<String> = messages
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .filter_map(|line| line["message"]["rendered"].as_str().map(str::to_owned))
-        .collect();
-    ensure!(
-        warnings.is_empty(),
-        "the build has warnings:\n{}",
-        String::from_iter(warnings)
-    );
-    Ok(())
-}
-
-fn workspace_build() -> Command {
-    let mut command = cargo(&["build", "--locked", "--quiet", "--workspace", "--all-targets"]);
-    with_clippy(&mut command);
-    command
-}
-
-fn build(name: &str, arguments: &[&str]) -> Result<PathBuf> {
-    build_with(name, cargo(&["build", "--locked", "--quiet"]).args(arguments))
 }
 
 /// Runs a `cargo build` command, and returns the path of the named binary.
@@ -97,7 +106,7 @@ fn find_executable(messages: &str, name: &str) -> Option<PathBuf> {
     messages
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .filter(|message| message["target"]["name"] == name && message["target"]["kind"][0] == "bin")
+        .filter(|message| message["target"]["name"] == name)
         .filter(|message| message["profile"]["test"] == false)
         .find_map(|message| message["executable"].as_str().map(PathBuf::from))
 }

@@ -5,6 +5,7 @@
 pub mod binary;
 pub mod chroot;
 pub mod conda;
+pub mod earlier_release;
 pub mod go;
 pub mod installed;
 pub mod kernel;

@@ -26,16 +26,23 @@ impl Node {
 
     /// Like [`Node::start`], with an optional configuration file.
     pub fn start_with(binary: &Path, configuration: Option<&Path>) -> Result<Self> {
-        Self::spawn(binary, "serve", configuration)
+        Self::spawn(binary, "serve", configuration, &std::env::temp_dir())
+    }
+
+    /// Like [`Node::start`], with the node's temporary directory in `parent`.
+    pub fn start_under(binary: &Path, parent: &Path) -> Result<Self> {
+        Self::spawn(binary, "serve", None, parent)
     }
 
     /// Starts a node with the demo bank of `shanraq up`.
     pub fn start_demo(binary: &Path) -> Result<Self> {
-        Self::spawn(binary, "up", None)
+        Self::spawn(binary, "up", None, &std::env::temp_dir())
     }
 
-    fn spawn(binary: &Path, subcommand: &str, configuration: Option<&Path>) -> Result<Self> {
-        let folder = tempfile::Builder::new().prefix("shanraq-check-").tempdir()?;
+    fn spawn(binary: &Path, subcommand: &str, configuration: Option<&Path>, parent: &Path) -> Result<Self> {
+        let folder = tempfile::Builder::new()
+            .prefix("shanraq-check-")
+            .tempdir_in(parent)?;
         let mut command = Command::new(binary);
         command
             .args([subcommand, "--json", "--listen", "127.0.0.1:0", "--dir"])
@@ -79,6 +86,11 @@ impl Node {
 
     /// Stops the node with SIGTERM, and checks that it exits cleanly and logged no errors.
     pub fn stop(mut self) -> Result<()> {
+        self.stop_and_keep_files().map(drop)
+    }
+
+    /// Like [`Node::stop`]. The returned directory has the ledger in `data` until the node is dropped.
+    pub fn stop_and_keep_files(&mut self) -> Result<&Path> {
         let kill_status = Command::new("kill")
             .arg("-TERM")
             .arg(self.process.id().to_string())
@@ -104,7 +116,7 @@ impl Node {
         ensure!(status.success(), "the node exited with {status}:\n{log}");
         let errors: Vec<&str> = log.lines().filter(|line| is_error(line)).collect();
         ensure!(errors.is_empty(), "the node logged:\n{}", errors.join("\n"));
-        Ok(())
+        Ok(self.folder.path())
     }
 
     fn log(&self) -> String {

@@ -121,6 +121,12 @@ pub fn capture(command: &mut Command) -> Result<String> {
         .with_context(|| format!("`{}` printed invalid UTF-8", format_command(command)))
 }
 
+/// Runs git in a directory, and returns its output without the final line break.
+pub fn git(directory: &Path, arguments: &[&str]) -> Result<String> {
+    let output = capture(Command::new("git").args(arguments).current_dir(directory))?;
+    Ok(output.trim_end().to_owned())
+}
+
 /// Looks up a program on `PATH`.
 pub fn find_program(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;

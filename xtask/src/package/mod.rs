@@ -28,9 +28,6 @@ pub struct Options {
     /// root and takes a few minutes.
     #[arg(long = "try")]
     is_tried: bool,
-    /// The binary to package, such as one that has already been tested. Default: build the `dist` profile.
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
     /// Sign the packages' checksum list with this SSH key.
     #[arg(long = "sign", value_name = "KEY")]
     key: Option<PathBuf>,
@@ -64,9 +61,9 @@ pub fn run(options: &Options) -> Result<()> {
     if kinds.iter().any(|kind| *kind != Kind::Install) {
         let commit = Commit::head()?;
         remove_old_packages()?;
-        let program = match options.program.as_ref().or(installed.as_ref()) {
-            Some(program) => program.canonicalize()?,
-            None => binary::build_dist()?,
+        let program = match installed {
+            Some(program) if binary::supplied().is_none() => program,
+            _ => binary::candidate()?,
         };
         // The image is built from the Debian package's contents.
         let package = deb::build(&program, &commit.revision)?;
@@ -137,11 +134,12 @@ impl Commit {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_dist_profile_fully_optimizes_every_crate_that_the_release_profile_does_not() {
+    fn the_dist_profile_inherits_no_lower_optimization_level() {
         let manifest: serde_json::Value = toml::from_str(include_str!("../../../Cargo.toml")).unwrap();
         let profiles = &manifest["profile"];
-        for name in profiles["release"]["package"].as_object().unwrap().keys() {
-            assert_eq!(profiles["dist"]["package"][name]["opt-level"], 3, "{name}");
+        assert_eq!(profiles["dist"]["opt-level"], 3);
+        for (name, settings) in profiles["release"]["package"].as_object().unwrap() {
+            assert_eq!(settings["opt-level"], 3, "{name}");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Loads the transfers from which others inherit.
 
+use boxed_async::boxed;
 use futures::future::try_join_all;
 use ledger::envelope::HEADERS_SINCE;
 use ledger::{EVENTS_PER_REQUEST_MAX, RowKind, RowNumber, Transfer, TransferId};
@@ -71,6 +72,7 @@ impl Ancestry {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn load(
         node: &Node,
         members: Vec<Member>,
@@ -110,6 +112,7 @@ impl Ancestry {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn of(node: &Node, rows: &[TransferView]) -> Result<Self, ReadError> {
         Self::load(
             node,

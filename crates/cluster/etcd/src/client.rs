@@ -10,6 +10,7 @@ use crate::proto::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest, RangeRequest,
     RangeResponse, ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
+use boxed_async::boxed;
 use connect::grpc::Channel;
 use connect::{Tls, grpc};
 use futures::stream::FuturesUnordered;
@@ -265,6 +266,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`] and [`Client::check_header`].
+    #[boxed]
     pub async fn range(
         &self,
         action: &'static str,
@@ -279,6 +281,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`] and [`Client::check_header`].
+    #[boxed]
     pub async fn txn(&self, action: &'static str, request: TxnRequest) -> Result<TxnResponse, EtcdError> {
         let send = |channel| {
             let request = request.clone();
@@ -293,6 +296,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`] and [`Client::check_header`].
+    #[boxed]
     pub async fn grant(&self, ttl_s: u32) -> Result<(LeaseId, Duration), EtcdError> {
         let action = "grant a lease";
         let request = LeaseGrantRequest { ttl: ttl_s.into() };
@@ -314,6 +318,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`].
+    #[boxed]
     pub async fn revoke(&self, lease: LeaseId) -> Result<(), EtcdError> {
         let request = LeaseRevokeRequest { id: lease.0 };
         let send = |channel| async move { LeaseClient::new(channel).lease_revoke(request).await };
@@ -324,6 +329,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::call`].
+    #[boxed]
     pub async fn watch(
         &self,
         action: &'static str,
@@ -353,6 +359,7 @@ impl Client {
 ///
 /// # Errors
 /// The status returned by the endpoint.
+#[boxed]
 pub async fn read(channel: Channel, range: RangeRequest) -> Result<RangeResponse, Status> {
     Ok(KvClient::new(channel).range(range).await?.into_inner())
 }
@@ -362,6 +369,7 @@ pub async fn read(channel: Channel, range: RangeRequest) -> Result<RangeResponse
 ///
 /// # Errors
 /// The status returned by the endpoint.
+#[boxed]
 pub async fn keep_alive(channel: Channel, lease: LeaseId) -> Result<LeaseKeepAliveResponse, Status> {
     let request = tokio_stream::once(LeaseKeepAliveRequest { id: lease.0 });
     let responses = LeaseClient::new(channel).lease_keep_alive(request).await?;

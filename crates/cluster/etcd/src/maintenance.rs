@@ -3,6 +3,7 @@
 use crate::proto::maintenance_client::MaintenanceClient;
 use crate::proto::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use crate::{Client, EtcdError};
+use boxed_async::boxed;
 use connect::grpc::Channel;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -17,6 +18,7 @@ impl Client {
     /// # Errors
     /// [`EtcdError::Endpoint`] if `url` is not a configured endpoint, [`EtcdError::Unreachable`] if that
     /// member does not respond or the transfer fails.
+    #[boxed]
     pub async fn move_leader_from(&self, url: &str) -> Result<bool, EtcdError> {
         let Some(source_channel) = self.channel(url) else {
             let reason = format!("does not include {url}, so leadership cannot be moved from it");

@@ -3,6 +3,7 @@
 mod entries;
 
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
+use boxed_async::boxed;
 use controls::compliance::{Compliance, ComplianceAction};
 use controls_report::facts::Breaks;
 use history::Filter;
@@ -78,6 +79,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError`] if a record cannot be read.
+    #[boxed]
     pub async fn book(&self, account: AccountId) -> Result<Arc<Book>, ComplianceError> {
         let mut books = self.books.lock().await;
         let controls = self.node.controls();
@@ -138,6 +140,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError`].
+    #[boxed]
     pub async fn plan_import(&self, import: Arc<StatementImport>) -> Result<Import, ComplianceError> {
         // Without the account keys, the references of transfers would merely be missing.
         self.node.key_set()?;
@@ -197,6 +200,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError::Read`].
+    #[boxed]
     pub async fn prove_balances(
         &self,
         account: AccountId,
@@ -263,6 +267,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError::Read`].
+    #[boxed]
     pub async fn withhold_erased_references(&self, breaks: &mut [Break]) -> Result<(), ComplianceError> {
         let transfer_id = |it: &Break| Some(TransferId(it.transfer_id.as_ref()?.parse().ok()?));
         let ids: Vec<TransferId> = breaks.iter().filter_map(transfer_id).collect();
@@ -307,6 +312,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ReconcileError::TooManyBreaks`], or [`ReconcileError::RulesTooOld`] if the record must be split but cannot be.
+    #[boxed]
     pub async fn import_commands(
         &self,
         account: AccountId,

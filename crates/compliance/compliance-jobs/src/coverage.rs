@@ -1,6 +1,7 @@
 //! Counts the payments and accounts that give screening no name to compare.
 
 use crate::{ComplianceError, Service, oldest_first};
+use boxed_async::boxed;
 use controls::compliance::Target;
 use ledger::{Transfer, TransferFlags};
 use metrics::Exposition;
@@ -93,6 +94,7 @@ impl Service {
     }
 
     /// Counts the accounts again if that is quick. Otherwise the earlier count remains, with its time.
+    #[boxed]
     pub async fn refresh_coverage(&self) {
         if self
             .coverage()

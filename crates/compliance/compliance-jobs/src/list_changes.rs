@@ -1,6 +1,7 @@
 //! What the import of a sanctions list would change.
 
 use crate::{ComplianceError, Service, compute};
+use boxed_async::boxed;
 use controls::compliance::{ComplianceAction, ListSummary};
 use ledger::TimestampNs;
 use node::{ReadError, SubmitError};
@@ -14,6 +15,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError`] if a list cannot be read.
+    #[boxed]
     pub async fn removed_by_import(
         &self,
         source: &str,
@@ -37,6 +39,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError`] if the node cannot serve reads.
+    #[boxed]
     pub async fn names_removed_from_own_list(
         &self,
         summary: &ListSummary,

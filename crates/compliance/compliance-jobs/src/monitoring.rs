@@ -7,6 +7,7 @@ mod parties;
 
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
 use aml::{Alert, Backtest, CaseState, Monitor, OutsideParties, Payment, Report, Rule, Rules};
+use boxed_async::boxed;
 use controls::compliance::{Compliance, ComplianceAction, ComplianceCase, Finding, Observation, Target};
 use history::{Filter, Order};
 use ledger::{AccountId, TimestampNs, TransferId};
@@ -88,6 +89,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError::Read`].
+    #[boxed]
     pub async fn backtest(
         &self,
         rules: &Rules,
@@ -118,6 +120,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError::Read`].
+    #[boxed]
     pub async fn uncited_payments(&self, case: u64) -> Result<(Vec<TransferId>, bool), ComplianceError> {
         let controls = self.node.controls();
         let is_about_account =

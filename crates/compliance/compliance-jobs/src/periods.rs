@@ -5,6 +5,7 @@
 
 use crate::{ComplianceError, Service};
 use aws_lc_rs::digest::{Context, SHA256};
+use boxed_async::boxed;
 use controls::compliance::ComplianceAction;
 use ledger::{Account, Balances, TimestampNs};
 use node::ClosingTotals;
@@ -47,6 +48,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ComplianceError`].
+    #[boxed]
     pub async fn stored_trial_balance(&self, stored_at: u64) -> Result<Vec<ClosedLedger>, ComplianceError> {
         let json = self.node.attachment(TimestampNs(stored_at)).await?;
         serde_json::from_slice(&json).or(Err(ComplianceError::Unreadable("a trial balance")))

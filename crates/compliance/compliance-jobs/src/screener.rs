@@ -6,6 +6,7 @@ mod scope;
 
 use crate::{ComplianceError, Service, compute, names};
 use aws_lc_rs::digest::{SHA256, digest};
+use boxed_async::boxed;
 use controls::compliance::{ListSummary, Screening, Target};
 use ledger::{EncryptedMetadata, TimestampNs, Transfer};
 use node::Screened;
@@ -131,6 +132,7 @@ impl Service {
     /// Screens a request that the user `sender` submits. Returns `None` if screening is off or cannot run; the
     /// sequencer tells the two apart. The work stops at the deadline, because a hostile name can take 0.3 s.
     /// The second result lists the subjects that have a name, in their order.
+    #[boxed]
     pub async fn screen(
         &self,
         subjects: Vec<Subject>,

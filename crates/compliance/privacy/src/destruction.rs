@@ -6,6 +6,7 @@
 use crate::suspension::Suspensions;
 use crate::{PrivacyError, Service, now_ns};
 use account_keys::{AccountKeys, StoreError};
+use boxed_async::boxed;
 use controls::Refusal;
 use controls::privacy::{
     ACCOUNTS_PER_COMMAND_MAX, ErasureStage, KeySetInUse, PROTECTION_SINCE, PrivacyAction, PrivacyRefusal,
@@ -74,6 +75,7 @@ impl Service {
     ///
     /// # Errors
     /// [`PrivacyError`].
+    #[boxed]
     pub async fn prepare_keys(
         &self,
         replaces_lost_keys: bool,

@@ -2,6 +2,7 @@
 
 use crate::protection::Protection;
 use crate::{PrivacyError, Service, now_ns};
+use boxed_async::boxed;
 use controls::Controls;
 use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, Erasure, ErasureStage, days_after};
 use history::{Filter, Order};
@@ -195,6 +196,7 @@ impl Service {
     }
 
     /// Whether any account has this owner, or `None` if a shard does not answer.
+    #[boxed]
     pub async fn has_accounts(&self, owner: u128) -> Option<bool> {
         let filter = Filter {
             user_data_128: owner,
@@ -218,6 +220,7 @@ impl Service {
     ///
     /// # Errors
     /// [`PrivacyError`], also if a named account does not exist.
+    #[boxed]
     pub async fn person(&self, selection: &Selection) -> Result<Person, PrivacyError> {
         let mut ids: BTreeSet<AccountId> = selection.accounts.iter().copied().map(AccountId).collect();
         if let Some(owner) = selection.owner.filter(|owner| *owner != 0) {

@@ -4,6 +4,7 @@
 use crate::destruction::{CHECK_INTERVAL, LastRun};
 use crate::protection::SharedText;
 use crate::{PrivacyError, Service};
+use boxed_async::boxed;
 use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, ErasureStage, PROTECTION_SINCE, PrivacyAction};
 use ledger::AccountId;
 use std::collections::HashMap;
@@ -24,6 +25,7 @@ impl Service {
     }
 
     /// Waits until the pending erasures reflect the current legal holds. Cancel safe.
+    #[boxed]
     pub async fn wait_for_suspensions(&self) {
         if self.can_suspend() && self.erasure_counts().pending > 0 {
             let revision = self.node.controls().privacy().revision();

@@ -48,6 +48,7 @@ use crate::{
     RequestBody, SubmitError, trial_balance,
 };
 use access::{Access, Change, ChangeResult};
+use boxed_async::boxed;
 use history::Reader;
 use journal::{BlockReader, Term, WriterId};
 use ledger::{ActorId, EncryptedMetadata, Height};
@@ -367,6 +368,7 @@ impl Node {
     ///
     /// # Errors
     /// [`SubmitError`].
+    #[boxed]
     pub async fn submit_and_wait(&self, request: Request) -> Result<Reply, SubmitError> {
         let deadline = request.deadline;
         let receiver = self.submit(request)?;
@@ -420,6 +422,7 @@ impl Node {
     /// Waits until a block that was not yet in flight at the time of the call is final. On a writer, this
     /// proves that no other node had taken over before the call, because a block becomes final only if its
     /// predecessor is from the same term. Cancel safe.
+    #[boxed]
     pub async fn wait_for_new_append(&self) {
         let durable_height = *self.inner.shared.durable_height.borrow();
         // The next block may already be in flight; the one after it starts only once that one is final.

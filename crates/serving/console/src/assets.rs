@@ -1,9 +1,9 @@
 //! The style sheet, the script and the icon. Their URLs carry a hash of the content, so browsers keep them.
 
+use crate::routing::get;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::http::header;
-use axum::routing::get;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::LazyLock;
 

@@ -34,6 +34,7 @@ mod problem;
 mod reference;
 mod reports;
 mod resume;
+mod routing;
 mod security;
 mod session;
 mod setup;
@@ -41,12 +42,12 @@ mod ui;
 mod visitor;
 mod webhooks;
 
+use crate::routing::get;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::{Redirect, Response};
-use axum::routing::get;
 use std::convert::Infallible;
 use tower::util::BoxCloneSyncService;
 

@@ -3,12 +3,12 @@
 use crate::i18n::Language;
 use crate::layout::{HOME, PageResult, Theme, redirect};
 use crate::params::{Params, url};
+use crate::routing::post;
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use axum::response::Response;
-use axum::routing::post;
 
 pub(crate) const LANGUAGE_COOKIE: &str = "shanraq-language";
 pub(crate) const THEME_COOKIE: &str = "shanraq-theme";

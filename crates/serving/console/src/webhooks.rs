@@ -3,12 +3,12 @@
 use crate::json::Json as _;
 use crate::layout::{NavItem, PageResult};
 use crate::params::encode;
+use crate::routing::{get, post};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect};
-use axum::routing::get;
 use maud::{Markup, html};
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ pub(crate) const NAVIGATION: &[NavItem] = &[NavItem {
 pub(crate) fn routes() -> Router {
     Router::new()
         .route(PATH, get(list))
-        .route("/console/webhooks/{id}", get(show).post(send_test))
+        .route("/console/webhooks/{id}", get(show).merge(post(send_test)))
 }
 
 fn state_badge(v: &Visitor, webhook: &Value) -> Markup {

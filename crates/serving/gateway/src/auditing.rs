@@ -5,6 +5,7 @@ use crate::caller::Proof;
 use crate::{AuthError, Caller, Gateway, Identity, Permission, Request, Write};
 use access::Access;
 use audit::{AuditError, IntentGuard, SearchPage, SearchQuery, Trail};
+use boxed_async::boxed;
 use controls::Action;
 use evidence::record::{BATCH_OPERATIONS, INTERRUPTED, OK, PERMISSION_DENIED, Record, Subject, SubjectKind};
 use ledger::{CreateTransferResult, Transfer, TransferFlags, TransferId};
@@ -362,6 +363,7 @@ impl Gateway {
     }
 
     /// Searches the audit records. Also returns whether the caller may see the ids of accounts and transfers.
+    #[boxed]
     pub async fn search_audit(
         &self,
         request: Request<'_>,
@@ -393,6 +395,7 @@ impl Gateway {
     }
 
     /// Commits to a statement that the caller was just given, and returns the text of its receipt.
+    #[boxed]
     pub async fn statement_receipt(
         &self,
         request: Request<'_>,

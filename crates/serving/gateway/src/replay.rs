@@ -6,6 +6,7 @@
 use crate::compliance_work::{holder, payment_subjects};
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use compliance::Subject;
 use controls::compliance::{ComplianceAction, Target};
 use controls::recovery::{RecoveryAction, ReplayList};
@@ -122,6 +123,7 @@ impl Gateway {
 
     /// Replays the proofs at these positions of a batch, and returns the results of one or more of them. The result is `None`
     /// for a proof that is not authentic. No step is applied after such a proof or after a conflict, so that the caller can react.
+    #[boxed]
     pub async fn replay(
         &self,
         request: Request<'_>,

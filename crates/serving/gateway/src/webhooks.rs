@@ -6,6 +6,7 @@ use crate::action::LIST_EVENTS;
 use crate::books::decrypt;
 use crate::caller::Proof;
 use crate::{AuthError, Caller, Gateway, Identity, Permission, Request};
+use boxed_async::boxed;
 use controls::contract::ChangeKind;
 use ledger::{ActorId, TimestampNs};
 use node::ReadError;
@@ -165,6 +166,7 @@ impl Gateway {
     }
 
     /// Stores the position from which the next writer resumes.
+    #[boxed]
     pub async fn store_webhook_progress(
         &self,
         request: Request<'_>,

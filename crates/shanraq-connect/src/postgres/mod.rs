@@ -9,6 +9,7 @@ use crate::tls::{Credentials, config_without_trusted_cas};
 use crate::{Address, Tls};
 use rustls::pki_types::ServerName;
 use std::io;
+use std::pin::Pin;
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -16,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Connection, Socket};
+use tokio_postgres::{Client, Config, Connection, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -62,10 +63,18 @@ pub async fn open(
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
     }
     // The driver's own timeout covers only the TCP handshake, which a frozen server still completes.
-    match timeout(time_limit, config.connect(tls_connector(&options.tls))).await {
+    match timeout(time_limit, log_in(&config, &options.tls)).await {
         Ok(opened) => Ok(opened?),
         Err(_) => Err(OpenError::Silent(time_limit)),
     }
+}
+
+/// The future is boxed so that the driver's handshake is compiled here, and not in every crate that opens a session.
+fn log_in<'a>(
+    config: &'a Config,
+    tls: &Tls,
+) -> Pin<Box<dyn Future<Output = Result<Session, tokio_postgres::Error>> + Send + 'a>> {
+    Box::pin(config.connect(tls_connector(tls)))
 }
 
 /// The driver requires a TLS connector even when TLS is off. In that case the connector trusts no CA.

@@ -56,7 +56,7 @@ impl ImportFixture {
 
     /// Runs the import with a terminal as its standard output.
     fn import_on_terminal(&self, node: &Node, line: &str) -> CommandOutput {
-        let line = format!("{} import {line}", env!("CARGO_BIN_EXE_shanraq"));
+        let line = format!("{} import {line}", harness::binary::path());
         let mut command = Command::new("script");
         command.env("SHELL", "/bin/bash");
         command

@@ -97,7 +97,7 @@ fn a_former_primary_keeps_the_wal_from_the_last_common_checkpoints_redo_point() 
     assert!(!preallocated_segment.is_empty(), "the new primary recycles WAL");
 
     // Copy the binary, because the servers' user may be unable to reach the build directory.
-    std::fs::copy(env!("CARGO_BIN_EXE_shanraq"), &binary).unwrap();
+    std::fs::copy(harness::binary::path(), &binary).unwrap();
     // Patroni sends SIGTERM when it stops, and removes the data directory if the rewind fails. So the rewind
     // must not fail while it waits for the new primary,
     new_primary.freeze();

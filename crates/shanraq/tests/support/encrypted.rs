@@ -82,11 +82,7 @@ impl Cluster {
         self.running.stop();
         fs::remove_dir_all(self.hosts_dir()).unwrap();
         fs::create_dir_all(self.hosts_dir().join("bin")).unwrap();
-        fs::copy(
-            env!("CARGO_BIN_EXE_shanraq"),
-            self.hosts_dir().join("bin/shanraq"),
-        )
-        .unwrap();
+        fs::copy(harness::binary::path(), self.hosts_dir().join("bin/shanraq")).unwrap();
     }
 
     pub fn topology_path(&self) -> &str {
@@ -142,7 +138,7 @@ impl Cluster {
 
     /// Returns a command for the binary that trusts this cluster's CA.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
+        let mut command = Command::new(harness::binary::path());
         command
             .args(args)
             .env("SHANRAQ_AUTHORITIES", self.operator_cert_path("authorities.pem"));

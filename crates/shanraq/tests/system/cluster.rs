@@ -142,7 +142,7 @@ impl Cluster {
             }
         }
         if let Some(words) = line.strip_prefix("shanraq ") {
-            line = format!("{} {words}", env!("CARGO_BIN_EXE_shanraq"));
+            line = format!("{} {words}", harness::binary::path());
         }
         let output = Command::new("sh").args(["-c", &line]).output_with_timeout();
         // Exit code 2 means that the command ran and found a problem, which is expected in a runbook.
@@ -192,7 +192,7 @@ impl Cluster {
     /// Upgrades all hosts in turn, then checks that an upgrade to a broken binary is rolled back.
     fn assert_upgrade_and_rollback(&self) {
         let programs = tempfile::tempdir().unwrap();
-        let mut new_binary = std::fs::read(env!("CARGO_BIN_EXE_shanraq")).unwrap();
+        let mut new_binary = std::fs::read(harness::binary::path()).unwrap();
         new_binary.extend(b"another build");
         let broken_binary =
             b"#!/bin/sh\n[ \"$1\" = --version ] && exec echo shanraq 0.0.0\n[ \"$2\" = migrate ] && echo already\n";
@@ -232,7 +232,7 @@ impl Cluster {
     /// Returns the status as seen over the network, using only the topology and secrets.
     fn remote_status(&self) -> Value {
         let topology = self.path().join("cluster.toml");
-        let mut status = Command::new(env!("CARGO_BIN_EXE_shanraq"));
+        let mut status = Command::new(harness::binary::path());
         let status = status.args(["cluster", "status", "--json", "--topology"]);
         let output = status.arg(topology).output_with_timeout();
         let remote: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
@@ -288,7 +288,7 @@ impl Cluster {
         }
         assert!(count > 60, "{count}");
         let address = prometheus.to_string();
-        let mut slo = Command::new(env!("CARGO_BIN_EXE_shanraq"));
+        let mut slo = Command::new(harness::binary::path());
         let months = slo
             .args(["slo", "--json", "--monitor", &address])
             .output_with_timeout();

@@ -6,18 +6,17 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-const SHANRAQ: &str = env!("CARGO_BIN_EXE_shanraq");
-
 /// Writes a topology with one host that has every role and a second that shares its virtual IP. `programs`
 /// adds lines to `[programs]`.
 fn write_topology(directory: &Path, programs: &str) {
+    let program = harness::binary::path();
     let text = format!(
         r#"
 name = "shanraq"
 durability = {{ mode = "local" }}
 
 [programs]
-shanraq = "{SHANRAQ}"
+shanraq = "{program}"
 {programs}
 
 [shared_address]
@@ -38,7 +37,7 @@ roles = ["balancer"]
 }
 
 fn run(directory: &Path, search_path: &str, args: &[&str]) -> Output {
-    let mut command = Command::new(SHANRAQ);
+    let mut command = Command::new(harness::binary::path());
     command.arg("cluster").args(args).current_dir(directory);
     command.env("PATH", search_path).output_with_timeout()
 }
@@ -187,9 +186,10 @@ impl IsolatedHost {
 
     /// Writes the topology with these lines appended.
     fn write_topology(&self, network: &str) {
+        let program = harness::binary::path();
         let dir = self.directory.path().display();
         let text = format!(
-            "name = 'shanraq'\ntls = 'off'\ndurability = {{ mode = 'local' }}\nprograms = {{ shanraq = '{SHANRAQ}' }}
+            "name = 'shanraq'\ntls = 'off'\ndurability = {{ mode = 'local' }}\nprograms = {{ shanraq = '{program}' }}
             [[hosts]]\nname = 'h1'\naddress = '10.130.0.1'\nroles = ['etcd', 'postgres', 'node']\nmemory_mb = 1024\ndisk_gb = 8
             directories = {{ config = '{dir}/etc', data = '{dir}/data', run = '{dir}/run', log = '{dir}/log' }}
             {network}"
@@ -199,8 +199,9 @@ impl IsolatedHost {
 
     /// Runs a shell line on the host, asserts success and returns its output.
     fn run(&self, line: &str) -> String {
+        let program = harness::binary::path();
         let dir = self.directory.path().display();
-        let line = format!("cd {dir}; PATH={dir}/bin:$PATH; shanraq() {{ {SHANRAQ} \"$@\"; }}; {line}");
+        let line = format!("cd {dir}; PATH={dir}/bin:$PATH; shanraq() {{ {program} \"$@\"; }}; {line}");
         let mut nsenter = Command::new("nsenter");
         nsenter.args([
             "--net",

@@ -15,8 +15,6 @@ use std::time::{Duration, SystemTime};
 use topology::processes::{ServiceManager, process_spec, required_directories};
 use topology::{Machine, ProcessKind, Secrets, Topology};
 
-const SHANRAQ: &str = env!("CARGO_BIN_EXE_shanraq");
-
 struct Service(Child);
 
 impl Drop for Service {
@@ -34,8 +32,9 @@ struct Monitors {
 impl Monitors {
     /// Writes the topology with further tables, and renders it.
     fn render(directory: tempfile::TempDir, tables: &str) -> Self {
+        let program = harness::binary::path();
         let (base, [.., high, low]) = (directory.path().display(), std::process::id().to_be_bytes());
-        let mut text = format!("name = \"bank\"\ntls = \"on\"\nprograms.shanraq = {SHANRAQ:?}\n{tables}");
+        let mut text = format!("name = \"bank\"\ntls = \"on\"\nprograms.shanraq = {program:?}\n{tables}");
         for number in 1..=3 {
             let role = if number < 3 { "monitor" } else { "balancer" };
             text += &format!(
@@ -82,7 +81,7 @@ impl Monitors {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(SHANRAQ);
+        let mut command = Command::new(harness::binary::path());
         command
             .args(["incident", "--json", "--by", "ada", "--topology"])
             .arg(self.path("cluster.toml"));
@@ -99,7 +98,7 @@ impl Monitors {
     /// Asks one monitor, with the certificate in a directory.
     fn run_as(&self, index: usize, identity: &str, arguments: &[&str]) -> Output {
         let url = format!("https://{}:7482", self.topology.hosts[index].address);
-        let mut command = Command::new(SHANRAQ);
+        let mut command = Command::new(harness::binary::path());
         command.args(["incident", "--json", "--monitor-url", &url]);
         for (option, file) in [
             ("--ca-file", "authorities.pem"),

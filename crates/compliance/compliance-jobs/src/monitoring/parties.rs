@@ -6,6 +6,7 @@
 use crate::bank_accounts::{is_clearing_account, may_be_derived};
 use crate::compute;
 use aml::{OutsideParties, Payment, Rules};
+use boxed_async::boxed;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
 use node::{AccountView, Node, ReadError, Withheld};
 use payment_view::{Ancestry, Completeness, Member, Party};
@@ -36,6 +37,7 @@ impl PartyReader {
     }
 
     /// The outside parties of one page of payments, by transfer id.
+    #[boxed]
     pub async fn read(
         &mut self,
         node: &Node,

@@ -5,6 +5,7 @@ use super::{JournalReaderSlot, Node};
 use crate::ReadError;
 use crate::coalescing::{self, Coalescer};
 use crate::recent::{EncryptedFeed, RecentBlocks};
+use boxed_async::boxed;
 use journal::{Block, BlockDecryptor, HEADER_BYTES, Header, JournalError};
 use ledger::Height;
 use std::sync::Arc;
@@ -120,6 +121,7 @@ impl ChangeFeed {
     ///
     /// # Errors
     /// [`ReadError`] if the journal cannot be read; the next call retries the same block.
+    #[boxed]
     pub async fn next(&mut self) -> Option<Result<Arc<Block>, ReadError>> {
         let height = self.next_height;
         self.wait_for_next().await.then_some(())?;

@@ -6,6 +6,7 @@ use super::Node;
 use super::feed::BlockSources;
 use super::queries::{run_blocking, run_query};
 use crate::ReadError;
+use boxed_async::boxed;
 use journal::{Block, Entry, Results};
 use ledger::{
     ActorId, CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer,
@@ -90,6 +91,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn height_at(&self, at: TimestampNs) -> Result<Height, ReadError> {
         let mut search = self.start_search();
         run_blocking(move || search.height_at(at)).await

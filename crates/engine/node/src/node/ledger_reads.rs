@@ -5,6 +5,7 @@ use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, ScheduledPage, ScheduledQuery,
     ScheduledTransferView, TransferRecord, TransferView, TrialBalance,
 };
+use boxed_async::boxed;
 use controls::compliance::{Counter, LimitSubject};
 use history::Filter;
 use ledger::{
@@ -27,6 +28,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn accounts(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.accounts(ids)).await,
@@ -38,6 +40,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn transfers(&self, ids: Vec<TransferId>) -> Result<Vec<TransferView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.transfers(ids)).await,
@@ -49,6 +52,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn any_transfer_used(&self, ids: Vec<TransferId>) -> Result<bool, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.any_transfer_used(ids)).await,
@@ -60,6 +64,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn transfer_records(&self, ids: Vec<TransferId>) -> Result<Vec<TransferRecord>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.transfer_records(ids)).await,
@@ -72,6 +77,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`]; [`ReadError::AccountNotFound`] if the account in `account_filter` does not exist.
+    #[boxed]
     pub async fn query_transfers(
         &self,
         account_filter: Option<AccountEntryFilter>,
@@ -87,6 +93,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn query_own_transfers(&self, filter: Filter) -> Result<Page<TransferView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.own().visible_rows(None, filter)).await,
@@ -98,6 +105,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn query_accounts(&self, filter: Filter) -> Result<Page<AccountView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.query_accounts(filter)).await,
@@ -109,6 +117,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn balances_at(
         &self,
         account: AccountId,
@@ -124,6 +133,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn balance_at(&self, account: AccountId, at: TimestampNs) -> Result<BalanceAt, ReadError> {
         Ok(self.balances_at(account, vec![at]).await?[0])
     }
@@ -132,6 +142,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn trial_balance(&self, ledger: LedgerId) -> Result<TrialBalance, ReadError> {
         self.filtered_trial_balance(ledger, None).await
     }
@@ -140,6 +151,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn filtered_trial_balance(
         &self,
         ledger: LedgerId,
@@ -155,6 +167,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn list_ledgers(
         &self,
         include: Option<AccountFilter>,
@@ -169,6 +182,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn open_holds(
         &self,
         account: AccountId,
@@ -185,6 +199,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn hold_resolution(&self, hold: TransferId) -> Result<Option<TransferView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.hold_resolution(hold)).await,
@@ -196,6 +211,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn refund_records(&self, originals: Vec<TransferId>) -> Result<Arc<Records>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.refund_records(originals)).await,
@@ -207,6 +223,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn scheduled_transfers(&self, query: ScheduledQuery) -> Result<ScheduledPage, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.scheduled_transfers(query)).await,
@@ -218,6 +235,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn lookup_scheduled(
         &self,
         ids: Vec<TransferId>,
@@ -232,6 +250,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn schedule_authors(
         &self,
         accepted: Vec<(TransferId, TimestampNs)>,
@@ -248,6 +267,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn failed_transfers(
         &self,
         failed: Vec<(TransferId, TimestampNs)>,
@@ -262,6 +282,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn attachment(&self, written_at: TimestampNs) -> Result<EncryptedMetadata, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.attachment(written_at)).await,
@@ -273,6 +294,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn preview(
         &self,
         actor: ActorId,
@@ -289,6 +311,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn limit_usage(
         &self,
         subjects: Vec<(u32, LimitSubject)>,

@@ -3,6 +3,7 @@
 use super::Node;
 use super::queries::run_query;
 use crate::{LedgerView, ReadError};
+use boxed_async::boxed;
 use history::{Filter, Order};
 use ledger::{Account, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs};
 use std::collections::{BTreeSet, HashMap};
@@ -49,6 +50,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn ledger_accounts_at(
         &self,
         ledger: LedgerId,

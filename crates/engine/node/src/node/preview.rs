@@ -4,6 +4,7 @@ use super::Node;
 use super::queries::{check_id_count, log_history_error};
 use crate::reads::{Inspection, StateRead};
 use crate::{Clock as _, ReadError};
+use boxed_async::boxed;
 use controls::compliance::{Counter, LimitSubject};
 use ledger::{AccountId, ActorId, Archive, Control, Events, LedgerDescription, Transfer, TransferReply};
 use state::State;
@@ -24,6 +25,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn ledger_descriptions(&self) -> Result<Vec<LedgerDescription>, ReadError> {
         self.inspect(|state, _| state.ledger().descriptions().cloned().collect())
             .await

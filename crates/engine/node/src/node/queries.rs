@@ -7,6 +7,7 @@ use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Page, Priority, ReadError, TransferView, TrialBalance,
     trial_balance,
 };
+use boxed_async::boxed;
 use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
 use ledger::envelope::Envelope;
 use ledger::{
@@ -140,6 +141,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn ledger_description(&self, ledger: LedgerId) -> Result<Option<LedgerDescription>, ReadError> {
         let view: LedgerView = self.read_state(StateRead::Snapshot).await?;
         Ok(view.snapshot.description(ledger).cloned())
@@ -309,6 +311,13 @@ pub(super) async fn run_blocking<T: Send + 'static>(
 pub async fn run_query<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
+    let (sender, result) = tokio::sync::oneshot::channel();
+    spawn_query(Box::new(move || drop(sender.send(work()))));
+    result.await.unwrap_or(Err(ReadError::Unavailable))
+}
+
+/// Takes a boxed job, because Tokio's task code is compiled again for each type of closure.
+fn spawn_query(job: Box<dyn FnOnce() + Send>) {
     static POOL: LazyLock<Runtime> = LazyLock::new(|| {
         Builder::new_current_thread()
             .thread_name("query")
@@ -316,7 +325,5 @@ pub async fn run_query<T: Send + 'static>(
             .build()
             .expect("a runtime without drivers needs no resources")
     });
-    POOL.spawn_blocking(work)
-        .await
-        .unwrap_or(Err(ReadError::Unavailable))
+    POOL.spawn_blocking(job);
 }

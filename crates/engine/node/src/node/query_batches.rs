@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::{AccountEntryFilter, ReadError, TransferView};
+use boxed_async::boxed;
 use futures::future::join_all;
 use history::{AccountSide, Filter};
 use ledger::TransferId;
@@ -16,6 +17,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn query_transfer_batch(
         &self,
         queries: Vec<(Option<AccountEntryFilter>, Filter)>,
@@ -50,6 +52,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn refunded_transfers(&self, ids: Vec<TransferId>) -> Result<HashSet<TransferId>, ReadError> {
         let mut by_shard: HashMap<_, Vec<TransferId>> = HashMap::new();
         for id in ids {

@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::{Page, ReadError, TransferView};
+use boxed_async::boxed;
 use history::Filter;
 use ledger::RowKind;
 
@@ -14,6 +15,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn transfers_with_reference(
         &self,
         reference: String,

@@ -4,6 +4,7 @@
 use super::Node;
 use crate::ReadError;
 use crate::reads::{AccountRange, LedgerView, StateRead};
+use boxed_async::boxed;
 use history::Filter;
 use ledger::{AccountNumber, Balances, Row, RowNumber, TimestampNs};
 use std::ops::Range;
@@ -13,6 +14,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError::Unavailable`].
+    #[boxed]
     pub async fn ledger_view(&self) -> Result<LedgerView, ReadError> {
         self.read_state(StateRead::Snapshot).await
     }
@@ -22,6 +24,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError::Unavailable`].
+    #[boxed]
     pub async fn account_range(&self, first: u32, limit: usize) -> Result<AccountRange, ReadError> {
         self.inspect(move |state, _| AccountRange::of(state.ledger(), first, limit))
             .await
@@ -31,6 +34,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn rows(&self, filter: Filter) -> Result<Vec<(RowNumber, Row)>, ReadError> {
         let matches = self
             .scan_history(move |reader| reader.query_transfers(&filter))
@@ -42,6 +46,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn totals_at(&self, numbers: Range<u32>, at: TimestampNs) -> Result<Vec<Balances>, ReadError> {
         self.scan_history(move |reader| {
             let totals = |number| {

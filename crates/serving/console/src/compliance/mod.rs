@@ -16,6 +16,7 @@ use crate::layout::{NavItem, PageResult, redirect};
 use crate::money::directory::{account_name, account_number};
 use crate::money::resolver::{Resolution, resolve};
 use crate::problem::Problem;
+use crate::routing::{get, post};
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::accounts::StoredAccount;
@@ -24,7 +25,6 @@ use api_types::values::Id;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use axum::routing::{get, post};
 use maud::{Markup, html};
 use privacy::{erasures, export, person, settings};
 use serde_json::{Value, json};
@@ -69,36 +69,48 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
 
 pub(crate) fn routes() -> Router {
     Router::new()
-        .route(cases::PATH, get(cases::list).post(cases::switch_monitoring))
+        .route(
+            cases::PATH,
+            get(cases::list).merge(post(cases::switch_monitoring)),
+        )
         .route(
             "/console/compliance-cases/{id}",
-            get(cases::show).post(cases::step),
+            get(cases::show).merge(post(cases::step)),
         )
         .route("/console/compliance-cases/{id}/evidence", get(cases::export))
-        .route(clearances::PATH, get(clearances::list).post(clearances::revoke))
-        .route(screening::PATH, get(screening::show).post(screening::change))
+        .route(
+            clearances::PATH,
+            get(clearances::list).merge(post(clearances::revoke)),
+        )
+        .route(
+            screening::PATH,
+            get(screening::show).merge(post(screening::change)),
+        )
         .route(screening::IMPORT_PATH, post(screening::import))
-        .route(limits::PATH, get(limits::show).post(limits::change))
+        .route(limits::PATH, get(limits::show).merge(post(limits::change)))
         .route(
             reconciliation::PATH,
-            get(reconciliation::list).post(reconciliation::import),
+            get(reconciliation::list).merge(post(reconciliation::import)),
         )
         .route(
             "/console/reconciliation/{id}",
-            get(reconciliation::show).post(reconciliation::resolve),
+            get(reconciliation::show).merge(post(reconciliation::resolve)),
         )
-        .route(periods::PATH, get(periods::list).post(periods::close))
+        .route(periods::PATH, get(periods::list).merge(post(periods::close)))
         .route(
             periods::TIME_ZONE_PATH,
-            get(periods::list).post(periods::set_time_zone),
+            get(periods::list).merge(post(periods::set_time_zone)),
         )
         .route("/console/periods/{cutoff}", get(periods::show))
-        .route(erasures::PATH, get(erasures::list).post(person::find_by_name))
+        .route(
+            erasures::PATH,
+            get(erasures::list).merge(post(person::find_by_name)),
+        )
         .route(person::PATH, get(person::show))
         .route(person::ERASE_PATH, post(person::erase))
         .route(person::CANCEL_PATH, post(person::cancel))
         .route(export::PATH, get(export::download))
-        .route(settings::PATH, get(settings::show).post(settings::change))
+        .route(settings::PATH, get(settings::show).merge(post(settings::change)))
 }
 
 /// Ends a form: goes to the given page after a success, and otherwise shows the form's page again with the reason.

@@ -10,9 +10,9 @@ mod proposal;
 mod report;
 
 use crate::layout::NavItem;
+use crate::routing::{get, post};
 use crate::visitor::Visitor;
 use axum::Router;
-use axum::routing::{get, post};
 use maud::{Markup, html};
 
 pub(crate) const NAVIGATION: &[NavItem] = &[

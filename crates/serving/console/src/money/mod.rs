@@ -20,11 +20,11 @@ pub(crate) mod trial_balance;
 use crate::layout::NavItem;
 use crate::params::Params;
 use crate::problem::Problem;
+use crate::routing::{get, post};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::get;
 use maud::{Markup, html};
 
 pub(crate) const NAVIGATION: &[NavItem] = &[
@@ -57,14 +57,20 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
 
 pub(crate) fn routes() -> Router {
     Router::new()
-        .route("/console/accounts", get(accounts::list).post(accounts::search))
+        .route(
+            "/console/accounts",
+            get(accounts::list).merge(post(accounts::search)),
+        )
         .route("/console/accounts/{id}", get(account::show))
         .route("/console/accounts/{id}/statement", get(account::statement))
         .route("/console/accounts/{id}/customer", get(customer::show))
-        .route("/console/accounts/{id}/label", get(label::edit).post(label::save))
+        .route(
+            "/console/accounts/{id}/label",
+            get(label::edit).merge(post(label::save)),
+        )
         .route(
             "/console/transfers",
-            get(transfers::list).post(payment_search::search),
+            get(transfers::list).merge(post(payment_search::search)),
         )
         .route("/console/transfers/{id}", get(transfer::show))
         .route("/console/transactions/{id}", get(transfer::show_transaction))

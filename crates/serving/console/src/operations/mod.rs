@@ -17,10 +17,10 @@ pub(crate) use cluster::hosts;
 
 use crate::layout::NavItem;
 use crate::problem::Problem;
+use crate::routing::{get, post};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -74,10 +74,10 @@ pub(crate) fn routes() -> Router {
     Router::new()
         .route(cluster::PATH, get(cluster::show))
         .route(cluster::HANDOVER, post(cluster::hand_over))
-        .route(incidents::PATH, get(incidents::list).post(incidents::open))
+        .route(incidents::PATH, get(incidents::list).merge(post(incidents::open)))
         .route(
             "/console/incidents/{id}",
-            get(incidents::show).post(incidents::take_step),
+            get(incidents::show).merge(post(incidents::take_step)),
         )
         .route("/console/incidents/{id}/review", get(incidents::download_review))
         .route(autoscale::PATH, get(autoscale::show))
@@ -86,7 +86,10 @@ pub(crate) fn routes() -> Router {
         .route("/console/alerts/{name}", get(alerts::show))
         .route(logs::LOGS, get(logs::show_logs))
         .route(logs::TRACES, get(logs::show_traces))
-        .route(backups::PATH, get(backups::show).post(backups::start_drill))
+        .route(
+            backups::PATH,
+            get(backups::show).merge(post(backups::start_drill)),
+        )
         .route(settings::PATH, get(settings::show))
 }
 

@@ -9,11 +9,11 @@ mod work;
 use crate::layout::{HOME, NavItem};
 use crate::operations::{hosts, read_promptly};
 use crate::problem::Problem;
+use crate::routing::get;
 use crate::ui;
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::response::Response;
-use axum::routing::get;
 use maud::{Markup, html};
 use serde_json::Value;
 

@@ -6,10 +6,10 @@ mod tables;
 mod upload;
 
 use crate::layout::NavItem;
+use crate::routing::{get, post};
 use axum::Router;
 use axum::http::header;
 use axum::response::Redirect;
-use axum::routing::{get, post};
 
 const PATH: &str = "/console/payment-files";
 const PLAN_PATH: &str = "/console/payment-files/plan";
@@ -28,9 +28,9 @@ pub(crate) fn routes() -> Router {
         (header::CONTENT_DISPOSITION, "attachment; filename=\"sample.csv\""),
     ];
     Router::new()
-        .route(PATH, get(receipts::list).post(upload::pay))
+        .route(PATH, get(receipts::list).merge(post(upload::pay)))
         .route(PLAN_PATH, post(upload::plan).get(Redirect::to(PATH)))
-        .route(MAPPING_PATH, get(mapping::show).post(mapping::save))
+        .route(MAPPING_PATH, get(mapping::show).merge(post(mapping::save)))
         .route(SAMPLE_PATH, get((sample_headers, include_str!("sample.csv"))))
         .route("/console/payment-files/{id}", get(receipts::show))
 }

@@ -8,6 +8,7 @@ use crate::layout::PageResult;
 use crate::money::directory::{is_probe, ledger_name};
 use crate::params::{Params, url};
 use crate::problem::Problem;
+use crate::routing::{get, post};
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
 use api_types::ledgers::{Ledger, LedgerList};
@@ -16,7 +17,6 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use axum::routing::get;
 use maud::{Markup, html};
 use report_tables::{Layout, Row, RowKind};
 use std::io;
@@ -27,7 +27,7 @@ const PATH: &str = "/console/reports";
 pub(crate) fn routes() -> Router {
     Router::new()
         .route(PATH, get(show))
-        .route(chart::PATH, get(chart::show).post(chart::save))
+        .route(chart::PATH, get(chart::show).merge(post(chart::save)))
 }
 
 /// Reads a report page by page.

@@ -9,11 +9,11 @@ use crate::controls;
 use crate::json::Json as _;
 use crate::layout::NavItem;
 use crate::params::{Params, url};
+use crate::routing::{get, post};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::response::Response;
-use axum::routing::{get, post};
 use maud::{Markup, Render, html};
 use serde_json::Value;
 
@@ -44,16 +44,16 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
 
 pub(crate) fn routes() -> Router {
     Router::new()
-        .route(users::PATH, get(users::list).post(users::create))
+        .route(users::PATH, get(users::list).merge(post(users::create)))
         .route("/console/users/{name}", get(users::show))
         .route("/console/users/{name}/roles", post(users::set_roles))
         .route("/console/users/{name}/disable", post(users::disable))
         .route("/console/users/{name}/enable", post(users::enable))
         .route("/console/users/{name}/invite", post(users::invite))
-        .route(keys::PATH, get(keys::list).post(keys::create))
+        .route(keys::PATH, get(keys::list).merge(post(keys::create)))
         .route(keys::REVOKE, post(keys::revoke))
         .route(roles::PATH, get(roles::list))
-        .route(policies::PATH, get(policies::show).post(policies::submit))
+        .route(policies::PATH, get(policies::show).merge(post(policies::submit)))
 }
 
 /// Whether to offer a change of access. There is nothing to change until authentication is enabled.

@@ -13,6 +13,7 @@ use crate::multipart::{self, Upload};
 use crate::operations::{backups, is_archive_late, shards};
 use crate::params::Params;
 use crate::problem::Problem;
+use crate::routing::{get, post};
 use crate::security;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
@@ -22,7 +23,6 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use axum::routing::{get, post};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 

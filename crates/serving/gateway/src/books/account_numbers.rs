@@ -7,6 +7,7 @@ use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS};
 use crate::{AuthError, Gateway, Request};
 use api_types::account_numbers::PayeeRoute;
 use api_types::values::Decimal;
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::{Account, AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::replay::StepResult;
@@ -101,6 +102,7 @@ impl Gateway {
     }
 
     /// Gives an account its number, permanently. Repeating a successful call succeeds.
+    #[boxed]
     pub async fn set_account_number(
         &self,
         request: Request<'_>,
@@ -242,6 +244,7 @@ impl Gateway {
     }
 
     /// Where a payment to this number goes. The number of a hidden account is the bank's own too.
+    #[boxed]
     pub async fn payee_route(
         &self,
         request: Request<'_>,
@@ -297,6 +300,7 @@ impl Gateway {
     }
 
     /// What a payment file must do with each of these numbers.
+    #[boxed]
     pub async fn number_states(
         &self,
         request: Request<'_>,
@@ -370,6 +374,7 @@ impl Gateway {
     }
 
     /// All twins of which the caller may read both accounts.
+    #[boxed]
     pub async fn twin_accounts(&self, request: Request<'_>) -> Result<Filtered<Vec<Twin>>, AuthError> {
         let filter = self.read_filter(request, None)?;
         let currencies = self.currency_by_ledger(request).await?;

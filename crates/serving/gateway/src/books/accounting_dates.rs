@@ -5,6 +5,7 @@
 
 use crate::{AuthError, Gateway, Request};
 use api_types::transactions::{ACCOUNTING_DATE_MARKER, stated_accounting_time};
+use boxed_async::boxed;
 use controls::compliance::Compliance;
 use history::{Filter, Order};
 use jiff::civil::Date;
@@ -31,6 +32,7 @@ pub(super) fn accounting_time(compliance: &Compliance, transfer: &Transfer) -> T
 
 impl Gateway {
     /// Gives a new transaction its accounting date. A retry passes even if the period has been closed since.
+    #[boxed]
     pub async fn set_accounting_date(
         &self,
         request: Request<'_>,

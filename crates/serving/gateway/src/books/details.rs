@@ -3,6 +3,7 @@
 use super::read_filter::ReadFilter;
 use super::{Filtered, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{Amount, TransferFlags, TransferId};
 use node::ReadError;
 use payment_view::Completeness;
@@ -39,6 +40,7 @@ pub struct RefundState {
 
 impl Gateway {
     /// Looks up an applied transfer with its details.
+    #[boxed]
     pub async fn transfer_details(
         &self,
         request: Request<'_>,
@@ -154,6 +156,7 @@ impl Gateway {
     }
 
     /// Whether a transfer that the caller has just submitted, or repeated unchanged, is still scheduled.
+    #[boxed]
     pub async fn is_still_scheduled(&self, request: Request<'_>, id: TransferId) -> Result<bool, AuthError> {
         let read = self.node.lookup_scheduled(vec![id]);
         Ok(!self.await_read(request.deadline, read).await?.is_empty())

@@ -11,6 +11,7 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, Receipt, UploadStatus, VisibleTransfer};
 use crate::action::GET_APPROVAL_RULES;
 use crate::{AuthError, Gateway, PROBE_LEDGER, Request};
+use boxed_async::boxed;
 use controls::recovery::{Gap, RecoveryAction};
 use foldhash::HashMap;
 use journal::{Entry, Results};
@@ -212,6 +213,7 @@ impl Gateway {
     /// # Errors
     /// [`AuthError::UnknownCursor`] if the cursor's block is not in this journal. The caller's permission is checked
     /// again while the call waits.
+    #[boxed]
     pub async fn events(
         &self,
         request: Request<'_>,

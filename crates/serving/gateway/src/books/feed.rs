@@ -9,6 +9,7 @@ use super::effects::Holds;
 use super::read_filter::ReadFilter;
 use super::{Filtered, VisibleTransfer};
 use crate::{Action, AuthError, Caller, Gateway, Request};
+use boxed_async::boxed;
 use history::{Filter, Order};
 use journal::{Block, BlockHash, Entry, Results, ShardId, WriterId};
 use ledger::{
@@ -111,6 +112,7 @@ impl Feed {
     ///
     /// # Errors
     /// Fails if the caller has lost permission to read the feed, or if the node stops. The feed then ends.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Filtered<FeedBlock>, AuthError> {
         loop {
             let block = self.next_block().await?;

@@ -9,6 +9,7 @@ use crate::action::{
     GET_ACCOUNT_BALANCE, GET_ACCOUNT_TRANSFERS, LOOKUP_ACCOUNTS, QUERY_ACCOUNTS, QUERY_TRANSFERS,
 };
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use ledger::{
@@ -126,6 +127,7 @@ fn cursor_after<T>(page: &Page<T>, timestamp_of: impl Fn(&T) -> TimestampNs) -> 
 
 impl Gateway {
     /// The description of a ledger on which the caller may report.
+    #[boxed]
     pub async fn report_ledger(
         &self,
         request: Request<'_>,
@@ -156,6 +158,7 @@ impl Gateway {
     }
 
     /// The movement of each account code, in ascending order.
+    #[boxed]
     pub async fn code_movements(
         &self,
         request: Request<'_>,
@@ -266,6 +269,7 @@ impl Gateway {
     }
 
     /// One page of the movements of single accounts, in order of creation.
+    #[boxed]
     pub async fn account_movements(
         &self,
         request: Request<'_>,
@@ -345,6 +349,7 @@ impl Gateway {
     }
 
     /// One page of the posted transfers that count in the period, in booking order. It may be empty and still continue.
+    #[boxed]
     pub async fn report_entries(
         &self,
         request: Request<'_>,

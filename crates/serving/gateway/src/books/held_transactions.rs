@@ -5,10 +5,12 @@ use super::follow_up::amounts_by_leg;
 use super::idempotency::KeyScope;
 use super::{FollowUp, HoldState, LegAmount, TransactionResult};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{Amount, TimestampNs, Transfer, TransferFlags, TransferId};
 
 impl Gateway {
     /// Posts every hold in full, or the listed amounts. A list must name every hold, and an amount of 0 voids that one.
+    #[boxed]
     pub async fn capture_transaction(
         &self,
         request: Request<'_>,
@@ -34,6 +36,7 @@ impl Gateway {
     }
 
     /// Releases every hold of a transaction.
+    #[boxed]
     pub async fn void_transaction(
         &self,
         request: Request<'_>,
@@ -75,6 +78,7 @@ impl Gateway {
 
     /// The state of a hold that the caller has just repeated unchanged. `None` if it was resolved by something that
     /// the caller may not read.
+    #[boxed]
     pub async fn repeated_hold_state(
         &self,
         request: Request<'_>,

@@ -11,6 +11,7 @@
 
 use super::effects::resolves_hold;
 use crate::{AuthError, Gateway, Request, Write};
+use boxed_async::boxed;
 use ledger::{AccountId, ActorId, CommandBody, RowNumber, TimestampNs, Transfer, TransferFlags, TransferId};
 use node::{IdempotencyMarkers, Preconditions, RequestBody, SubmitError, TransferRecord};
 use std::time::Instant;
@@ -226,6 +227,7 @@ impl Gateway {
 
     /// Binds a key to the content of a payment file, and returns it for the file's batches. Fails if the caller has used
     /// it for another file.
+    #[boxed]
     pub async fn claim_key_for_file(
         &self,
         request: Request<'_>,

@@ -5,18 +5,21 @@ use super::accounts::transfer_event;
 use crate::action::{GET_ACCOUNT_TRANSFERS, LOOKUP_TRANSFERS, SCHEDULED_TRANSFERS};
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{AccountId, LedgerId, Transfer};
 use node::{LockRequest, Preconditions, Reply, RequestBody};
 use policy::{Event, KnownFields, Party};
 
 impl Gateway {
     /// Acquires or releases import locks. Returns whether the request was granted.
+    #[boxed]
     pub async fn lock_imports(&self, request: Request<'_>, locks: LockRequest) -> Result<bool, AuthError> {
         self.send_lock_request(request, RequestBody::LockImports(locks))
             .await
     }
 
     /// Keeps a holder's import locks alive. Returns whether it still has them.
+    #[boxed]
     pub async fn renew_import_locks(&self, request: Request<'_>, holder: u128) -> Result<bool, AuthError> {
         self.send_lock_request(request, RequestBody::RenewImportLocks(holder))
             .await
@@ -51,6 +54,7 @@ impl Gateway {
     ///
     /// The decision depends on the policies and on what the caller may read of the account, never on its
     /// transfers, so it reveals no hidden record.
+    #[boxed]
     pub async fn require_all_debits(
         &self,
         request: Request<'_>,

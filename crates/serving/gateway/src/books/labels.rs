@@ -3,6 +3,7 @@
 
 use super::{Filtered, Page};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{AccountView, Node, ReadError};
@@ -98,6 +99,7 @@ impl Gateway {
 
     /// Replaces the labels of all these accounts, or of none. Returns the position of the first account that
     /// does not exist or is hidden from the caller, if there is one.
+    #[boxed]
     pub async fn set_labels(
         &self,
         request: Request<'_>,

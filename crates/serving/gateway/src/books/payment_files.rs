@@ -6,6 +6,7 @@
 use super::documents::decrypt;
 use super::{Filtered, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{ActorId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{Node, ReadError};
 use records::{Collection, Document, PutDocument};
@@ -174,6 +175,7 @@ impl Gateway {
     }
 
     /// Replaces the mapping with a valid one, for a caller who may manage every account.
+    #[boxed]
     pub async fn set_mapping(&self, request: Request<'_>, text: &str) -> Result<(), AuthError> {
         let permissions =
             self.authorizer
@@ -189,6 +191,7 @@ impl Gateway {
 
     /// Rejects transfers that the request's operation may not book. An upload books through other operations,
     /// and this applies the policies that name the upload itself.
+    #[boxed]
     pub async fn require_may_book(
         &self,
         request: Request<'_>,
@@ -209,6 +212,7 @@ impl Gateway {
 
     /// Stores the receipt of the caller's upload. The upload was admitted, so its outcome is recorded even if
     /// the policies have changed since.
+    #[boxed]
     pub async fn put_receipt(
         &self,
         request: Request<'_>,
@@ -227,6 +231,7 @@ impl Gateway {
 
     /// Up to `limit` receipts that were last written before `before`, newest first. A restricted reader gets
     /// only their own.
+    #[boxed]
     pub async fn receipts(
         &self,
         request: Request<'_>,
@@ -251,6 +256,7 @@ impl Gateway {
 
     /// A page of a receipt's payments, with their transfers. A receipt of which the caller may read nothing is
     /// reported as not found.
+    #[boxed]
     pub async fn receipt(
         &self,
         request: Request<'_>,

@@ -9,6 +9,7 @@ use super::reads::Pager;
 use super::{Filtered, Page, PageToken, Payment, TransferDetails, VisibleTransfer};
 use crate::action::QUERY_TRANSFERS;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use history::{Filter, Order};
 use ledger::{LedgerId, TimestampNs, TransferFlags, TransferId};
 use std::collections::{HashMap, HashSet};
@@ -99,6 +100,7 @@ impl PaymentQuery {
 
 impl Gateway {
     /// The matching payments, newest first. A short or empty page may still have a next one.
+    #[boxed]
     pub async fn search_payments(
         &self,
         request: Request<'_>,

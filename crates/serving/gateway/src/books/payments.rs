@@ -4,6 +4,7 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, HoldState, TransferDetails, VisibleTransfer};
 use crate::action::FEED;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::{Transfer, TransferFlags, TransferId};
 use payment_view::Completeness;
@@ -54,6 +55,7 @@ impl Payment {
 
 impl Gateway {
     /// The payment to which a transfer belongs.
+    #[boxed]
     pub async fn payment(
         &self,
         request: Request<'_>,
@@ -69,6 +71,7 @@ impl Gateway {
     }
 
     /// The user who submitted a transfer, if the feed would show that to the caller and the journal answers in time.
+    #[boxed]
     pub async fn booked_by(&self, request: Request<'_>, id: TransferId) -> Option<String> {
         let filter = self.read_filter(request, Some(&FEED)).ok()?;
         let row = self

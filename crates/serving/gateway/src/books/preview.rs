@@ -6,6 +6,7 @@
 use super::Filtered;
 use super::accounts::account_ids;
 use crate::{Action, AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use foldhash::{HashMap, HashSet};
 use ledger::{
@@ -27,6 +28,7 @@ pub struct Preview {
 
 impl Gateway {
     /// Evaluates a chain of transfers without applying it. `booked_by` is the operation that would book it.
+    #[boxed]
     pub async fn preview(
         &self,
         request: Request<'_>,

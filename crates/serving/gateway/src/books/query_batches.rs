@@ -3,6 +3,7 @@
 use super::{Filtered, Page, VisibleTransfer};
 use crate::action::GET_ACCOUNT_TRANSFERS;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use history::Filter;
 use ledger::{AccountId, TransferId};
@@ -42,6 +43,7 @@ impl QueryKey {
 impl Gateway {
     /// Returns the number of leading values whose matches fit into the query's limit, and all of those matches.
     /// If that number is 0, the first value needs a paginated query of its own.
+    #[boxed]
     pub async fn query_transfer_batch(
         &self,
         request: Request<'_>,

@@ -5,6 +5,7 @@ use super::read_filter::ReadFilter;
 use super::{Filtered, VisibleTransfer};
 use crate::action::GET_ACCOUNT_TRANSFERS;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use ledger::{
@@ -67,6 +68,7 @@ impl<T> Page<T> {
 
 impl Gateway {
     /// Looks up accounts in request order. Missing and hidden ones are omitted.
+    #[boxed]
     pub async fn lookup_accounts(
         &self,
         request: Request<'_>,
@@ -85,6 +87,7 @@ impl Gateway {
     }
 
     /// Looks up transfers in request order. Missing and hidden ones are omitted.
+    #[boxed]
     pub async fn lookup_transfers(
         &self,
         request: Request<'_>,
@@ -124,6 +127,7 @@ impl Gateway {
 
     /// The transfers of a transaction, in order. The transaction is reported as not found unless the caller
     /// may read all of them.
+    #[boxed]
     pub async fn transaction(
         &self,
         request: Request<'_>,
@@ -159,6 +163,7 @@ impl Gateway {
     }
 
     /// The accounts that match a query.
+    #[boxed]
     pub async fn query_accounts(
         &self,
         request: Request<'_>,
@@ -183,6 +188,7 @@ impl Gateway {
 
     /// The transfers and expiries that match a query. `account_filter` narrows them to one account, which the caller must
     /// be able to read.
+    #[boxed]
     pub async fn query_transfers(
         &self,
         request: Request<'_>,
@@ -211,6 +217,7 @@ impl Gateway {
     }
 
     /// An account's totals at a point in time.
+    #[boxed]
     pub async fn balance_at(
         &self,
         request: Request<'_>,
@@ -226,6 +233,7 @@ impl Gateway {
     }
 
     /// An account's totals at each of several points in time.
+    #[boxed]
     pub async fn balance_series(
         &self,
         request: Request<'_>,
@@ -239,6 +247,7 @@ impl Gateway {
     }
 
     /// The open holds of an account that were created before `before`, newest first.
+    #[boxed]
     pub async fn open_holds(
         &self,
         request: Request<'_>,
@@ -287,6 +296,7 @@ impl Gateway {
     }
 
     /// Every ledger that the caller may read and that has a description or a readable account.
+    #[boxed]
     pub async fn ledgers(&self, request: Request<'_>) -> Result<Filtered<Vec<LedgerDescription>>, AuthError> {
         let filter = self.read_filter(request, None)?;
         let read = self.node.list_ledgers(filter.account_filter());
@@ -296,6 +306,7 @@ impl Gateway {
     }
 
     /// The totals of a ledger's readable accounts at one height.
+    #[boxed]
     pub async fn trial_balance(
         &self,
         request: Request<'_>,

@@ -6,6 +6,7 @@ use super::follow_up::{amounts_by_leg, as_lookup};
 use super::idempotency::KeyScope;
 use super::{FollowUp, HoldState, LegAmount, TransactionResult, TransferResults};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
@@ -29,6 +30,7 @@ fn not_refundable() -> AuthError {
 impl Gateway {
     /// Refunds `amount` of a transfer, or without an amount all that remains. For a hold that was posted, it
     /// refunds the post.
+    #[boxed]
     pub async fn refund_transfer(
         &self,
         request: Request<'_>,
@@ -55,6 +57,7 @@ impl Gateway {
 
     /// Atomically refunds the listed amounts of a transaction, or without a list all that remains of it. The refunds
     /// form a transaction. For a held transaction, it refunds what was captured.
+    #[boxed]
     pub async fn refund_transaction(
         &self,
         request: Request<'_>,
@@ -67,6 +70,7 @@ impl Gateway {
     }
 
     /// Reverses the whole linked chain of a transfer, as a transaction. A lone transfer is reversed by a transfer.
+    #[boxed]
     pub async fn reverse_chain(
         &self,
         request: Request<'_>,

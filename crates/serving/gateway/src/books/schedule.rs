@@ -5,6 +5,7 @@ use super::accounts::transfer_event;
 use super::read_filter::InspectedTransfer;
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::{
     AccountId, CancelTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId,
@@ -34,6 +35,7 @@ pub struct SchedulePage {
 
 impl Gateway {
     /// The state of each id. The id of a hidden transfer is reported as unused.
+    #[boxed]
     pub async fn transfer_states(
         &self,
         request: Request<'_>,
@@ -65,6 +67,7 @@ impl Gateway {
 
     /// For ids that a lookup did not find: the readable ones that were scheduled at that time, with their due
     /// times. A transfer that has been applied since is returned with the time at which it was applied.
+    #[boxed]
     pub async fn due_times(
         &self,
         request: Request<'_>,
@@ -89,6 +92,7 @@ impl Gateway {
     }
 
     /// Scheduled transfers, earliest due first.
+    #[boxed]
     pub async fn scheduled_transfers(
         &self,
         request: Request<'_>,
@@ -151,6 +155,7 @@ impl Gateway {
 
     /// Cancels scheduled transfers. Each cancellation is authorized as the transfer that it removes. A
     /// transfer that the caller may neither cancel nor read is reported as not found.
+    #[boxed]
     pub async fn cancel_transfers(
         &self,
         request: Request<'_>,

@@ -6,6 +6,7 @@
 use super::labels::as_iban;
 use super::{AccountLabel, Filtered, LabeledAccount, Page};
 use crate::{AuthError, Gateway, Request};
+use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use foldhash::HashSet;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
@@ -274,6 +275,7 @@ impl Gateway {
     }
 
     /// The accounts that match a query, best match first.
+    #[boxed]
     pub async fn search_accounts(
         &self,
         request: Request<'_>,

@@ -3,6 +3,7 @@
 use super::{Filtered, VisibleTransfer};
 use crate::action::GET_ACCOUNT_TRANSFERS;
 use crate::{Action, AuthError, Gateway, Request};
+use boxed_async::boxed;
 use history::Filter;
 use ledger::{AccountId, RowKind, RowNumber, TransferFlags};
 use node::AccountEntryFilter;
@@ -20,6 +21,7 @@ impl Gateway {
     /// Reads the entries that both the request's operation and `statement` show. Returns `None` if an entry
     /// that the statement would list is hidden, which the account's totals reveal anyway. Holds count only
     /// `with_pending`.
+    #[boxed]
     pub async fn statement_page(
         &self,
         request: Request<'_>,

@@ -6,6 +6,7 @@
 use super::{Filtered, Preview, RequestKey, TransactionResult};
 use crate::action::CREATE_TRANSACTION;
 use crate::{AuthError, Gateway, PaymentText, Request};
+use boxed_async::boxed;
 use ledger::{
     AccountId, Amount, LedgerId, Side, TimestampNs, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
@@ -14,6 +15,7 @@ use std::collections::HashMap;
 
 impl Gateway {
     /// Books or holds the linked transfers of the transaction `id`.
+    #[boxed]
     pub async fn create_transaction(
         &self,
         request: Request<'_>,
@@ -59,6 +61,7 @@ impl Gateway {
     }
 
     /// Evaluates what [`Self::create_transaction`] would do.
+    #[boxed]
     pub async fn preview_transaction(
         &self,
         request: Request<'_>,

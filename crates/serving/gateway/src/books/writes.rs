@@ -10,6 +10,7 @@ use crate::authorizer::Permissions;
 use crate::gateway::{QueuedWrite, unexpected_reply};
 use crate::probed::has_only_probe_ids;
 use crate::{Action, AuthError, Gateway, Request};
+use boxed_async::boxed;
 use ledger::{
     ACCEPTANCE_ORDER_SINCE, Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult,
     Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer, TransferFlags,
@@ -449,6 +450,7 @@ impl Gateway {
         Ok((reply, restriction))
     }
 
+    #[boxed]
     pub async fn create_accounts(
         &self,
         request: Request<'_>,
@@ -466,6 +468,7 @@ impl Gateway {
     }
 
     /// With `import_lock`, the request is rejected unless that holder still has its import locks.
+    #[boxed]
     pub async fn create_transfers(
         &self,
         request: Request<'_>,
@@ -555,6 +558,7 @@ impl Gateway {
         Ok(TransactionOutcome::AlreadyCommitted)
     }
 
+    #[boxed]
     pub async fn describe_ledger(
         &self,
         request: Request<'_>,
@@ -570,6 +574,7 @@ impl Gateway {
     }
 
     /// The stored description of a ledger, for a caller who may replace it.
+    #[boxed]
     pub async fn description_to_replace(
         &self,
         request: Request<'_>,

@@ -10,7 +10,7 @@ use std::process::Command;
 impl Cluster {
     /// Runs `shanraq incident` or `shanraq autoscale`, and returns its JSON. Returns null if it fails.
     pub(super) fn ask_monitor(&self, arguments: &[&str]) -> Value {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_shanraq"));
+        let mut command = Command::new(harness::binary::path());
         let output = command
             .args(arguments)
             .args(["--json", "--dir"])

@@ -19,7 +19,7 @@ const READ_INTERVAL: Duration = Duration::from_millis(200);
 /// Adds two standby readers and a second monitor. The hook writes its arguments to a pipe, because only root may
 /// control a local cluster.
 fn prepare(directory: &Path, webhook: &Webhook) {
-    let program = Path::new(env!("CARGO_BIN_EXE_shanraq"));
+    let program = Path::new(harness::binary::path());
     let mut topology = local_cluster::prepare(directory, None, program)
         .unwrap()
         .topology()
@@ -70,7 +70,7 @@ fn serve_hook(directory: &Path) {
         .unwrap();
     std::thread::spawn(move || {
         for line in BufReader::new(pipe).lines().map_while(Result::ok) {
-            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_shanraq"));
+            let mut command = std::process::Command::new(harness::binary::path());
             let status = command
                 .arg("cluster")
                 .args(line.split(' '))

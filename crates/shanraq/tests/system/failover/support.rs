@@ -53,7 +53,7 @@ impl TestCluster {
         fs::create_dir(&signal_dir).unwrap();
         fs::set_permissions(&signal_dir, Permissions::from_mode(0o777)).unwrap();
         let real_binary = directory.path().join("bin/real");
-        fs::copy(env!("CARGO_BIN_EXE_shanraq"), &real_binary).unwrap();
+        fs::copy(harness::binary::path(), &real_binary).unwrap();
         fs::set_permissions(&real_binary, world_readable()).unwrap();
         let stop = Arc::new(AtomicBool::new(false));
         let supervisor = Supervisor::new(local.clone()).unwrap();

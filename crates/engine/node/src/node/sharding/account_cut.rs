@@ -5,6 +5,7 @@ use super::calls::Target;
 use super::own_shard::OwnShard;
 use crate::node::queries::check_id_count;
 use crate::{AccountView, ReadError};
+use boxed_async::boxed;
 use futures::future::try_join_all;
 use ledger::{AccountId, Balances, TimestampNs};
 use shards::ShardId;
@@ -18,6 +19,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn accounts_at_one_cut(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.accounts_at_one_cut(ids)).await,

@@ -10,6 +10,7 @@ use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, Reply, ScheduledPage, ScheduledTransferView,
     StepsApplied, SubmitError, TransferRecord, TransferView,
 };
+use boxed_async::boxed;
 use futures::future::BoxFuture;
 use ledger::{
     Account, AccountId, ActorId, Control, EncryptedMetadata, Events, LedgerId, TimestampNs, Transfer,
@@ -133,6 +134,7 @@ impl Node {
     ///
     /// # Errors
     /// [`DecodeError`] if the request is malformed. Nothing was done.
+    #[boxed]
     pub async fn serve_call(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
         // The first byte is the format version, which decoding checks.
         Ok(match *request.get(1).ok_or(DecodeError::Length)? {

@@ -3,6 +3,7 @@
 
 use super::Node;
 use crate::{Clock as _, ReadError};
+use boxed_async::boxed;
 use ledger::{Height, TimestampNs};
 use metrics::Exposition;
 use shards::{ChannelFault, Command, Refusal, ShardId};
@@ -40,6 +41,7 @@ pub struct ShardStatus {
 
 impl Node {
     /// Runs until it is cancelled. It does nothing while the ledger has no shards, or the node is a follower.
+    #[boxed]
     pub async fn run_channels(&self) -> Infallible {
         let (mut tasks, mut known_shards) = (JoinSet::new(), 0);
         let mut ticked_at = None::<Instant>;

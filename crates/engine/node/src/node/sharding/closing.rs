@@ -5,6 +5,7 @@ use super::own_shard::OwnShard;
 use super::surveys::SURVEY_CALLS_SINCE;
 use super::{AllShards, Node};
 use crate::{ReadError, TransferRecord, trial_balance};
+use boxed_async::boxed;
 use history::{Filter, Order};
 use ledger::{
     Account, AccountId, Amount, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs, Transfer,
@@ -99,6 +100,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn late_copies(&self, cut: TimestampNs) -> Result<Vec<(AccountId, Transfer)>, ReadError> {
         let Some(shards) = self.all_shards() else {
             return Ok(Vec::new());
@@ -115,6 +117,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn closing_totals(&self, cut: TimestampNs) -> Result<Option<ClosingTotals>, ReadError> {
         let Some(shards) = self.all_shards() else {
             return Ok(None);

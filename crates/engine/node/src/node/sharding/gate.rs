@@ -6,6 +6,7 @@
 use super::Node;
 use crate::Clock as _;
 use crate::shared::SharedState;
+use boxed_async::boxed;
 use controls::recovery::GapCause;
 use ledger::TimestampNs;
 use shards::ShardId;
@@ -134,6 +135,7 @@ pub struct WriterHealth {
 
 impl Node {
     /// `None` if the node cannot read its state.
+    #[boxed]
     pub async fn writer_health(&self) -> Option<WriterHealth> {
         let last_entry = self.inspect(|state, _| state.last_timestamp()).await.ok()?;
         let status = self.status();
@@ -170,6 +172,7 @@ impl Node {
     }
 
     /// Whether this writer's journal has a block. `None` on a follower, or if the journal cannot be read.
+    #[boxed]
     pub async fn has_block(&self, height: ledger::Height, hash: [u8; 32]) -> Option<bool> {
         if height > self.writer_heights()?.head.height {
             return Some(false);

@@ -3,6 +3,7 @@
 use super::Node;
 use crate::node::queries::run_query;
 use crate::{ReadError, SubmitError};
+use boxed_async::boxed;
 use shards::{Command, Prefix, Refusal, ShardId};
 
 /// Clients may use a cached placement for half this time, and must know a prefix before any id has it.
@@ -57,6 +58,7 @@ impl Node {
     ///
     /// # Errors
     /// [`GrowthError`].
+    #[boxed]
     pub async fn add_shard(&self, shard: ShardId, weight: u32) -> Result<(), GrowthError> {
         let guard = self.inner.sharding.growth_lock.lock().await;
         let count = self.shard_count();
@@ -78,6 +80,7 @@ impl Node {
     ///
     /// # Errors
     /// [`GrowthError`].
+    #[boxed]
     pub async fn set_shard_weight(&self, shard: ShardId, weight: u32) -> Result<(), GrowthError> {
         let _guard = self.inner.sharding.growth_lock.lock().await;
         let placement = self.placement();

@@ -35,6 +35,7 @@ pub use relations::Relations;
 
 use super::Node;
 use crate::{ReadError, Reply, Request, RequestBody, Share, StepsApplied, SubmitError};
+use boxed_async::boxed;
 use ledger::ActorId;
 use shards::{Placement, ShardId};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -118,6 +119,7 @@ impl Node {
 
     /// Waits until every other shard has journaled the changes that were final on this writer at the time of the call.
     /// Cancel safe.
+    #[boxed]
     pub async fn wait_for_other_shards(&self) {
         self.inner.shared.outbox.wait_until_delivered().await;
     }
@@ -126,6 +128,7 @@ impl Node {
     ///
     /// # Errors
     /// [`SubmitError`]. Repeating the call books nothing twice.
+    #[boxed]
     pub async fn book_approved(
         &self,
         proposal: u64,
@@ -141,6 +144,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError::Unavailable`] if the shard has no writer that answers.
+    #[boxed]
     pub async fn shard_status(&self, shard: ShardId) -> Result<ShardStatus, ReadError> {
         match self.all_shards() {
             Some(shards) => shards.on(shard).status().await,

@@ -4,6 +4,7 @@
 
 use super::{AllShards, Node};
 use crate::SubmitError;
+use boxed_async::boxed;
 use ledger::AccountId;
 use shards::ShardId;
 use std::convert::Infallible;
@@ -25,11 +26,13 @@ impl Node {
     }
 
     /// Like [`Self::wait_for_other_shards`], but skips the unreachable shards, and returns them. Cancel safe.
+    #[boxed]
     pub async fn wait_for_reachable_shards(&self) -> Vec<ShardId> {
         self.inner.shared.outbox.wait_for_reachable().await
     }
 
     /// The rules version of shard 0, or `None` if the ledger has no shards or shard 0 does not answer.
+    #[boxed]
     pub async fn first_shard_rules_version(&self) -> Option<u32> {
         let shards = self.all_shards()?;
         let answer = timeout(PROBE_TIMEOUT, shards.on(ShardId::FIRST).rules_version()).await;

@@ -6,6 +6,7 @@ use super::Node;
 use super::encoding::Query;
 use super::own_shard::OwnShard;
 use crate::{AccountView, Page, ReadError, ScheduledPage, ScheduledQuery};
+use boxed_async::boxed;
 use history::Filter;
 use ledger::Transfer;
 use shards::ShardId;
@@ -44,6 +45,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`]. The call can be repeated.
+    #[boxed]
     pub async fn announce_rescreen(&self, revision: u64, covered: &[ShardId]) -> Result<(), ReadError> {
         let shards = self.all_shards().ok_or(ReadError::Unavailable)?;
         for shard in covered {
@@ -59,6 +61,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn schedule_of_shard(
         &self,
         shard: ShardId,
@@ -75,6 +78,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn open_holds_within(&self, covered: &[ShardId]) -> Result<Vec<Transfer>, ReadError> {
         let shards = self.all_shards().ok_or(ReadError::Unavailable)?;
         let mut holds: Vec<Transfer> = Vec::new();
@@ -90,6 +94,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn accounts_of_shard(
         &self,
         shard: ShardId,

@@ -3,6 +3,7 @@
 use super::Node;
 use super::own_shard::OwnShard;
 use crate::ReadError;
+use boxed_async::boxed;
 use ledger::{RowNumber, Transfer, TransferId};
 use shards::ShardId;
 use shards::codec::struct_codec;
@@ -33,6 +34,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn relations(&self, rows: Vec<(RowNumber, Transfer)>) -> Result<Vec<Relations>, ReadError> {
         let Some((_, first)) = rows.first() else {
             return Ok(Vec::new());
@@ -51,6 +53,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn chain(&self, id: TransferId) -> Result<Vec<TransferId>, ReadError> {
         match self.all_shards() {
             Some(shards) => shards.owner_of(id.0).chain(id).await,

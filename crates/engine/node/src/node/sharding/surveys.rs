@@ -5,6 +5,7 @@ use super::calls::Target;
 use super::reads::TIME_CURSOR;
 use crate::metadata::account_header;
 use crate::{Page, ReadError, TextInventory};
+use boxed_async::boxed;
 use controls::privacy::PROTECTION_SINCE;
 use history::Filter;
 use ledger::{Account, AccountId, LedgerId, Row, RowNumber, TimestampNs, Transfer};
@@ -50,6 +51,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn all_rows(&self, filter: Filter) -> Result<Page<(Row, bool)>, ReadError> {
         let Some(shards) = self.all_shards() else {
             let (rows, records) = (self.rows(filter).await?, self.records());
@@ -74,6 +76,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn all_open_holds(&self) -> Result<Vec<Transfer>, ReadError> {
         match self.all_shards() {
             Some(shards) => Ok(shards.on_each(Target::all_open_holds).await?.concat()),
@@ -91,6 +94,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn accounts_of_all_shards(
         &self,
         at: Option<TimestampNs>,
@@ -114,6 +118,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn text_inventory(&self, accounts: &BTreeSet<AccountId>) -> Result<TextInventory, ReadError> {
         let (mut all, mut candidates) = (TextInventory::default(), Vec::new());
         let parts = match self.all_shards() {

@@ -19,6 +19,7 @@ use super::{directory::Directory, parse_id};
 use crate::layout::{PageResult, redirect};
 use crate::params::Params;
 use crate::problem::{Problem, refusal};
+use crate::routing::{get, post};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::transactions::CreateTransaction;
@@ -27,7 +28,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, get};
+use axum::routing::MethodRouter;
 use change::Change;
 use draft::Draft;
 use maud::{Markup, html};
@@ -120,7 +121,7 @@ enum Check {
 }
 
 fn form<F: MoneyForm>() -> MethodRouter {
-    get(handle::<F>).post(handle::<F>)
+    get(handle::<F>).merge(post(handle::<F>))
 }
 
 async fn handle<F: MoneyForm>(

@@ -1,20 +1,20 @@
-//! Builds an earlier version of the binary and compares its performance with the current one.
+//! Compares the candidate binary's performance with that of an earlier version.
 //!
 //! Machines are noisy, so the versions run in pairs, and only the ratio within a pair counts. The current version
 //! generates the load for both servers.
 
+mod commands;
+
 use crate::replicated;
 use anyhow::{Context, Result, ensure};
 use clap::builder::PossibleValuesParser;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
-use tooling::process::{capture, format_command, run, target_folder};
-
-/// The commit of the last release.
-pub const LAST_RELEASE: &str = "f6b528b";
+use tooling::earlier_release::{self, LAST_RELEASE};
+use tooling::process::{capture, format_command};
 
 const THROUGHPUT: &str = "transfers_per_second";
 const SERVER_CPU: &str = "cpu_seconds_per_million";
@@ -36,6 +36,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "single", arguments: "--workload single --transfers 10000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
     Scenario { name: "unary", arguments: "--workload unary --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
     Scenario { name: "rest", arguments: "--workload rest --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
+    Scenario { name: IMPORT, arguments: "", figures: &[THROUGHPUT], is_default: false },
+    Scenario { name: RESTORE, arguments: "", figures: &[THROUGHPUT], is_default: false },
     Scenario { name: "batch-random", arguments: "--workload batch-random", figures: &[THROUGHPUT], is_default: false },
     Scenario { name: "named-payments", arguments: "--workload batch --named-payments", figures: &[THROUGHPUT, SERVER_CPU], is_default: false },
     Scenario { name: ALL_CONTROLS, arguments: "--workload batch", figures: &[THROUGHPUT], is_default: false },
@@ -45,6 +47,8 @@ const SCENARIOS: &[Scenario] = &[
 
 /// Only the current version has its controls on, so the ratio is reported but not checked.
 const ALL_CONTROLS: &str = "all-controls";
+const IMPORT: &str = "import";
+const RESTORE: &str = "restore";
 /// The journal is on three PostgreSQL servers.
 const REPLICATED: &str = "replicated";
 
@@ -57,9 +61,9 @@ pub struct CompareOptions {
     /// Compare only these scenarios. By default, those that measure throughput with default settings run.
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SCENARIOS.iter().map(|it| it.name)))]
     only: Vec<String>,
-    /// Measure this `shanraq` instead of building the current version.
-    #[arg(long)]
-    binary: Option<PathBuf>,
+    /// Compare with this `shanraq` instead of a commit's.
+    #[arg(long, value_name = "FILE", value_parser = binary::parse_path, conflicts_with = "from")]
+    baseline: Option<PathBuf>,
     /// How many times each version runs each scenario. The versions alternate.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
@@ -71,34 +75,19 @@ pub struct CompareOptions {
     dir: PathBuf,
 }
 
-/// Builds the binary of a commit in a separate worktree.
-pub fn build_commit(commit: &str) -> Result<PathBuf> {
-    let folder = target_folder().join("earlier").join(commit);
-    if !folder.exists() {
-        let mut checkout = Command::new("git");
-        checkout.args(["worktree", "add", "--detach"]);
-        run(checkout.arg(&folder).arg(commit))?;
-    }
-    let mut build = Command::new("cargo");
-    build.args(["build", "--locked", "--quiet", "--release", "-p", "shanraq"]);
-    build.args(["--target-dir", "target"]).current_dir(&folder);
-    run(&mut build)?;
-    Ok(folder.join("target/release/shanraq"))
-}
-
 /// Prints the comparison. Fails if a median ratio of throughput is too low.
 pub fn compare(options: &CompareOptions) -> Result<()> {
-    let old = build_commit(&options.from)?;
-    let new = options
-        .binary
+    let old = options
+        .baseline
         .clone()
-        .map_or_else(|| binary::build_release("shanraq"), Ok)?;
+        .map_or_else(|| earlier_release::binary(&options.from), Ok)?;
+    let new = binary::candidate()?;
     let is_selected = |it: &&Scenario| match options.only.is_empty() {
         true => it.is_default,
         false => options.only.iter().any(|name| name == it.name),
     };
     println!(
-        "{:<13} {:<24} {:>10} {:>10}  ratio (range), noise",
+        "{:<14} {:<24} {:>10} {:>10}  ratio (range), noise",
         "scenario", "figure", "before", "now"
     );
     let mut too_slow = Vec::new();
@@ -119,7 +108,7 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
             };
             let values = pairs.iter().map(|[old, new]| Ok((value(old)?, value(new)?)));
             let summary = Summary::new(&values.collect::<Result<Vec<_>>>()?);
-            println!("{:<13} {figure:<24} {summary}", scenario.name);
+            println!("{:<14} {figure:<24} {summary}", scenario.name);
             if figure == THROUGHPUT && scenario.name != ALL_CONTROLS && summary.ratio < options.at_least {
                 let is_clear = summary.ratio_max < options.at_least;
                 let certainty = if is_clear {
@@ -143,6 +132,14 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
 fn measure(scenario: &Scenario, current: &Path, server: &Path, parent: &Path) -> Result<Value> {
     let folder = tempfile::tempdir_in(parent)
         .with_context(|| format!("--dir: cannot write to {}", parent.display()))?;
+    match scenario.name {
+        IMPORT => Ok(json!({ THROUGHPUT: commands::import(server, folder.path())? })),
+        RESTORE => Ok(json!({ THROUGHPUT: commands::restore(server, current, folder.path())? })),
+        _ => run_workload(scenario, current, server, folder.path()),
+    }
+}
+
+fn run_workload(scenario: &Scenario, current: &Path, server: &Path, folder: &Path) -> Result<Value> {
     // The engine runs inside the benchmark's own process.
     let mut bench = Command::new(if scenario.name == "engine" {
         server
@@ -152,14 +149,14 @@ fn measure(scenario: &Scenario, current: &Path, server: &Path, parent: &Path) ->
     bench
         .args(["bench", "--json"])
         .args(scenario.arguments.split(' '));
-    bench.arg("--directory").arg(folder.path());
+    bench.arg("--directory").arg(folder);
     if scenario.name != "engine" {
         bench.arg("--server").arg(server);
     }
     if scenario.name == ALL_CONTROLS && server == current {
         bench.arg("--all-controls");
     }
-    let journal = (scenario.name == REPLICATED).then(|| replicated::Journal::start(server, folder.path()));
+    let journal = (scenario.name == REPLICATED).then(|| replicated::Journal::start(server, folder));
     let journal = journal.transpose()?;
     if let Some(journal) = &journal {
         bench.arg("--config").arg(&journal.node_config);

@@ -29,8 +29,8 @@ pub struct Options {
     #[command(flatten)]
     targets: Targets,
     /// Run only the steps and crates whose inputs changed since this branch left REVISION. Default: the upstream
-    /// branch, or HEAD if there is none.
-    #[arg(long, value_name = "REVISION", conflicts_with_all = ["packages", "filter"])]
+    /// branch, or origin/HEAD if there is none.
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["packages", "lib", "test", "filter"])]
     changed: Option<Option<String>>,
     /// Show the selected steps and crates, and run nothing.
     #[arg(long)]

@@ -10,6 +10,8 @@ use tooling::process::git;
 pub enum Input {
     /// What is compiled into the binary.
     Product,
+    /// What decides how every crate is compiled.
+    BuildSettings,
     /// The paths that start with one of these.
     Under(&'static [&'static str]),
     /// The paths that end with one of these.
@@ -17,10 +19,16 @@ pub enum Input {
     Everything,
 }
 
-/// These decide how every crate is compiled.
-pub const BUILD_SETTINGS: Input = Input::Under(&["Cargo.toml", "Cargo.lock", ".cargo/"]);
-/// The programs `checks` and `campaign`.
-pub const CHAOS: Input = Input::Under(&["testing/chaos/", "testing/harness/", "testing/ledger-model/"]);
+/// The programs `checks` and `campaign`, and the files that they embed.
+pub const CHAOS: Input = Input::Under(&[
+    "testing/chaos/",
+    "crates/banking/payments/tests/golden/",
+    "crates/banking/reconciliation/tests/archives/",
+    "deploy/prometheus/",
+    "docs/runbooks/regions.md",
+    "testing/harness/",
+    "testing/ledger-model/",
+]);
 /// The Rust tests that run the binary.
 pub const BINARY_TESTS: Input = Input::Under(&[
     "crates/shanraq/tests/",
@@ -28,17 +36,30 @@ pub const BINARY_TESTS: Input = Input::Under(&[
     "testing/ledger-model/",
     ".config/",
 ]);
-/// The code that starts every step and suite.
-pub const RUNNER: Input = Input::Under(&["xtask/", "testing/tooling/"]);
+/// The code that starts every step and suite, and the kernel settings that it applies.
+pub const RUNNER: Input = Input::Under(&[
+    "xtask/",
+    "testing/tooling/",
+    "crates/deployment/topology/tests/golden/three/h1/sysctl/",
+    "crates/deployment/topology/tests/golden/three/h1/tmpfiles/",
+]);
 
 impl Input {
     pub fn contains(self, file: &str) -> bool {
         match self {
             Self::Product => {
-                BUILD_SETTINGS.contains(file)
+                Self::BuildSettings.contains(file)
                     || file.starts_with("deploy/helm/shanraq/dashboards/")
                     || file.starts_with("crates/") && affects_dependents(file)
             }
+            Self::BuildSettings => Self::Under(&[
+                "Cargo.",
+                ".cargo/",
+                "rust-toolchain",
+                "clippy.toml",
+                ".clippy.toml",
+            ])
+            .contains(file),
             Self::Under(prefixes) => prefixes.iter().any(|prefix| file.starts_with(prefix)),
             Self::Ending(suffixes) => suffixes.iter().any(|suffix| file.ends_with(suffix)),
             Self::Everything => true,
@@ -132,6 +153,7 @@ mod tests {
     fn the_product_has_embedded_files_but_no_tests_or_pages() {
         for (file, is_product) in [
             ("Cargo.lock", true),
+            ("rust-toolchain.toml", true),
             ("crates/engine/node/src/node.rs", true),
             (
                 "crates/compliance/classification/src/export/readme_template.md",
@@ -143,6 +165,21 @@ mod tests {
             ("docs/README.md", false),
         ] {
             assert_eq!(Input::Product.contains(file), is_product, "{file}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs git"]
+    fn every_file_that_a_test_program_embeds_is_among_its_inputs() {
+        let root = tooling::process::workspace_root();
+        for (source, input) in [("testing/chaos/src", CHAOS), ("testing/tooling/src", RUNNER)] {
+            for literal in git(&root, &["grep", "-hoE", r#""(\.\./){3,}[^"]+"#, source])
+                .unwrap()
+                .lines()
+            {
+                let file = literal.trim_start_matches(['"', '.', '/']);
+                assert!(input.contains(file), "{source} embeds {file}");
+            }
         }
     }
 

@@ -1,6 +1,6 @@
 //! The workspace's crates, and which of them a change affects.
 
-use crate::inputs::{BUILD_SETTINGS, Input, affects_dependents};
+use crate::inputs::{Input, affects_dependents};
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde_json::Value;
@@ -64,7 +64,7 @@ impl Workspace {
     pub fn affected_by(&self, files: &[String]) -> Result<BTreeSet<&str>> {
         if files
             .iter()
-            .any(|file| BUILD_SETTINGS.contains(file) || file.starts_with(".config/"))
+            .any(|file| Input::BuildSettings.contains(file) || file.starts_with(".config/"))
         {
             return Ok(self.packages.iter().map(|it| it.name.as_str()).collect());
         }

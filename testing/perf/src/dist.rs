@@ -1,6 +1,6 @@
 //! `cargo xtask dist`: builds the `dist` profile with link-time and profile-guided optimization (PGO).
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -38,6 +38,10 @@ pub struct Options {
 
 /// Builds the binary and prints its path.
 pub fn run(options: &Options) -> Result<()> {
+    ensure!(
+        binary::supplied().is_none(),
+        "--binary: this command builds from source"
+    );
     let mut flag = String::new();
     if options.pgo {
         let profdata = find_profdata()?;

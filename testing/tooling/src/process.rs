@@ -1,6 +1,6 @@
 //! Helpers for running other programs, which print each command and turn a nonzero exit status into an error.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::io::{Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -117,8 +117,17 @@ pub fn capture(command: &mut Command) -> Result<String> {
             stderr.trim_end()
         );
     }
-    String::from_utf8(output.stdout)
-        .with_context(|| format!("`{}` printed invalid UTF-8", format_command(command)))
+    String::from_utf8(output.stdout).map_err(|error| {
+        let text = String::from_utf8_lossy(error.as_bytes());
+        let line = text
+            .split(['\n', '\0'])
+            .find(|line| line.contains(char::REPLACEMENT_CHARACTER));
+        anyhow!(
+            "`{}` printed invalid UTF-8: {}",
+            format_command(command),
+            line.unwrap_or_default()
+        )
+    })
 }
 
 /// Runs git in a directory, and returns its output without the final line break.

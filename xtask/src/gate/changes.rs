@@ -6,6 +6,9 @@ use crate::workspace::Workspace;
 use anyhow::{Context, Result};
 use tooling::process::{git, workspace_root};
 
+/// `HEAD` is no default, because it would leave committed changes untested.
+const DEFAULT_REVISIONS: [&str; 2] = ["@{upstream}", "origin/HEAD"];
+
 #[derive(Default)]
 pub struct Changes {
     files: Vec<String>,
@@ -16,11 +19,12 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// The changes since this branch left `revision`. The default is its upstream branch, or else the last commit.
+    /// The changes since this branch left `revision`.
     pub fn since(revision: Option<&str>) -> Result<Self> {
         let root = workspace_root();
-        let upstream = git(&root, &["rev-parse", "--abbrev-ref", "@{upstream}"]).ok();
-        let revision = revision.or(upstream.as_deref()).unwrap_or("HEAD");
+        let exists = |name: &&str| git(&root, &["rev-parse", "--verify", name]).is_ok();
+        let revision = revision.or_else(|| DEFAULT_REVISIONS.into_iter().find(exists))
+            .context("--changed: this branch has no upstream, so name a revision; HEAD selects the uncommitted changes")?;
         let base = git(&root, &["merge-base", "--end-of-options", revision, "HEAD"])
             .with_context(|| format!("--changed: cannot compare with {revision:?}"))?;
         let files = changed_files(&root, &base)?;

@@ -113,8 +113,7 @@ impl Suite {
                 "docs/how-to/rotate-secrets.md", "docs/how-to/manage-data-keys.md"])],
             Self::Budget | Self::Compare => &[PERF],
             Self::Scale | Self::GuidedFuzz | Self::Aging | Self::Soak | Self::Upgrade | Self::Campaign | Self::Shards
-            | Self::IdleAlerts | Self::Alerts | Self::Overload => &[CHAOS],
-            Self::Regions | Self::RegionsTls | Self::RegionsLink => &[CHAOS, Under(&["docs/runbooks/regions.md"])],
+            | Self::IdleAlerts | Self::Alerts | Self::Overload | Self::Regions | Self::RegionsTls | Self::RegionsLink => &[CHAOS],
             Self::Schemathesis | Self::Keycloak | Self::Systemd | Self::Logs => &[E2E],
             Self::Packages => &[E2E, Under(&["packaging/", "README.md", "LICENSE", "NOTICE"])],
             Self::Hosts => &[CHAOS, HOSTS, Under(&["docs/how-to/rotate-secrets.md", "docs/how-to/change-hosts.md",

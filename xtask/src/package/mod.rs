@@ -10,7 +10,7 @@ mod install;
 mod sample_data;
 mod signature;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use std::fs;
 use std::path::PathBuf;
@@ -45,6 +45,10 @@ enum Kind {
 
 /// Builds the selected packages in sequence.
 pub fn run(options: &Options) -> Result<()> {
+    ensure!(
+        options.kinds != [Kind::Install] || binary::supplied().is_none(),
+        "--binary: `package install` builds from source"
+    );
     fs::create_dir_all(packages_directory())?;
     let kinds = match options.kinds.as_slice() {
         [] => Kind::value_variants(),

@@ -1,8 +1,8 @@
 //! The files that each step reads, and the executables that it runs.
 
 use super::Step;
-use crate::inputs::Input::{self, Ending, Everything, Product, Under};
-use crate::inputs::{BINARY_TESTS, BUILD_SETTINGS, CHAOS};
+use crate::inputs::Input::{self, BuildSettings, Ending, Everything, Product, Under};
+use crate::inputs::{BINARY_TESTS, CHAOS};
 use crate::targets::Targets;
 use crate::tier;
 use anyhow::Result;
@@ -18,6 +18,8 @@ const API: Input = Under(&[
 ]);
 const LIBRARIES: Input = Under(&[
     "clients/",
+    "LICENSE",
+    "NOTICE",
     "examples/",
     "crates/shanraq-client/",
     "crates/shanraq-connect/",
@@ -41,20 +43,20 @@ impl Step {
             Self::Crates | Self::Sbom => &[Ending(&["Cargo.toml", "Cargo.lock", "deny.toml"])],
             Self::Documents => &[Everything],
             Self::Up => &[Product],
-            Self::Failover | Self::Scale | Self::Aging | Self::FullDisk | Self::Crash | Self::Fuzz => &[Product, CHAOS],
-            Self::RegionFailover => &[Product, CHAOS, Under(&["docs/runbooks/regions.md"])],
+            Self::Failover | Self::RegionFailover | Self::Scale | Self::Aging | Self::FullDisk | Self::Crash
+            | Self::Fuzz => &[Product, CHAOS],
             Self::ClusterTests => &[Product, BINARY_TESTS, Under(&["docs/runbooks/rebuild.md"])],
             Self::Bank | Self::Vault => &[Product, BINARY_TESTS],
-            Self::NewerPostgres => &[BUILD_SETTINGS, Under(&["crates/banking/sql-projection/", "crates/engine/journal-postgres/",
-                "crates/cluster/postgres-failover/", "crates/shanraq-connect/", "testing/harness/"])],
+            Self::NewerPostgres => &[Product, Under(&["crates/banking/sql-projection/", "crates/engine/journal-postgres/",
+                "crates/cluster/postgres-failover/", "testing/harness/", ".config/"])],
             Self::Simulate => &[Product, Under(&["testing/simulator/", "testing/ledger-model/"])],
             Self::Guide => &[Product, E2E, Under(e2e::guide::PAGES), Under(&["crates/shanraq-client/examples/"])],
             Self::Schemathesis => &[Product, E2E],
-            Self::Libraries => &[BUILD_SETTINGS, API, E2E, LIBRARIES],
-            Self::Clients => &[BUILD_SETTINGS, API, E2E, Under(&["testing/e2e/clients/"])],
+            Self::Libraries => &[BuildSettings, API, E2E, LIBRARIES],
+            Self::Clients => &[BuildSettings, API, E2E, Under(&["testing/e2e/clients/"])],
             Self::Dashboards => &[Under(&["deploy/", "testing/e2e/python/"])],
             Self::Manifests => &[Under(&["deploy/"])],
-            Self::Chart => &[BUILD_SETTINGS, Under(&["deploy/", "crates/deployment/", "crates/shanraq/src/",
+            Self::Chart => &[BuildSettings, Under(&["deploy/", "crates/deployment/", "crates/shanraq/src/",
                 "testing/e2e/deployment-forms/", "docs/reference/deployment-forms.md"])],
         }
     }

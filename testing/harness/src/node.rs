@@ -42,7 +42,11 @@ impl Node {
 
     /// Like [`Node::start`], but logs to a file.
     pub fn start_with_log(command: &mut Command, log: &Path) -> Self {
-        Self::start(command.stderr(File::create(log).expect("the log file is created")))
+        command.stderr(File::create(log).expect("the log file is created"));
+        Self::try_start(command, TIMEOUT).unwrap_or_else(|| {
+            let text = std::fs::read_to_string(log).unwrap_or_default();
+            panic!("the node printed no address; {}:\n{text}", log.display())
+        })
     }
 
     /// Starts any command that prints its address as JSON once it serves, and waits for that.
@@ -52,18 +56,25 @@ impl Node {
 
     /// Like [`Node::start`], for a start that replays a large ledger.
     pub fn start_within(command: &mut Command, timeout: Duration) -> Self {
+        Self::try_start(command, timeout).expect("the node prints its address")
+    }
+
+    fn try_start(command: &mut Command, timeout: Duration) -> Option<Self> {
         let mut child = command
             .stdout(Stdio::piped())
             .spawn()
             .expect("the program starts");
         let mut lines = read_lines(child.stdout.take().expect("stdout is piped")).with_timeout(timeout);
-        let listening: Value =
-            serde_json::from_str(&lines.next().unwrap_or_default()).expect("the node prints its address");
-        Self {
+        let Ok(listening) = serde_json::from_str::<Value>(&lines.next().unwrap_or_default()) else {
+            let _ = child.kill();
+            let _ = child.wait();
+            return None;
+        };
+        Some(Self {
             child,
             client: Client::new(listening["address"].as_str().expect("the address is a string")),
             _directory: None,
-        }
+        })
     }
 
     /// Sends a signal by its name, such as `STOP`.

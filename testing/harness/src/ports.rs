@@ -45,6 +45,12 @@ pub fn reserve(count: u16) -> u16 {
     block.next - count
 }
 
+/// A loopback address with a reserved port, which stays free while its server restarts.
+#[must_use]
+pub fn address() -> String {
+    format!("127.0.0.1:{}", reserve(1))
+}
+
 fn try_reserve_block(first: u16) -> Option<PortBlock> {
     let name = SocketAddr::from_abstract_name(format!("ports-for-tests-{first}")).expect("the name is short");
     let reservation = UnixDatagram::bind_addr(&name).ok()?;

@@ -5,7 +5,6 @@ use harness::binary::shanraq;
 use harness::node::Node;
 use harness::wait::eventually;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -19,10 +18,9 @@ struct Processes {
 
 impl Processes {
     fn start() -> (Self, [Node; 3], Ids) {
-        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let bank = Self {
             directory: tempfile::tempdir().unwrap(),
-            addresses: listeners.map(|it| it.local_addr().unwrap().to_string()),
+            addresses: [(); 3].map(|()| harness::ports::address()),
         };
         let first = Node::start(&mut bank.serve(0));
         bank.copy_keys();

@@ -7,15 +7,13 @@ use harness::node::Node;
 use harness::wait::eventually;
 use serde_json::Value;
 use std::fs;
-use std::net::TcpListener;
 use std::process::Command;
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
     let fixture = ArchiveFixture::new();
-    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let addresses = listeners.map(|it| it.local_addr().unwrap().to_string());
+    let addresses = [(); 3].map(|()| harness::ports::address());
     let start = |shard: usize, directory: &str| {
         let mut config = format!("[shard]\nnumber = {shard}\n");
         if shard > 0 {

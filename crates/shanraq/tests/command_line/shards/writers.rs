@@ -7,7 +7,6 @@ use harness::node::Node;
 use harness::wait::eventually;
 use serde_json::json;
 use std::fs;
-use std::net::TcpListener;
 use std::process::Command;
 
 pub(super) struct Processes {
@@ -16,16 +15,11 @@ pub(super) struct Processes {
     pub(super) extra_config: String,
 }
 
-fn free_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
-}
-
 impl Processes {
     pub(super) fn new() -> Self {
         Self {
             fixture: ArchiveFixture::new(),
-            first_address: free_address(),
+            first_address: harness::ports::address(),
             extra_config: String::new(),
         }
     }
@@ -49,7 +43,7 @@ impl Processes {
         let address = if directory == "0" {
             first_address.clone()
         } else {
-            free_address()
+            harness::ports::address()
         };
         let mut serve = shanraq();
         serve

@@ -42,8 +42,7 @@ pub fn configure(args: &BenchArgs, endpoint: &ServerEndpoint) -> Result<()> {
         "owner": { "ledger": 1, "every": "account" },
         "hourly_count": count, "hourly_amount": amount, "daily_count": count, "daily_amount": amount,
     });
-    let client = AdminClient::for_address(endpoint.address.parse()?, endpoint.tls.clone());
-    let client = client.with_token(endpoint.token.clone()).for_long_work();
+    let client = endpoint.admin_client()?;
     if args.limits.is_some() {
         client.put("/v1/limits", &limit)?;
     }
@@ -56,8 +55,7 @@ pub fn configure(args: &BenchArgs, endpoint: &ServerEndpoint) -> Result<()> {
     Ok(())
 }
 
-fn enable_screening_and_monitoring(client: &AdminClient) -> Result<()> {
-    client.post_file("/v1/screening/lists", crate::parties::sanctions_list().as_bytes())?;
+pub fn wait_for_rescreen(client: &AdminClient) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(120);
     while client.get("/v1/screening")?["rescreening"] == true {
         ensure!(
@@ -66,6 +64,12 @@ fn enable_screening_and_monitoring(client: &AdminClient) -> Result<()> {
         );
         std::thread::sleep(Duration::from_millis(50));
     }
+    Ok(())
+}
+
+fn enable_screening_and_monitoring(client: &AdminClient) -> Result<()> {
+    client.post_file("/v1/screening/lists", crate::parties::sanctions_list().as_bytes())?;
+    wait_for_rescreen(client)?;
     let exempt: Vec<String> = (1..=crate::traffic::LAST_MERCHANT)
         .map(|id| id.to_string())
         .collect();

@@ -19,6 +19,7 @@ mod open_loop;
 mod parties;
 mod payments;
 mod reads;
+mod real_payments;
 mod reconnect;
 mod shards;
 mod single_requests;
@@ -108,18 +109,21 @@ pub struct BenchArgs {
     /// Transfers offered per second, in `open-100k`, `two-phase` and `balance`.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..=100_000_000))]
     pub rate: u64,
-    /// Requests offered per second, in `rest` and `unary`. Default: as many as the server handles.
+    /// Requests offered per second, in `rest`, `unary` and `real-payments`. Default: as many as the server handles.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub request_rate: Option<u64>,
-    /// Number of accounts in `payments`. Default: 10,000.
+    /// Number of accounts in `payments` (default: 10,000) and `real-payments` (default: 1,000,000).
     #[arg(long, value_parser = clap::value_parser!(u64).range(200..=1_000_000_000))]
     pub accounts: Option<u64>,
-    /// Transfers per request in `payments`. Default: 8,190. Smaller requests are sent one at a time.
+    /// Transfers per request in `payments`. Default: 8,190. Smaller requests are sent one at a time. In `real-payments`,
+    /// the default is 100.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=8_190))]
     pub request_transfers: Option<u64>,
     /// Percentage of `payments` that carry names and an outside account number. Default: 0.
     #[arg(long, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub named_percent: Option<u64>,
+    #[command(flatten)]
+    real_payments: real_payments::RealPaymentArgs,
     /// Print one JSON object on stdout and nothing else.
     #[arg(long)]
     pub json: bool,
@@ -131,8 +135,10 @@ impl BenchArgs {
     }
 
     fn has_privacy(&self) -> bool {
-        self.privacy
-            .map_or(self.named_payments, |mode| mode == PrivacyMode::On)
+        self.privacy.map_or(
+            self.named_payments || self.workload == Workload::RealPayments,
+            |mode| mode == PrivacyMode::On,
+        )
     }
 }
 
@@ -192,6 +198,9 @@ pub enum Workload {
     Shards,
     /// Customers' payments with random ids. With `--address`, each run with a new seed adds to the same ledger.
     Payments,
+    /// Payments with names, numbers and references, with every control on. With `--address`, it changes that ledger's
+    /// limits, privacy, sanctions lists and monitoring rules.
+    RealPayments,
 }
 
 /// Results common to all workloads. Workload-specific results are in `extra`.
@@ -284,17 +293,29 @@ pub fn run(args: &BenchArgs) -> Result<bool> {
         args.id_offset = u64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_nanos())?;
     }
     ensure!(
-        args.request_rate.is_none() || matches!(args.workload, Workload::Rest | Workload::Unary),
-        "--request-rate needs --workload rest or unary"
+        args.request_rate.is_none()
+            || matches!(
+                args.workload,
+                Workload::Rest | Workload::Unary | Workload::RealPayments
+            ),
+        "--request-rate needs --workload rest, unary or real-payments"
     );
     let supports_names = matches!(args.workload, Workload::Batch | Workload::BatchRandom);
     ensure!(
         supports_names || !args.named_payments,
         "--named-payments needs --workload batch or batch-random"
     );
+    let is_real = args.workload == Workload::RealPayments;
+    let own_flags = args.real_payments.flags();
+    ensure!(
+        is_real || own_flags.is_empty(),
+        "{} needs --workload real-payments",
+        own_flags.trim()
+    );
+    args.all_controls |= is_real;
     for (flag, value) in payments::options(&args) {
         ensure!(
-            value.is_none() || args.workload == Workload::Payments,
+            value.is_none() || args.workload == Workload::Payments || is_real && flag != "--named-percent",
             "{flag} needs --workload payments"
         );
     }

@@ -6,22 +6,22 @@
 pub const LIST_ENTRIES: u64 = 20_000;
 
 #[rustfmt::skip]
-const GIVEN_NAMES: &[&str] = &[
+pub const GIVEN_NAMES: &[&str] = &[
     "Ahmed", "Aigerim", "Alexander", "Ali", "Amina", "Ana", "Andrei", "Arman", "Carlos", "Chloé", "Daniel", "David",
     "Dmitri", "Elena", "Emma", "Fatima", "François", "Giulia", "Hans", "Hassan", "Ibrahim", "Ingrid", "Ivan", "James",
     "José", "Jürgen", "Katarzyna", "Kenji", "Laura", "Leila", "Lucas", "Maria", "Mehmet", "Mohammed", "Natalia", "Nurlan",
     "Olga", "Omar", "Peter", "Priya", "Rahul", "Sara", "Sergei", "Sofia", "Thomas", "Viktor", "Wei", "Yusuf",
 ];
 #[rustfmt::skip]
-const SYLLABLES: &[&str] = &[
+pub const SYLLABLES: &[&str] = &[
     "bal", "ber", "bro", "cam", "chen", "dal", "dor", "du", "fer", "fi", "gar", "gol", "ham", "hol", "jan", "kar",
     "ko", "kur", "lam", "le", "lin", "mar", "mi", "mun", "na", "nor", "pa", "pet", "ra", "rin", "ros", "sa",
     "sher", "sul", "tan", "to", "tur", "val", "ve", "wil", "yal", "zan",
 ];
-const ENDINGS: &[&str] = &[
+pub const ENDINGS: &[&str] = &[
     "ov", "ova", "son", "ez", "ini", "ski", "mann", "bek", "ton", "escu", "li", "ard",
 ];
-const TRADES: &[&str] = &[
+pub const TRADES: &[&str] = &[
     "Trading",
     "Logistics",
     "Foods",
@@ -30,21 +30,21 @@ const TRADES: &[&str] = &[
     "Energy",
     "Textiles",
 ];
-const LEGAL_FORMS: &[&str] = &["Ltd", "LLC", "GmbH", "S.A.", "B.V.", "JSC"];
-const BANK_CODES: &[&str] = &["TULP", "MOLN", "DYKE", "KAAS", "VELD"];
+pub const LEGAL_FORMS: &[&str] = &["Ltd", "LLC", "GmbH", "S.A.", "B.V.", "JSC"];
+pub const BANK_CODES: &[&str] = &["TULP", "MOLN", "DYKE", "KAAS", "VELD"];
 
 /// The SplitMix64 generator, which costs nothing to seed.
-struct Choices(u64);
+pub struct Choices(pub u64);
 
 impl Choices {
-    fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    fn pick(&mut self, words: &[&'static str]) -> &'static str {
+    pub fn pick(&mut self, words: &[&'static str]) -> &'static str {
         words[self.below(words.len() as u64) as usize]
     }
 }
@@ -86,7 +86,7 @@ pub fn metadata(debtor: u64, creditor: u64, outside: Option<(&str, u64)>, invoic
     )
 }
 
-fn dutch_iban(bank: &str, number: u64) -> String {
+pub fn dutch_iban(bank: &str, number: u64) -> String {
     let letters = bank
         .bytes()
         .fold(0, |digits, letter| digits * 100 + u64::from(letter - b'A') + 10);

@@ -4,6 +4,7 @@ use super::monitoring_overhead::{Monitoring, MonitoringMode};
 use super::{BenchArgs, TlsMode, tls_overhead};
 use anyhow::{Context, Result, bail};
 use connect::{Outbound, Secret, Tls, Token};
+use remote::admin_client::AdminClient;
 use server::Listening;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -46,6 +47,11 @@ impl ServerEndpoint {
             tls,
             token: key.map_or(Token::None, Token::Key),
         })
+    }
+
+    pub fn admin_client(&self) -> Result<AdminClient> {
+        let client = AdminClient::for_address(self.address.parse()?, self.tls.clone());
+        Ok(client.with_token(self.token.clone()).for_long_work())
     }
 
     /// Returns the access key in the form that the client library takes.
@@ -114,7 +120,7 @@ impl BenchServer {
         }
         let log = monitoring.as_ref().map(Monitoring::create_log_file).transpose()?;
         let log = log.map_or_else(Stdio::inherit, Stdio::from);
-        let needs_key_store = args.privacy.is_some() || args.named_payments;
+        let needs_key_store = args.privacy.is_some() || args.has_privacy();
         let key_store = needs_key_store.then(tempfile::tempdir).transpose()?;
         let binary = args.server.clone().map_or_else(std::env::current_exe, Ok);
         let binary = binary.context("cannot find this binary")?;

@@ -1,8 +1,10 @@
 //! Generates a benchmark's accounts and transfers from a seed. Performs no I/O.
 
 use crate::parties;
+use crate::real_payments::Population;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::sync::Arc;
 use wire::v1 as proto;
 
 /// The number of accounts in most workloads.
@@ -45,6 +47,7 @@ pub struct TrafficGenerator {
     payment_accounts: u64,
     named_percent: u64,
     shards: Option<ShardTraffic>,
+    population: Option<Arc<Population>>,
 }
 
 /// The shards of a stream's transfers. Each shard is given as the high half of its first id.
@@ -74,6 +77,7 @@ impl TrafficGenerator {
             payment_accounts: ACCOUNT_COUNT,
             named_percent: 100,
             shards: None,
+            population: None,
         }
     }
 
@@ -103,6 +107,14 @@ impl TrafficGenerator {
         }
     }
 
+    /// Generates the payments of `real-payments`.
+    pub fn with_population(self, population: Arc<Population>) -> Self {
+        Self {
+            population: Some(population),
+            ..self
+        }
+    }
+
     /// Places the ids on shards. It needs ordered ids, and fewer than 2^24 transfers.
     pub fn with_shards(self, shards: ShardTraffic) -> Self {
         Self {
@@ -119,6 +131,13 @@ impl TrafficGenerator {
             IdOrder::Random => (self.rng.random::<u64>() >> 1, self.rng.random::<u64>() | 1),
         };
         let id_high = id_high + self.id_offset;
+        if let Some(population) = &self.population {
+            return proto::Transfer {
+                id,
+                id_high,
+                ..population.payment(self.rng.random())
+            };
+        }
         if self.has_parties {
             return proto::Transfer {
                 id,

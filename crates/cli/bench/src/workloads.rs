@@ -41,6 +41,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Reads => crate::reads::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
         Workload::Payments => crate::payments::run(args).await,
+        Workload::RealPayments => crate::real_payments::run(args).await,
         Workload::Engine => {
             ensure!(
                 args.server.is_none() && !args.all_controls,
@@ -79,6 +80,8 @@ impl<'a> Bench<'a> {
         let server = BenchServer::start(args)?;
         let mut client = stream::connect(server.endpoint()).await?;
         match args.accounts {
+            // Its accounts have owners, so it opens them itself.
+            _ if args.workload == Workload::RealPayments => {}
             Some(count) => crate::payments::open_accounts(&mut client, count).await?,
             None if args.address.is_some() => {
                 crate::payments::open_accounts(&mut client, ACCOUNT_COUNT).await?
@@ -222,6 +225,7 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
             command += &format!(" {flag} {value}");
         }
     }
+    command += &args.real_payments.flags();
     if let Some(server) = &args.server {
         command += &format!(" --server {}", server.display());
     }

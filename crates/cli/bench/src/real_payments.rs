@@ -1,0 +1,263 @@
+//! The `real-payments` workload: payments with names, numbers and references, with every control on.
+//!
+//! It counts only booked payments, and all time until monitoring, the index and the archive have caught up. The first half
+//! of the run warms the caches, and the second half is reported.
+
+mod population;
+
+pub use population::Population;
+
+use crate::stream::{self, ClosedLoop, LoadResult, OpenLoop};
+use crate::traffic::{AccountDistribution, IdOrder};
+use crate::workloads::{BATCH_SIZE_MAX, Bench, progress_bar};
+use crate::{BenchArgs, BenchReport};
+use anyhow::{Context, Result, ensure};
+use clap::{Args, ValueEnum};
+use population::{CLEARING_ACCOUNT, sanctions_list};
+use remote::admin_client::AdminClient;
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use wire::v1 as proto;
+
+const STREAMS: usize = 16;
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1_800);
+
+// The flags that only this workload takes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct RealPaymentArgs {
+    /// A sanctions list for `real-payments`. Can be repeated. Default: an invented list.
+    #[arg(long = "list", value_name = "FILE")]
+    lists: Vec<PathBuf>,
+    /// Number of names on the invented list of `real-payments`. Default: 35,000, or none with `--list`.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=200_000))]
+    list_names: Option<u64>,
+    /// A UTF-8 file with one full name per line, from whose words `real-payments` builds its names. Default: invented words.
+    #[arg(long, value_name = "FILE")]
+    names: Option<PathBuf>,
+    /// A harder form of `real-payments`.
+    #[arg(long, value_enum)]
+    variant: Option<Variant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Variant {
+    /// Both parties of every payment are new.
+    NewNames,
+    /// The remittance text is screened too.
+    Remittance,
+    /// A list is imported as the reported half begins.
+    ListUpdate,
+}
+
+impl RealPaymentArgs {
+    /// The flags as a command line states them, each after a space.
+    pub fn flags(&self) -> String {
+        let mut flags: String = self
+            .lists
+            .iter()
+            .map(|it| format!(" --list {}", it.display()))
+            .collect();
+        flags.extend(self.list_names.map(|it| format!(" --list-names {it}")));
+        flags.extend(self.names.iter().map(|it| format!(" --names {}", it.display())));
+        let variant = self.variant.and_then(|it| it.to_possible_value());
+        flags.extend(variant.map(|it| format!(" --variant {}", it.get_name())));
+        flags
+    }
+}
+
+pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
+    let options = &args.real_payments;
+    let names = options
+        .names
+        .as_ref()
+        .map(std::fs::read_to_string)
+        .transpose()
+        .context("--names")?;
+    let customers = args.accounts.unwrap_or(1_000_000);
+    let population = Arc::new(Population::new(
+        customers,
+        options.variant == Some(Variant::NewNames),
+        names.as_deref(),
+    )?);
+    let payments = args.transfers.unwrap_or(5_000_000);
+    let mut bench = Bench::start(args).await?;
+    let admin = bench.server.endpoint().admin_client()?;
+    open_accounts(&mut bench, customers).await?;
+    enable_controls(&admin, options, customers, payments)?;
+
+    let first_half = send(&bench, &population, 0, payments.div_ceil(2)).await?;
+    catch_up(&mut bench, &admin).await?;
+    bench.begin_measurement()?;
+    let updater = bench.server.endpoint().admin_client()?;
+    let update = (options.variant == Some(Variant::ListUpdate)).then(|| {
+        tokio::task::spawn_blocking(move || {
+            updater.post_file("/v1/screening/lists?name=update", sanctions_list(10).as_bytes())
+        })
+    });
+    let mut outcome = send(&bench, &population, 1, payments.div_ceil(2)).await?;
+    let sent_after = bench.started_at.elapsed();
+    if let Some(update) = update {
+        update.await??;
+    }
+    let metrics = catch_up(&mut bench, &admin).await?;
+    let elapsed = bench.started_at.elapsed();
+
+    bench.add_result("refused_by_screening", outcome.compliance_refusals);
+    bench.add_result("catch_up_seconds", (elapsed - sent_after).as_secs_f64());
+    bench.add_result(
+        "forgotten_payments",
+        metric(&metrics, "shanraq_aml_forgotten_payments_total"),
+    );
+    bench.add_result(
+        "dropped_alerts",
+        metric(&metrics, "shanraq_aml_dropped_alerts_total"),
+    );
+    outcome.transfers = outcome.transfers.saturating_sub(outcome.errors);
+    outcome.errors = [&first_half, &outcome]
+        .iter()
+        .map(|it| it.errors - it.compliance_refusals)
+        .sum();
+    outcome.error_example = outcome
+        .error_example
+        .or(first_half.error_example)
+        .filter(|_| outcome.errors > 0);
+    bench.into_report(&outcome, elapsed)
+}
+
+/// Each customer owns one account.
+async fn open_accounts(bench: &mut Bench<'_>, customers: u64) -> Result<()> {
+    use proto::CreateAccountResult::{Created, Exists};
+    let last = CLEARING_ACCOUNT + customers;
+    for first in (CLEARING_ACCOUNT..=last).step_by(BATCH_SIZE_MAX) {
+        let accounts = (first..=last).take(BATCH_SIZE_MAX).map(|id| {
+            let account = ledger::Account {
+                id: ledger::AccountId(id.into()),
+                user_data_128: (id - CLEARING_ACCOUNT).into(),
+                ledger: ledger::LedgerId(1),
+                code: ledger::Code(1),
+                ..ledger::Account::default()
+            };
+            wire::convert::account_to_wire(&account)
+        });
+        let request = proto::CreateAccountsRequest {
+            accounts: accounts.collect(),
+        };
+        let reply = bench.client.create_accounts(request).await?.into_inner();
+        ensure!(
+            reply
+                .results
+                .iter()
+                .all(|it| matches!(it.result(), Created | Exists)),
+            "the ledger has other accounts with the benchmark's ids; use a new ledger"
+        );
+    }
+    Ok(())
+}
+
+fn enable_controls(
+    admin: &AdminClient,
+    options: &RealPaymentArgs,
+    customers: u64,
+    payments: u64,
+) -> Result<()> {
+    if options.variant == Some(Variant::Remittance) {
+        admin.put("/v1/screening", &json!({ "fields": ["remittance"] }))?;
+    }
+    for path in &options.lists {
+        let imported = std::fs::read(path)
+            .map_err(Into::into)
+            .and_then(|it| admin.post_file("/v1/screening/lists", &it));
+        imported.with_context(|| format!("--list {}", path.display()))?;
+    }
+    if let Some(names) = options.list_names.or(options.lists.is_empty().then_some(35_000)) {
+        admin.post_file("/v1/screening/lists", sanctions_list(names).as_bytes())?;
+    }
+    crate::control_overhead::wait_for_rescreen(admin)?;
+    let rules = json!({
+        "exempt_accounts": [CLEARING_ACCOUNT.to_string()],
+        "structuring": { "thresholds": [{ "ledger": 1, "amount": "1000000" }] },
+        "max_payments": (2 * payments).clamp(1_000_000, 100_000_000),
+        "max_accounts": (2 * payments + customers).clamp(1_000_000, 100_000_000),
+    });
+    admin.put("/v1/aml/rules", &json!({ "enabled": true, "rules": rules }))?;
+    Ok(())
+}
+
+/// Offers `--request-rate`, or else as much as the server takes.
+async fn send(
+    bench: &Bench<'_>,
+    population: &Arc<Population>,
+    half: u64,
+    transfers: u64,
+) -> Result<LoadResult> {
+    let (args, endpoint) = (bench.args, bench.server.endpoint());
+    let batch_size = args.request_transfers.unwrap_or(100) as usize;
+    let traffic = |stream| {
+        args.traffic(
+            half * STREAMS as u64 + stream,
+            AccountDistribution::Uniform,
+            IdOrder::Random,
+        )
+        .with_population(population.clone())
+    };
+    if let Some(requests) = args.request_rate {
+        let rate = requests.saturating_mul(batch_size as u64);
+        let load = OpenLoop {
+            streams: STREAMS,
+            connections: STREAMS,
+            rate,
+            batch_size,
+            duration: Duration::from_secs_f64(transfers as f64 / rate as f64),
+            warm_up: Duration::ZERO,
+            two_phase: false,
+        };
+        return stream::open_loop(endpoint, load, traffic).await;
+    }
+    let load = ClosedLoop {
+        streams: STREAMS,
+        max_in_flight: 1,
+        batch_size,
+        transfers,
+    };
+    let bar = progress_bar(transfers, if half == 0 { "first half" } else { "second half" });
+    stream::closed_loop(endpoint, load, traffic, Arc::new(move |count| bar.inc(count))).await
+}
+
+fn metric(metrics: &str, name: &str) -> Option<f64> {
+    let series = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix(name))
+        .filter(|it| it.starts_with([' ', '{']));
+    series
+        .filter_map(|it| it.rsplit(' ').next()?.parse().ok())
+        .reduce(f64::min)
+}
+
+/// Waits until the background work has covered everything that was sent, and returns the server's metrics.
+async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> {
+    let sent_at = Instant::now();
+    let height = bench
+        .client
+        .status(proto::StatusRequest {})
+        .await?
+        .into_inner()
+        .height;
+    bench.wait_until_indexed().await?;
+    loop {
+        let (waited, metrics) = (sent_at.elapsed(), String::from_utf8(admin.download("/metrics")?)?);
+        let lag_s =
+            metric(&metrics, "shanraq_aml_lag_seconds").context("the server reports no monitoring")?;
+        // The lag is rounded down to whole seconds.
+        let is_monitored = lag_s + 1.0 <= waited.as_secs_f64();
+        if is_monitored && metric(&metrics, "shanraq_archive_height").is_none_or(|it| it >= height as f64) {
+            return Ok(metrics);
+        }
+        ensure!(
+            waited < CATCH_UP_TIMEOUT,
+            "monitoring or the archive did not catch up within 30 minutes"
+        );
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}

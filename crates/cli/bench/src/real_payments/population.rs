@@ -1,0 +1,151 @@
+//! The customers, counterparties and listed parties of `real-payments`. Each is a function of its number.
+
+use crate::parties::{BANK_CODES, Choices, ENDINGS, GIVEN_NAMES, LEGAL_FORMS, SYLLABLES, TRADES, dutch_iban};
+use anyhow::{Result, ensure};
+use wire::v1 as proto;
+
+/// The customers' accounts follow it.
+pub const CLEARING_ACCOUNT: u64 = 1;
+const BUSINESSES: u64 = 10_000;
+const COMMON_SURNAMES: u64 = 20_000;
+// The first number of each kind of party. Customers have the numbers of their accounts.
+const FIRST_BUSINESS: u64 = 1 << 40;
+const FIRST_REGULAR: u64 = 1 << 41;
+const FIRST_LISTED: u64 = 1 << 42;
+const FIRST_STRANGER: u64 = 1 << 62;
+
+pub struct Population {
+    pub customers: u64,
+    /// Whether no name ever repeats.
+    has_only_new_names: bool,
+    given_names: Vec<String>,
+    surnames: Vec<String>,
+}
+
+fn invented_surname(choices: &mut Choices, syllables: usize) -> String {
+    let mut surname: String = (0..syllables).map(|_| choices.pick(SYLLABLES)).collect();
+    surname[..1].make_ascii_uppercase();
+    surname + choices.pick(ENDINGS)
+}
+
+/// A party's IBAN, and the code of its bank.
+fn account_of(party: u64) -> (String, &'static str) {
+    let mut choices = Choices(!party);
+    let bank = choices.pick(BANK_CODES);
+    (dutch_iban(bank, choices.below(10_000_000_000)), bank)
+}
+
+/// A sanctions list with this many names, as CSV. Every second entry has an alias.
+pub fn sanctions_list(names: u64) -> String {
+    let (mut csv, mut left) = ("name,aliases\n".to_owned(), names);
+    while left > 0 {
+        let mut choices = Choices(FIRST_LISTED + left);
+        let surname = invented_surname(&mut choices, 3);
+        let [given, middle] = [(); 2].map(|()| choices.pick(GIVEN_NAMES));
+        csv += &match choices.below(3) {
+            0 => format!(
+                "{surname} {} {},",
+                choices.pick(TRADES),
+                choices.pick(LEGAL_FORMS)
+            ),
+            _ => format!("{given} {middle} {surname},"),
+        };
+        if left.is_multiple_of(3) {
+            csv += &format!("{middle} {}", invented_surname(&mut choices, 3));
+            left -= 1;
+        }
+        csv.push('\n');
+        left -= 1;
+    }
+    csv
+}
+
+impl Population {
+    /// `names` has a full name at the start of each line, up to a comma. Without it, the words are invented.
+    pub fn new(customers: u64, has_only_new_names: bool, names: Option<&str>) -> Result<Self> {
+        let first_and_last = |line: &str| {
+            let mut words = line
+                .split(',')
+                .next()?
+                .split_whitespace()
+                .filter(|it| it.chars().all(char::is_alphabetic));
+            Some((words.next()?.to_owned(), words.next_back()?.to_owned()))
+        };
+        let (given_names, surnames): (Vec<String>, Vec<String>) = match names {
+            Some(names) => names.lines().filter_map(first_and_last).unzip(),
+            None => (0..COMMON_SURNAMES)
+                .map(Choices)
+                .map(|mut it| (it.pick(GIVEN_NAMES).to_owned(), invented_surname(&mut it, 2)))
+                .unzip(),
+        };
+        ensure!(
+            !surnames.is_empty(),
+            "--names: no line begins with a name of two or more words"
+        );
+        Ok(Self {
+            customers,
+            has_only_new_names,
+            given_names,
+            surnames,
+        })
+    }
+
+    fn name(&self, party: u64) -> String {
+        let mut choices = Choices(party);
+        let [given, middle, common] = [&self.given_names, &self.given_names, &self.surnames]
+            .map(|words| &words[choices.below(words.len() as u64) as usize]);
+        // A small vocabulary would flatter any cache of words.
+        let rare = (choices.below(5) == 0).then(|| invented_surname(&mut choices, 4));
+        let surname = rare.as_ref().unwrap_or(common);
+        match choices.below(100) {
+            0..45 => format!("{given} {surname}"),
+            45..60 => format!("{given} {middle} {surname}"),
+            60..70 => format!("{surname} {given}").to_uppercase(),
+            70..80 => format!("{given} {middle:.1}. {surname}"),
+            _ => format!("{surname} {} {}", choices.pick(TRADES), choices.pick(LEGAL_FORMS)),
+        }
+    }
+
+    /// A payment between a customer and another bank, without an id.
+    pub fn payment(&self, seed: u64) -> proto::Transfer {
+        let mut choices = Choices(seed);
+        let customer = CLEARING_ACCOUNT + 1 + choices.below(self.customers);
+        let stranger = FIRST_STRANGER + choices.below(FIRST_STRANGER);
+        let counterparty = match choices.below(5) {
+            _ if self.has_only_new_names => stranger,
+            // A uniform exponent gives Zipf's distribution.
+            0..2 => FIRST_BUSINESS + (BUSINESSES as f64).powf(choices.below(1_000_000) as f64 / 1e6) as u64,
+            2..4 => FIRST_REGULAR + 2 * customer + choices.below(2),
+            _ => stranger,
+        };
+        // A counterparty only pays or is only paid, because the money would otherwise move in cycles.
+        let ([own, other], [debit_account_id, credit_account_id]) = match counterparty.is_multiple_of(2) {
+            true => (["debtor", "creditor"], [customer, CLEARING_ACCOUNT]),
+            false => (["creditor", "debtor"], [CLEARING_ACCOUNT, customer]),
+        };
+        let own_name = self.name(if self.has_only_new_names {
+            !stranger
+        } else {
+            customer
+        });
+        let other_name = self.name(counterparty);
+        let ((own_iban, _), (other_iban, bank)) = (account_of(customer), account_of(counterparty));
+        let (invoice, contract) = (choices.below(100_000_000), choices.below(1_000_000));
+        let json = format!(
+            "{{\"{own}_name\":\"{own_name}\",\"{own}_account\":\"{own_iban}\",\"{other}_name\":\"{other_name}\",\
+             \"{other}_account\":\"{other_iban}\",\"{other}_agent\":\"{bank}NL2A\",\
+             \"end_to_end_id\":\"E2E-{invoice:08}-C{contract:06}\",\
+             \"remittance\":\"Invoice {invoice:08} for our contract {contract:06}\"}}"
+        );
+        proto::Transfer {
+            debit_account_id,
+            credit_account_id,
+            amount: 100 + choices.below(200_000),
+            ledger: 1,
+            code: 1,
+            metadata_json: wire::reference::join(&format!("ORDER-{invoice:08}"), &json)
+                .expect("the reference is one line"),
+            ..proto::Transfer::default()
+        }
+    }
+}

@@ -70,8 +70,10 @@ impl Options {
     /// Drops the steps and crates that the changes do not affect. Returns whether a step remains.
     fn limit_to(&mut self, changes: Changes) -> bool {
         let selected = Step::value_variants().iter().filter(|&&step| self.selects(step));
-        let (affected, mut unchanged): (Vec<Step>, Vec<Step>) =
-            selected.partition(|&&step| changes.affect(step));
+        let (affected, mut unchanged): (Vec<Step>, Vec<Step>) = selected.partition(|&&step| {
+            changes.affect(step)
+                || step == Step::Build && self.only.contains(&step) && !changes.packages.is_empty()
+        });
         unchanged.retain(|step| !matches!(step, Step::Build | Step::Tools | Step::Services));
         if !unchanged.is_empty() {
             println!("unchanged, and not run: {}", names_of(&unchanged));

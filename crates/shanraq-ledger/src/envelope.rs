@@ -1,15 +1,83 @@
 //! The unencrypted headers that may precede a transfer's encrypted text.
 //!
 //! The layout is `[marker (8) · transaction id (16)] · [marker (8) · reference hash (4)] · [ciphertext]`, with
-//! little-endian numbers. A ciphertext starts with a key id and a nonce, which do not form a marker.
+//! little-endian numbers. A ciphertext starts with a key id and a nonce, which do not form a marker. A [`PartyChange`]
+//! precedes all of this.
 
-use crate::{EncryptedMetadata, EventMetadata};
+use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, LedgerId, Transfer};
 
 /// The rules version from which transfers may have these headers.
 pub const HEADERS_SINCE: u32 = 9;
 
 const TRANSACTION_MARKER: &[u8] = b"\xff\xff\xff\xfftxid";
 const REFERENCE_MARKER: &[u8] = b"\xff\xff\xff\xffrefh";
+const PARTY_CHANGE_MARKER: &[u8] = b"\xff\xff\xff\xffprty";
+const PARTY_CHANGE_BYTES: usize = 52;
+
+/// The verdict that a post or a refund names another party than its original, so that controls must treat it as a new
+/// payment. It states what the transfer moves, which a post may leave to its hold.
+///
+/// The layout is `marker (8) · debit account (16) · credit account (16) · amount (16) · ledger (4)`. Transfers have it from
+/// [`crate::PARTIES_SINCE`] on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PartyChange {
+    debit_account_id: AccountId,
+    credit_account_id: AccountId,
+    amount: Amount,
+    ledger: LedgerId,
+}
+
+impl PartyChange {
+    /// The verdict on a transfer whose accounts, amount and ledger are resolved.
+    #[must_use]
+    pub fn new(effect: &Transfer) -> Self {
+        Self {
+            debit_account_id: effect.debit_account_id,
+            credit_account_id: effect.credit_account_id,
+            amount: effect.amount,
+            ledger: effect.ledger,
+        }
+    }
+
+    /// Splits stored bytes into the verdict, if they have one, and the rest.
+    #[must_use]
+    pub fn split(stored: &[u8]) -> (Option<Self>, &[u8]) {
+        let (header, rest) = split_header::<PARTY_CHANGE_BYTES>(stored, PARTY_CHANGE_MARKER);
+        let change = header.and_then(|bytes| {
+            let (numbers, ledger) = bytes.as_chunks::<16>();
+            Some(Self {
+                debit_account_id: AccountId(u128::from_le_bytes(numbers[0])),
+                credit_account_id: AccountId(u128::from_le_bytes(numbers[1])),
+                amount: Amount(u128::from_le_bytes(numbers[2])),
+                ledger: LedgerId(u32::from_le_bytes(ledger.try_into().ok()?)),
+            })
+        });
+        (change, rest)
+    }
+
+    /// The stored form of the verdict and an encoded [`Envelope`], which may be empty.
+    #[must_use]
+    pub fn prepend_to(self, envelope: &[u8]) -> EncryptedMetadata {
+        let numbers =
+            [self.debit_account_id.0, self.credit_account_id.0, self.amount.0].map(u128::to_le_bytes);
+        let ledger = self.ledger.0.to_le_bytes();
+        [PARTY_CHANGE_MARKER, numbers.as_flattened(), &ledger, envelope]
+            .concat()
+            .into()
+    }
+
+    /// The transfer with its accounts, amount and ledger resolved.
+    #[must_use]
+    pub fn resolve(self, transfer: &Transfer) -> Transfer {
+        Transfer {
+            debit_account_id: self.debit_account_id,
+            credit_account_id: self.credit_account_id,
+            amount: self.amount,
+            ledger: self.ledger,
+            ..*transfer
+        }
+    }
+}
 
 /// The parts of a transfer's [`EncryptedMetadata`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,15 +98,17 @@ fn split_header<'a, const N: usize>(stored: &'a [u8], marker: &[u8]) -> (Option<
 }
 
 impl<'a> Envelope<'a> {
-    /// Splits stored bytes. Bytes without a header are all ciphertext.
+    /// Splits stored bytes, and skips a [`PartyChange`]. Bytes without a header are all ciphertext.
     #[must_use]
     pub fn parse(stored: &'a [u8]) -> Self {
-        let (transaction_id, rest) = split_header::<16>(stored, TRANSACTION_MARKER);
+        let (party_change, rest) = PartyChange::split(stored);
+        let (transaction_id, rest) = split_header::<16>(rest, TRANSACTION_MARKER);
         let (reference_hash, rest) = split_header::<4>(rest, REFERENCE_MARKER);
         Self {
             transaction_id: transaction_id.map(u128::from_le_bytes),
             reference_hash: reference_hash.map(u32::from_le_bytes),
-            ciphertext: (transaction_id.is_none() || !rest.is_empty()).then_some(rest),
+            ciphertext: (transaction_id.is_none() && party_change.is_none() || !rest.is_empty())
+                .then_some(rest),
         }
     }
 

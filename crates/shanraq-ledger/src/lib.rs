@@ -58,7 +58,7 @@ pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest rules version. Every block records the active version, so old blocks replay under the old
 /// rules.
-pub const RULES_VERSION: u32 = 9;
+pub const RULES_VERSION: u32 = 10;
 
 /// The rules version that adds scheduled transfers and records why an id failed.
 pub const SCHEDULED_SINCE: u32 = 2;
@@ -89,6 +89,10 @@ pub const SHARDS_SINCE: u32 = 8;
 
 /// The rules version that records lost history, and adds the authenticated replay of it.
 pub const RECOVERY_SINCE: u32 = 9;
+
+/// The rules version that judges follow-ups by their parties, freezes customers, and keeps earlier names and mappings.
+/// It does not change the ledger's own rules.
+pub const PARTIES_SINCE: u32 = 10;
 
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;

@@ -24,7 +24,7 @@ const GROUPS: &[Group] = &[
     Group { name: "access", about: "Enable authentication, and manage users, API keys, single sign-on and policies",
         members: &["user", "role", "key", "session", "issuer", "policy"] },
     Group { name: "compliance", about: "Work on cases, and manage sanctions screening, limits and AML monitoring",
-        members: &["case", "screening", "limit", "aml"] },
+        members: &["case", "customer", "screening", "limit", "aml"] },
     Group { name: "privacy", about: "Export or erase a person's data, and manage retention periods and legal holds",
         members: &["person"] },
     Group { name: "backup", about: "Maintain a ledger's archive, and restore from it",

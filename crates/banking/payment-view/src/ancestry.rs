@@ -26,6 +26,8 @@ pub struct Member {
     pub number: RowNumber,
     pub transfer: Transfer,
     pub is_expiry: bool,
+    /// Whether it names a transaction as its own.
+    pub is_in_transaction: bool,
 }
 
 impl From<&TransferView> for Member {
@@ -34,6 +36,7 @@ impl From<&TransferView> for Member {
             number: view.number,
             transfer: view.row.transfer,
             is_expiry: view.row.kind == RowKind::Expired,
+            is_in_transaction: view.transaction_id.is_some(),
         }
     }
 }
@@ -59,12 +62,24 @@ pub struct Source<'a> {
     pub(crate) later_leg: Option<Transfer>,
 }
 
+/// Who chose a transfer's two accounts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pairing {
+    /// The sender did, or there was no choice.
+    Stated,
+    /// See [`crate::PaymentFacts::is_pooled`].
+    Pooled,
+    /// The transaction's home shard could not be reached.
+    Unknown,
+}
+
 /// The first legs, holds and refunded originals of some transfers, and of those in turn.
 #[derive(Debug, Default)]
 pub struct Ancestry {
     relations: HashMap<TransferId, Relations>,
     ancestors: HashMap<TransferId, TransferView>,
     unreached: HashSet<TransferId>,
+    pairings: HashMap<TransferId, Pairing>,
 }
 
 impl Ancestry {
@@ -160,6 +175,66 @@ impl Ancestry {
                 .collect();
         }
         Ok(ancestry)
+    }
+
+    /// Finds the members whose payment began as a pooled leg. Call it before hiding any ancestor.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    #[boxed]
+    pub async fn load_pairings(
+        &mut self,
+        node: &Node,
+        members: &[Member],
+        completeness: Completeness,
+    ) -> Result<(), ReadError> {
+        let mut roots_by_home = BTreeMap::<ShardId, HashMap<TransferId, TransferId>>::new();
+        for member in members {
+            let root = self.root_of(*member);
+            let root_view = self.ancestors.get(&root);
+            if root_view.map_or(member.is_in_transaction, |it| it.transaction_id.is_some()) {
+                roots_by_home
+                    .entry(node.home_of_transfer(root))
+                    .or_default()
+                    .insert(member.known_id(), root);
+            }
+        }
+        for (home, roots) in roots_by_home {
+            let may_skip = completeness == Completeness::BestEffort && home != node.shard();
+            let unavailable = ReadError::ShardUnavailable(home);
+            let read = node.pooled_legs(roots.values().copied().collect());
+            let result = match may_skip {
+                true if roots.keys().all(|id| self.unreached.contains(id)) => Err(unavailable),
+                true => tokio::time::timeout(SHARD_WAIT_MAX, read)
+                    .await
+                    .unwrap_or(Err(unavailable)),
+                false => read.await,
+            };
+            match result {
+                Ok(pooled) => {
+                    let pooled: HashSet<TransferId> = pooled.into_iter().collect();
+                    let members = roots.iter().filter(|(_, root)| pooled.contains(root));
+                    self.pairings
+                        .extend(members.map(|(id, _)| (*id, Pairing::Pooled)));
+                }
+                // During a rolling update, a shard that does not know the call appears unavailable.
+                Err(ReadError::ShardUnavailable(_))
+                    if may_skip || node.rules_version() < ledger::PARTIES_SINCE =>
+                {
+                    self.pairings
+                        .extend(roots.into_keys().map(|id| (id, Pairing::Unknown)));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn pairing(&self, member: &Member) -> Pairing {
+        self.pairings
+            .get(&member.known_id())
+            .copied()
+            .unwrap_or(Pairing::Stated)
     }
 
     /// Every loaded ancestor.

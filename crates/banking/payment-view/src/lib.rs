@@ -1,12 +1,19 @@
 //! The one view of a payment: what a transfer belongs to, and its reference, text and parties.
 //!
 //! A transfer stores only what its own request said. When it is read, it inherits the rest from the first leg of its transaction, from its
-//! hold and from the transfer that it refunds. [`Ancestry`] loads those, and [`Ancestry::facts`] combines them.
+//! hold and from the transfer that it refunds. [`Ancestry`] loads those, and [`Ancestry::facts`] combines them. A request's
+//! text is read once, into a [`StatedPayment`], which the controls share.
 //!
 //! This crate must not authorize or store anything. The gateway hides the ancestors that a caller may not read; controls see all of them.
 
 mod ancestry;
 mod facts;
+mod inheritance;
+mod party;
+mod stated;
 
 pub use ancestry::{Ancestry, Completeness, Member, Source};
-pub use facts::{Party, PaymentFacts};
+pub use facts::PaymentFacts;
+pub use inheritance::Fields;
+pub use party::{Party, Role};
+pub use stated::StatedPayment;

@@ -152,6 +152,7 @@ fn credit_entry(number: u64) -> EntryRow {
     let metadata =
         "{\"debtor_name\":\"Aigerim Sadykova\",\"end_to_end_id\":\"E1\",\"remittance\":\"Rent\"}".to_owned();
     EntryRow {
+        pooled_in: None,
         number: RowNumber(number),
         kind: RowKind::Applied,
         transfer,

@@ -37,6 +37,16 @@ pub fn is_derived(id: AccountId, currency: &str, metadata: &[u8]) -> bool {
         .any(is_of_kind)
 }
 
+/// The owner that an import gives to the clearing account with this name.
+#[must_use]
+pub fn clearing_owner(name: &str) -> u128 {
+    let account = AccountRef::Other {
+        scheme: String::new(),
+        id: name.trim().to_owned(),
+    };
+    crate::ids::account_reference(AccountKind::Clearing, &account)
+}
+
 /// Explains why no account has this name in any of these currencies.
 #[must_use]
 pub fn not_found_message(name: &str, currencies: &BTreeSet<&str>) -> String {

@@ -43,6 +43,7 @@ mod pain001;
 mod pain002;
 mod plan;
 mod port;
+mod postal_address;
 mod progress;
 mod reading;
 mod report;

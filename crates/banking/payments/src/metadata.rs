@@ -26,6 +26,10 @@ const OMITTED_FIELD_BYTES: usize = 40;
 /// metadata, `remittance_omitted` counts the missing or shortened lines, and `names_omitted` says that a name is
 /// missing or shortened. `file_created` is the creation date of an undated payment's file.
 pub(crate) fn build_metadata(view: PaymentView<'_>, file_created: Option<Date>) -> String {
+    crate::postal_address::add_to(without_postal_addresses(view, file_created), view)
+}
+
+fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -> String {
     let mut fields = base_fields(view, file_created, usize::MAX);
     let references = references_json(&view.payment.references);
     if !references.is_empty() {

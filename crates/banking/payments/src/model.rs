@@ -157,6 +157,8 @@ pub struct Party {
     pub bic: Option<String>,
     /// The parts of `PstlAdr` that can name a party.
     pub address_lines: Vec<String>,
+    /// Every part of `PstlAdr` in the file's order, each with its key in the metadata.
+    pub postal_address: Vec<(&'static str, String)>,
 }
 
 /// A bank, which ISO 20022 calls an agent.

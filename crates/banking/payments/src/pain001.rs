@@ -345,10 +345,7 @@ fn parse_party(cursor: &mut Cursor<'_>) -> Result<Party, PaymentsError> {
     let mut party = Party::default();
     cursor.visit_unique_children(&["Nm", "Id"], |cursor, tag| match tag.name() {
         "Nm" => cursor.read_text_into(&mut party.name),
-        "PstlAdr" => cursor.collect_texts(
-            &["AdrLine", "CareOf", "Dept", "SubDept", "StrtNm", "BldgNm"],
-            &mut party.address_lines,
-        ),
+        "PstlAdr" => crate::postal_address::read(cursor, &mut party),
         // Id/OrgId|PrvtId/{AnyBIC, BICOrBEI, LEI, Othr/Id}: the first one is enough to distinguish parties.
         "Id" => cursor.visit_unique_children(&["OrgId", "PrvtId"], |cursor, _| {
             cursor.visit_unique_children(&["AnyBIC", "BICOrBEI", "LEI"], |cursor, tag| match tag.name() {

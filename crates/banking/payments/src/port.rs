@@ -325,4 +325,6 @@ pub struct EntryRow {
     pub transfer: Transfer,
     /// JSON text, if any.
     pub metadata: Option<String>,
+    /// The transfer's transaction, if that debits several accounts and credits several.
+    pub pooled_in: Option<u128>,
 }

@@ -8,6 +8,7 @@ mod camt;
 mod details;
 mod period;
 mod plain;
+mod postings;
 mod transaction;
 
 pub use period::{PeriodError, StatementPeriod};
@@ -280,18 +281,27 @@ fn write_entries(
     let mut sums = Balances::default();
     let mut open_pending: BTreeMap<u128, EntryRow> = BTreeMap::new();
     let mut cursor = None;
+    let mut postings = postings::Postings::default();
+    let mut write = |complete: Vec<(EntryRow, Direction)>, is_booked| {
+        for (row, direction) in &complete {
+            writer.write_entry(context, Entry::new(row, *direction, is_booked))?;
+        }
+        Ok::<_, PaymentsError>(complete.len() as u64)
+    };
     let mut has_more = context.last_entry_at >= request.from;
     while has_more {
         let page = port.entries(request.account, request.from, context.last_entry_at, cursor)?;
-        for row in &page.rows {
-            if let Some(direction) = posted_direction(request.account, row)? {
-                add_to_sums(&mut sums, direction, row)?;
-                summary.booked_count += 1;
-                writer.write_entry(context, Entry::new(row, direction, true))?;
-            }
+        for row in page.rows {
             if request.with_pending {
-                track_pending(&mut open_pending, row);
+                track_pending(&mut open_pending, &row);
             }
+            if let Some(direction) = posted_direction(request.account, &row)? {
+                add_to_sums(&mut sums, direction, &row)?;
+                summary.booked_count += write(postings.push(row, direction), true)?;
+            }
+        }
+        if page.next_cursor.is_none() {
+            summary.booked_count += write(postings.finish(), true)?;
         }
         progress(Progress {
             stage: Stage::Writing,
@@ -313,11 +323,11 @@ fn write_entries(
     }
     let mut pending_rows: Vec<EntryRow> = open_pending.into_values().collect();
     pending_rows.sort_by_key(|row| row.number);
-    for row in &pending_rows {
-        let direction = entry_direction(request.account, row)?;
-        summary.pending_count += 1;
-        writer.write_entry(context, Entry::new(row, direction, false))?;
+    for row in pending_rows {
+        let direction = entry_direction(request.account, &row)?;
+        summary.pending_count += write(postings.push(row, direction), false)?;
     }
+    summary.pending_count += write(postings.finish(), false)?;
     Ok(summary)
 }
 

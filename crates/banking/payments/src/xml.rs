@@ -244,18 +244,31 @@ impl<'a> Cursor<'a> {
         names: &[&str],
         texts: &mut Vec<String>,
     ) -> Result<(), PaymentsError> {
+        self.visit_texts(&mut |name, text| {
+            texts.extend(name.is_none_or(|it| names.contains(&it)).then_some(text));
+        })
+    }
+
+    /// Reads the open element to its end, and passes on each text with the name of the element that was last opened in it.
+    pub(crate) fn visit_texts(
+        &mut self,
+        visit: &mut dyn FnMut(Option<&str>, String),
+    ) -> Result<(), PaymentsError> {
         let (depth, mut text) = (self.parent_path_lengths.len(), String::new());
-        let mut is_wanted = true;
+        let mut name: Option<String> = None;
         while self.parent_path_lengths.len() >= depth {
             match self.next_node()? {
-                Node::Open(tag) => is_wanted = names.contains(&tag.name()),
-                Node::Text(part) if is_wanted => text.push_str(&part),
-                Node::Text(_) => {}
-                Node::Close => {
-                    texts.extend(Some(text.trim().to_owned()).filter(|it| !it.is_empty()));
-                    text.clear();
-                }
+                Node::Text(part) => text.push_str(&part),
                 Node::End => break,
+                boundary => {
+                    if !text.trim().is_empty() {
+                        visit(name.as_deref(), text.trim().to_owned());
+                    }
+                    text.clear();
+                    if let Node::Open(tag) = boundary {
+                        tag.name().clone_into(name.get_or_insert_default());
+                    }
+                }
             }
         }
         Ok(())

@@ -511,6 +511,7 @@ fn entry_from_wire(stored: proto::StoredTransfer) -> Result<EntryRow, PortError>
     let wire = stored.transfer.unwrap_or_default();
     let transfer = convert::transfer_from_wire(&wire).map_err(invalid_response)?;
     Ok(EntryRow {
+        pooled_in: None,
         // The API pages by token and has no row numbers, but a row's timestamp is equally unique.
         number: RowNumber(transfer.timestamp.0),
         kind: if stored.expired {

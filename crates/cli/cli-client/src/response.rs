@@ -89,6 +89,9 @@ pages! {
     approvals::StoredProposal: transfers;
     cases::ClearanceList: clearances, "before" = next_before;
     cases::ComplianceCaseList: cases, "before" = next_before;
+    api_types::compliance::customers::FrozenCustomerList: customers, "offset" = next_offset;
+    api_types::versions::MappingHistory: mappings, "offset" = next_offset;
+    api_types::versions::NameHistory: names, "offset" = next_offset;
     freezes::FreezeList: freezes, "offset" = next_offset;
     limits::LimitList: limits, "offset" = next_offset;
     payment_files::ReceiptList: receipts;

@@ -29,6 +29,16 @@ pub struct OutsideParties {
     pub payee: Option<u128>,
 }
 
+/// The customers who own a payment's accounts. The rules take all accounts of one customer as one. Each is a number that
+/// equals no account's id.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Customers {
+    /// Owns [`Payment::payer`].
+    pub payer: Option<u128>,
+    /// Owns [`Payment::payee`].
+    pub payee: Option<u128>,
+}
+
 /// A pattern that the monitor detects. It is serialized as its [`name`](Self::name).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -85,6 +95,8 @@ pub struct Alert {
     pub rule: Rule,
     /// The subject. For a cycle, this is the account to which the money returned.
     pub account: u128,
+    /// One of [`Customers`], if that is the subject. `account` is then their first account in the evidence.
+    pub customer: Option<u128>,
     /// The subject, followed by the other parties of `transfers`. Outside parties are left out.
     pub accounts: Vec<u128>,
     /// The ids of the payments that form the pattern, oldest first.

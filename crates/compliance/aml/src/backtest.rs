@@ -1,7 +1,7 @@
 //! Runs a monitor over past payments, and reports what it would have flagged.
 
 use crate::settings::Settings;
-use crate::{Alert, Counters, Monitor, OutsideParties, Payment, Rule, Rules};
+use crate::{Alert, Counters, Customers, Monitor, OutsideParties, Payment, Rule, Rules};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -40,12 +40,12 @@ impl Backtest {
 
     /// Pass each payment once, in time order.
     pub fn observe(&mut self, payment: Payment) {
-        self.observe_with(payment, OutsideParties::default());
+        self.observe_for(payment, OutsideParties::default(), Customers::default());
     }
 
-    /// See [`Monitor::observe_with`].
-    pub fn observe_with(&mut self, payment: Payment, outside: OutsideParties) {
-        for alert in self.monitor.observe_with(payment, outside) {
+    /// See [`Monitor::observe_for`].
+    pub fn observe_for(&mut self, payment: Payment, outside: OutsideParties, customers: Customers) {
+        for alert in self.monitor.observe_for(payment, outside, customers) {
             let tally = &mut self.tallies[alert.rule as usize];
             tally.alerts += 1;
             tally.flagged_accounts.extend(alert.flagged_accounts());

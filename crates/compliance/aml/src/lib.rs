@@ -16,7 +16,7 @@ mod monitor;
 mod rules;
 mod settings;
 
-pub use alert::{Alert, OutsideParties, Payment, Rule};
+pub use alert::{Alert, Customers, OutsideParties, Payment, Rule};
 pub use backtest::{Backtest, Report, ReportedAlert, RuleReport};
 pub use csv_file::{CsvOptions, backtest_csv};
 pub use error::AmlError;

@@ -12,17 +12,17 @@ mod window;
 pub use cases::{CaseState, Cases};
 
 use crate::settings::{DAY_S, SECOND_NS, Settings};
-use crate::{Alert, OutsideParties, Payment, Rule, Rules};
+use crate::{Alert, Customers, OutsideParties, Payment, Rule, Rules};
 use cycle::{CycleFinder, Truncated};
 use serde::{Deserialize, Serialize};
-use window::{Direction, Link, Sequence, Slot, Window, sides};
+use window::{Direction, Entry, Link, Sequence, Slot, Window, sides};
 
 /// What a monitor has seen and what it had to leave out. Every counter only grows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     /// Every observed payment, including those that were skipped.
     pub payments: u64,
-    /// Payments that were skipped because the payer is the payee.
+    /// Payments that were skipped because the payer is the payee, or one customer owns both accounts.
     pub self_payments: u64,
     /// Payments that were skipped because their ledger is not monitored, their amount is below `min_amount`,
     /// or both of their accounts are exempt.
@@ -84,13 +84,23 @@ impl Monitor {
     }
 
     /// Like [`Self::observe`], for a payment that may come from or go to another bank.
-    pub fn observe_with(&mut self, mut payment: Payment, outside: OutsideParties) -> Vec<Alert> {
+    pub fn observe_with(&mut self, payment: Payment, outside: OutsideParties) -> Vec<Alert> {
+        self.observe_for(payment, outside, Customers::default())
+    }
+
+    /// Like [`Self::observe_with`], for accounts that may belong to customers.
+    pub fn observe_for(
+        &mut self,
+        mut payment: Payment,
+        outside: OutsideParties,
+        customers: Customers,
+    ) -> Vec<Alert> {
         let mut alerts = Vec::new();
         self.counters.payments += 1;
         self.counters.out_of_order += u64::from(payment.timestamp_ns < self.now_ns);
         self.now_ns = self.now_ns.max(payment.timestamp_ns);
         payment.timestamp_ns = self.now_ns;
-        if payment.payer == payment.payee {
+        if customers.payer.unwrap_or(payment.payer) == customers.payee.unwrap_or(payment.payee) {
             self.counters.self_payments += 1;
             return alerts;
         }
@@ -101,7 +111,7 @@ impl Monitor {
 
         payment.payer = outside.payer.unwrap_or(payment.payer);
         payment.payee = outside.payee.unwrap_or(payment.payee);
-        let sequence = self.retain(&payment, outside);
+        let sequence = self.retain(&payment, outside, customers);
         let entry = self.window.entry(sequence);
         let (payer, payee) = (entry.payer, entry.payee);
         let is_exempt = |slot| self.window.account(slot).is_exempt;
@@ -158,7 +168,7 @@ impl Monitor {
     }
 
     /// Adds the payment to the window, and moves the start of every rule's window.
-    fn retain(&mut self, payment: &Payment, outside: OutsideParties) -> Sequence {
+    fn retain(&mut self, payment: &Payment, outside: OutsideParties, customers: Customers) -> Sequence {
         let (settings, window) = (&self.settings, &mut self.window);
         let cutoff_ns = |window_ns| payment.timestamp_ns.saturating_sub(window_ns);
         let oldest_ns = cutoff_ns(settings.longest_window_ns());
@@ -168,7 +178,7 @@ impl Monitor {
         {
             window.pop();
         }
-        let sequence = window.push(payment, outside, &settings.exempt_accounts);
+        let sequence = window.push(payment, outside, customers, &settings.exempt_accounts);
         for (rule, start) in Rule::ALL.into_iter().zip(&mut self.starts) {
             if let Some(window_ns) = settings.window_ns(rule) {
                 *start = window.advance(*start, cutoff_ns(window_ns));
@@ -381,17 +391,20 @@ impl Monitor {
     /// Builds the alert for the match in `self.evidence`.
     fn raise(&self, rule: Rule, subject: Slot, summary: String) -> Alert {
         let entries = self.evidence.iter().map(|&sequence| self.window.entry(sequence));
-        let mut parties = vec![subject];
-        for slot in entries.clone().flat_map(|entry| [entry.payer, entry.payee]) {
-            if !parties.contains(&slot) {
-                parties.push(slot);
+        let sides = entries.clone().flat_map(Entry::sides);
+        let own_sides = sides.clone().filter(|(slot, _)| *slot == subject);
+        let mut accounts = Vec::new();
+        for (slot, account) in own_sides.chain(sides) {
+            if !self.window.account(slot).is_outside && !accounts.contains(&account) {
+                accounts.push(account);
             }
         }
-        parties.retain(|&slot| !self.window.account(slot).is_outside);
+        let subject = self.window.account(subject);
         Alert {
             rule,
-            account: self.window.account(subject).id,
-            accounts: parties.iter().map(|&slot| self.window.account(slot).id).collect(),
+            account: if subject.is_owner { accounts[0] } else { subject.id },
+            customer: subject.is_owner.then_some(subject.id),
+            accounts,
             transfers: entries.map(|entry| entry.id).collect(),
             timestamp_ns: self.now_ns,
             summary,

@@ -3,6 +3,8 @@
 mod rules;
 mod suspension;
 
+pub use rules::is_read;
+
 use crate::search::{ROWS_PER_READ, records_of};
 use crate::{AuditError, Trail, lock};
 use controls::Action;

@@ -18,6 +18,7 @@ mod store;
 mod witness;
 
 pub use batches::{name_unbooked, transfer_ids};
+pub use detection::is_read;
 pub use intents::IntentGuard;
 pub use log::LogStatus;
 pub use search::{FoundRecord, SearchCursor, SearchPage, SearchQuery};

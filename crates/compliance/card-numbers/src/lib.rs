@@ -27,7 +27,7 @@ pub const REDACTED: &str = "[card number]";
 /// Whether the text contains a card number.
 #[must_use]
 pub fn contains(text: &str) -> bool {
-    fold::with_ascii(text.as_bytes(), Escapes::None, scan::contains)
+    text.len() >= number::DIGITS_MIN && fold::with_ascii(text.as_bytes(), Escapes::None, scan::contains)
 }
 
 /// Replaces each card number, and the track data that follows it, with [`REDACTED`]. Borrows the text if it

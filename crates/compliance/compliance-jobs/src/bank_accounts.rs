@@ -8,7 +8,7 @@
 use controls::compliance::Compliance;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
 use node::{AccountView, Node, Withheld};
-use payments::account_names::{identification, is_derived};
+use payments::account_names::{clearing_owner, identification, is_derived};
 use std::collections::BTreeSet;
 
 /// The bank's accounts, as one batch needs them. An account that cannot be classified counts as the bank's, which
@@ -34,7 +34,7 @@ impl BankAccounts {
                 continue;
             };
             for view in views {
-                if view.withheld == Some(Withheld::KeyUnavailable) || is_clearing_account(&view) {
+                if view.withheld == Some(Withheld::KeyUnavailable) || clearing_name(&view).is_some() {
                     undeclared.insert(view.account.id.0);
                 } else if has_customer(&view) {
                     customers.insert(view.account.id.0);
@@ -58,16 +58,40 @@ impl BankAccounts {
     }
 }
 
+/// Whose money an account holds, as far as a control may be relaxed for it.
+pub(crate) enum Holder {
+    Bank,
+    /// With their owner.
+    Customer(u128),
+    Unknown,
+}
+
+/// Only an approved declaration takes an account from its customer. A clearing account has an owner of its own.
+pub(crate) fn holder_of(view: &AccountView, is_approved_as_own: bool, owners_are_customers: bool) -> Holder {
+    let owner = Some(view.account.user_data_128).filter(|it| owners_are_customers && *it != 0);
+    let is_clearing =
+        || clearing_name(view).is_some_and(|name| owner.is_none_or(|it| it == clearing_owner(&name)));
+    match is_approved_as_own || is_clearing() {
+        true => Holder::Bank,
+        false => owner.map_or(Holder::Unknown, Holder::Customer),
+    }
+}
+
+fn fields_of(view: &AccountView) -> serde_json::Value {
+    let parsed = view
+        .metadata
+        .as_deref()
+        .and_then(|json| serde_json::from_slice(json).ok());
+    parsed.unwrap_or_default()
+}
+
 /// Whether the account states a `customer_id`, or a payment file opened it under a customer's number. A name or a
 /// number in the directory proves nothing, because a clearing account that was opened by hand may have both.
 fn has_customer(view: &AccountView) -> bool {
-    let metadata = view.metadata.as_deref().unwrap_or_default();
-    let fields: serde_json::Value = serde_json::from_slice(metadata).unwrap_or_default();
-    let currency = fields["currency"].as_str().unwrap_or_default();
-    let customer = &fields["customer_id"];
+    let customer = &fields_of(view)["customer_id"];
     customer.as_u64().is_some_and(|id| id != 0)
         || customer.as_str().is_some_and(|id| !id.trim().is_empty())
-        || identification(view.account.id, currency, metadata).is_some()
+        || opening_number(view).is_some()
 }
 
 /// The id of an account that a file opened is a 128-bit hash.
@@ -75,10 +99,23 @@ pub(crate) fn may_be_derived(account: u128) -> bool {
     account > u128::from(u64::MAX)
 }
 
-/// Whether a payment file opened the account as a clearing account.
-pub(crate) fn is_clearing_account(view: &AccountView) -> bool {
-    let metadata = view.metadata.as_deref().unwrap_or_default();
-    let fields: serde_json::Value = serde_json::from_slice(metadata).unwrap_or_default();
-    let currency = fields["currency"].as_str().unwrap_or_default();
-    fields["clearing"].is_string() && is_derived(view.account.id, currency, metadata)
+/// The number under which a payment file opened the account.
+pub(crate) fn opening_number(view: &AccountView) -> Option<String> {
+    let number = identification(
+        view.account.id,
+        fields_of(view)["currency"].as_str()?,
+        view.metadata.as_deref()?,
+    );
+    number.map(|it| it.to_string())
+}
+
+/// The name under which a payment file opened the account as a clearing account.
+fn clearing_name(view: &AccountView) -> Option<String> {
+    let metadata = view
+        .metadata
+        .as_deref()
+        .filter(|_| may_be_derived(view.account.id.0))?;
+    let fields = fields_of(view);
+    let name = fields["clearing"].as_str()?;
+    is_derived(view.account.id, fields["currency"].as_str()?, metadata).then(|| name.to_owned())
 }

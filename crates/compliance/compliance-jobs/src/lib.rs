@@ -9,6 +9,7 @@
 mod bank_accounts;
 mod books;
 mod coverage;
+mod customers;
 mod facts;
 mod integrity;
 mod list_changes;
@@ -21,9 +22,11 @@ mod stats;
 
 pub use books::StatementImport;
 pub use coverage::{Coverage, NameCount};
+pub use monitoring::BookedText;
+pub use names::names_somebody_new;
 pub use periods::{ClosedLedger, ClosedLine};
 pub use rescreen::FINDINGS_PER_COMMAND;
-pub use screener::{Evidence, Screener, Subject, summarize_list};
+pub use screener::{Evidence, Screener, Subject, SubjectText, summarize_list};
 
 use controls::Action;
 use controls::compliance::{ComplianceAction, ComplianceCase};
@@ -67,6 +70,7 @@ pub struct Service {
     probe_ledger: LedgerId,
     screener: Mutex<Option<Arc<Screener>>>,
     books: Mutex<books::Books>,
+    booked_texts: monitoring::BookedTexts,
     wakeup: Arc<Notify>,
     metrics: stats::Metrics,
 }
@@ -80,6 +84,7 @@ impl Service {
             probe_ledger,
             screener: Mutex::default(),
             books: Mutex::default(),
+            booked_texts: monitoring::BookedTexts::default(),
             wakeup: Arc::default(),
             metrics: stats::Metrics::default(),
         }

@@ -1,18 +1,22 @@
 //! Feeds booked transfers to the monitoring rules, live and for a backtest.
 //!
 //! The monitor's memory is not stored. A new writer replays the longest window of history, and the stored cases
-//! say what is already reported. Refunds are left out, because each would look like a cycle.
+//! say what is already reported. A refund would look like a cycle, so it is left out unless it names another party.
 
+mod booked_texts;
 mod parties;
 
+pub use booked_texts::BookedText;
+pub(crate) use booked_texts::BookedTexts;
+
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
-use aml::{Alert, Backtest, CaseState, Monitor, OutsideParties, Payment, Report, Rule, Rules};
+use aml::{Alert, Backtest, CaseState, Monitor, Report, Rule, Rules};
 use boxed_async::boxed;
 use controls::compliance::{Compliance, ComplianceAction, ComplianceCase, Finding, Observation, Target};
 use history::{Filter, Order};
-use ledger::{AccountId, TimestampNs, TransferId};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{AccountEntryFilter, ShardId, SystemClock};
-use parties::PartyReader;
+use parties::{CustomerMask, Observed, PartyReader};
 use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -20,6 +24,8 @@ use std::time::{Duration, Instant};
 /// Later payments are journaled for at most this many cases in each interval.
 const ADDITIONS_PER_INTERVAL: usize = 32;
 const ADDITION_INTERVAL: Duration = Duration::from_secs(1);
+/// Ends the key of a case whose subject is a customer.
+const CUSTOMER_KEY_SUFFIX: &str = " customer";
 const ALERTS_PER_COMMAND: usize = 256;
 /// A new monitor starts this much earlier than its rules need, because the previous writer's may have lagged.
 const REPLAY_MARGIN_NS: u64 = 3_600_000_000_000;
@@ -52,14 +58,14 @@ impl LiveMonitor {
     }
 
     /// Returns the alerts that open a case, and then those that add to one.
-    fn observe(&mut self, compliance: &Compliance, page: Vec<(Payment, OutsideParties)>) -> Vec<Alert> {
+    fn observe(&mut self, compliance: &Compliance, page: Vec<Observed>) -> Vec<Alert> {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
             self.learn_case(compliance, &case);
         }
         self.monitor.cases().vacancies = compliance.room_for_patterns();
         let mut alerts = Vec::new();
-        for (payment, outside) in page {
-            alerts.extend(self.monitor.observe_with(payment, outside));
+        for it in page {
+            alerts.extend(self.monitor.observe_for(it.payment, it.outside, it.customers));
         }
         if Instant::now() >= self.next_additions_at {
             self.next_additions_at = Instant::now() + ADDITION_INTERVAL;
@@ -102,11 +108,11 @@ impl Service {
             timestamp_max: to,
             ..oldest_first()
         };
-        let mut parties = PartyReader::new(rules);
-        while let Some(payments) = self.next_payments(&mut filter, &mut parties).await? {
+        let mut parties = PartyReader::new(&self.node, rules);
+        while let Some(payments) = self.next_payments(&mut filter, &mut parties, None).await? {
             backtest = compute(move || {
-                for (payment, outside) in payments {
-                    backtest.observe_with(payment, outside);
+                for it in payments {
+                    backtest.observe_for(it.payment, it.outside, it.customers);
                 }
                 backtest
             })
@@ -123,16 +129,8 @@ impl Service {
     #[boxed]
     pub async fn uncited_payments(&self, case: u64) -> Result<(Vec<TransferId>, bool), ComplianceError> {
         let controls = self.node.controls();
-        let is_about_account =
-            |it: &&ComplianceCase| pattern_of(it).is_some_and(|(_, id)| id == it.subject_accounts()[0]);
-        let stored = controls.compliance().case(case);
-        let Some(case) = stored.as_deref().filter(is_about_account) else {
+        let Some(case) = controls.compliance().case(case) else {
             return Ok((Vec::new(), false));
-        };
-        let account = AccountEntryFilter {
-            account: AccountId(case.subject_accounts()[0]),
-            debits: true,
-            credits: true,
         };
         let from = case.observations[0].at;
         let filter = Filter {
@@ -140,21 +138,48 @@ impl Service {
             timestamp_max: TimestampNs(case.closed_at().map_or(0, |at| at.max(from))),
             ..oldest_first()
         };
-        let page = match self.node.query_transfers(Some(account), filter).await {
-            // A restore can carry a case over without its account.
-            Err(node::ReadError::AccountNotFound(_)) => return Ok((Vec::new(), false)),
-            result => result?,
-        };
-        let cited: HashSet<&u128> = case.observations.iter().flat_map(|it| &it.transfers).collect();
-        let ids = page
-            .items
+        let mut seen: HashSet<u128> = case
+            .observations
             .iter()
-            .filter(|it| posts_money(&it.row))
-            .map(|it| it.row.transfer.id);
-        Ok((
-            ids.filter(|id| !cited.contains(&id.0)).collect(),
-            page.next_cursor.is_some(),
-        ))
+            .flat_map(|it| &it.transfers)
+            .copied()
+            .collect();
+        let mut ids = Vec::new();
+        for account in self.accounts_of_pattern(&case).await? {
+            let sides = AccountEntryFilter {
+                account,
+                debits: true,
+                credits: true,
+            };
+            let page = match self.node.query_transfers(Some(sides), filter).await {
+                // A restore can carry a case over without its account.
+                Err(node::ReadError::AccountNotFound(_)) => continue,
+                result => result?,
+            };
+            let posted = page.items.iter().filter(|it| posts_money(&it.row));
+            ids.extend(posted.map(|it| it.row.transfer.id).filter(|id| seen.insert(id.0)));
+            if page.next_cursor.is_some() || ids.len() > EVENTS_PER_REQUEST_MAX {
+                ids.truncate(EVENTS_PER_REQUEST_MAX);
+                return Ok((ids, true));
+            }
+        }
+        Ok((ids, false))
+    }
+
+    /// The accounts of a pattern's subject. An outside party has none.
+    async fn accounts_of_pattern(&self, case: &ComplianceCase) -> Result<Vec<AccountId>, ComplianceError> {
+        Ok(match pattern_of(case) {
+            Some((_, subject)) if case.finding_key().ends_with(CUSTOMER_KEY_SUFFIX) => {
+                let owner = CustomerMask::of(&self.node).apply(subject);
+                self.accounts_of_customer(owner)
+                    .await?
+                    .iter()
+                    .map(|it| it.id)
+                    .collect()
+            }
+            Some((_, subject)) if subject == case.subject_accounts()[0] => vec![AccountId(subject)],
+            _ => Vec::new(),
+        })
     }
 
     /// Reads the next page of history, and advances the filter if that succeeds. Returns `None` at the end.
@@ -162,29 +187,35 @@ impl Service {
         &self,
         filter: &mut Filter,
         parties: &mut PartyReader,
-    ) -> Result<Option<Vec<(Payment, OutsideParties)>>, ComplianceError> {
+        texts: Option<&BookedTexts>,
+    ) -> Result<Option<Vec<Observed>>, ComplianceError> {
         let page = self.node.all_rows(*filter).await?;
-        if page.items.is_empty() {
+        let Some((last, _)) = page.items.last() else {
             return Ok(None);
-        }
-        let payments: Vec<Payment> = (page.items.iter())
-            .filter(|(row, is_refund)| {
-                posts_money(row) && !is_refund && row.transfer.ledger != self.probe_ledger
+        };
+        let payments: Vec<Transfer> = (page.items.iter())
+            .filter(|(row, is_return)| {
+                posts_money(row) && !is_return && row.transfer.ledger != self.probe_ledger
             })
-            .map(|(row, _)| &row.transfer)
-            .map(|it| Payment {
-                id: it.id.0,
-                payer: it.debit_account_id.0,
-                payee: it.credit_account_id.0,
-                ledger: it.ledger.0,
-                amount: it.amount.0,
-                timestamp_ns: it.timestamp.0,
-            })
+            .map(|(row, _)| row.transfer)
             .collect();
-        let outside = Box::pin(parties.read(&self.node, &payments)).await?;
+        let texts = texts.map(|it| it.take_until(last.transfer.timestamp));
+        let observed = parties
+            .read(&self.node, &payments, texts.unwrap_or_default())
+            .await?;
         filter.after = page.next_cursor;
-        let with_parties = |it: Payment| (it, outside.get(&it.id).copied().unwrap_or_default());
-        Ok(Some(payments.into_iter().map(with_parties).collect()))
+        Ok(Some(observed))
+    }
+
+    /// Whether this node's monitor would use [`Self::offer_texts`].
+    #[must_use]
+    pub fn is_monitoring(&self) -> bool {
+        self.metrics.monitored_until_ns.load(Relaxed) != 0
+    }
+
+    /// Spares the monitor from reading these texts again. Their transfers must inherit nothing.
+    pub fn offer_texts(&self, texts: Vec<BookedText>) {
+        self.booked_texts.offer(texts);
     }
 
     /// Catches up with the history. After a failed write the monitor is gone, and the next call replays.
@@ -192,6 +223,17 @@ impl Service {
         &self,
         slot: &mut Option<LiveMonitor>,
     ) -> Result<(), ComplianceError> {
+        let started_at = self.node.ledger_time();
+        let result = self.catch_up(slot).await;
+        match result.is_ok() && slot.is_some() {
+            // These arrived after the monitor had read their transfers.
+            true => drop(self.booked_texts.take_until(started_at)),
+            false => self.booked_texts.clear(),
+        }
+        result
+    }
+
+    async fn catch_up(&self, slot: &mut Option<LiveMonitor>) -> Result<(), ComplianceError> {
         loop {
             let (controls, previous) = (self.node.controls(), slot.take());
             let Some(rules_json) = controls
@@ -202,12 +244,19 @@ impl Service {
                 self.metrics.monitored_until_ns.store(0, Relaxed);
                 return Ok(());
             };
-            let mut live = match previous.filter(|it| it.rules_json == rules_json) {
+            let is_current = |it: &LiveMonitor| {
+                it.rules_json == rules_json
+                    && it.parties.owners_are_customers == controls.compliance().owners_are_customers()
+            };
+            let mut live = match previous.filter(is_current) {
                 Some(live) => live,
                 None => self.start_monitor(rules_json).await?,
             };
             let started_at = SystemClock::wall_clock_now().0;
-            let page = match self.next_payments(&mut live.filter, &mut live.parties).await {
+            let page = match self
+                .next_payments(&mut live.filter, &mut live.parties, Some(&self.booked_texts))
+                .await
+            {
                 Ok(page) => page,
                 Err(error) => {
                     *slot = Some(live);
@@ -216,7 +265,7 @@ impl Service {
             };
             let is_caught_up = page.is_none();
             let page = page.unwrap_or_default();
-            let last_time = page.last().map_or(0, |(payment, _)| payment.timestamp_ns);
+            let last_time = page.last().map_or(0, |it| it.payment.timestamp_ns);
             let before = live.monitor.counters();
             // This state is newer than the page, so it has every closing that preceded one of its payments.
             let current = self.node.controls();
@@ -226,7 +275,7 @@ impl Service {
             })
             .await?;
             for alerts in alerts.chunks(ALERTS_PER_COMMAND) {
-                let findings: Vec<Finding> = alerts.iter().map(finding).collect();
+                let findings: Vec<Finding> = alerts.iter().map(|it| finding(it, live.parties.mask)).collect();
                 self.submit(ComplianceAction::Record(findings), Vec::new())
                     .await?;
             }
@@ -269,7 +318,7 @@ impl Service {
                 ),
                 ..oldest_first()
             },
-            parties: PartyReader::new(&rules),
+            parties: PartyReader::new(&self.node, &rules),
             closed_until_ns: 0,
             next_additions_at: Instant::now(),
         };
@@ -288,24 +337,34 @@ fn parse_rules(json: &str) -> Result<Rules, ComplianceError> {
 /// The rule and the subject of a case that [`finding`] opened.
 fn pattern_of(case: &ComplianceCase) -> Option<(Rule, u128)> {
     let rule = Rule::ALL.into_iter().find(|it| it.name() == case.kind)?;
-    Some((rule, case.finding_key().split_once(' ')?.1.parse().ok()?))
+    Some((rule, case.finding_key().split(' ').nth(1)?.parse().ok()?))
 }
 
-fn finding(alert: &Alert) -> Finding {
+fn finding(alert: &Alert, mask: CustomerMask) -> Finding {
     let subject = if alert.is_about_outside_party() {
         "Outside account"
     } else {
         "Account"
     };
+    let mut key = format!(
+        "{} {}",
+        alert.rule.name(),
+        alert.customer.unwrap_or(alert.account)
+    );
+    let mut detail = format!("{subject} {}: {}", alert.account, alert.summary);
+    if let Some(customer) = alert.customer {
+        key += CUSTOMER_KEY_SUFFIX;
+        detail += &format!(" All accounts of customer {} count as one.", mask.apply(customer));
+    }
     Finding {
         kind: alert.rule.name().to_owned(),
-        key: format!("{} {}", alert.rule.name(), alert.account),
+        key,
         target: Target::Pattern,
         matches: Vec::new(),
         evidence: None,
         observation: Observation {
             at: alert.timestamp_ns,
-            detail: format!("{subject} {}: {}", alert.account, alert.summary),
+            detail,
             accounts: alert.accounts.clone(),
             transfers: alert.transfers.clone(),
         },

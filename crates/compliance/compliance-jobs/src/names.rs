@@ -4,11 +4,14 @@
 //! earlier value.
 
 mod address_lines;
+mod flat;
 mod kinds;
 mod siblings;
 
 pub(crate) use address_lines::{address_of, join_address_lines};
+pub(crate) use flat::FlatFinder;
 
+use payment_view::Fields;
 use screening::TextKind;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use siblings::Meaning;
@@ -124,7 +127,19 @@ pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<Vec<N
     }
     names.extend(readings);
     names.extend(others);
+    address_lines::remove_copies(&mut names);
     Some(names)
+}
+
+/// Whether `stated` has a name, an account number or an address that `known` does not have under the same key.
+#[must_use]
+pub fn names_somebody_new(stated: &[u8], known: &[u8]) -> bool {
+    let [stated, known] = [stated, known].map(|json| find(json, &BTreeSet::new()));
+    let is_known = |name: &Name| {
+        let mut candidates = known.iter().flatten().filter(|it| it.field == name.field);
+        candidates.any(|it| Fields::is_same_text(&it.text, &name.text))
+    };
+    stated.is_none_or(|names| !names.iter().all(is_known))
 }
 
 /// The hash of a payment's whole text, if an import had to leave out a part of it that is screened.

@@ -10,6 +10,7 @@ use boxed_async::boxed;
 use controls::compliance::{ListSummary, Screening, Target};
 use ledger::{EncryptedMetadata, TimestampNs, Transfer};
 use node::Screened;
+use payment_view::StatedPayment;
 use screening::{Hit, Index, List, Lookup, TextKind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -34,8 +35,16 @@ pub struct Subject {
     pub target: Target,
     /// The payment, unless the subject is an account.
     pub transfer: Option<Transfer>,
-    /// The JSON text.
-    pub metadata: EncryptedMetadata,
+    /// The metadata.
+    pub text: SubjectText,
+}
+
+/// The metadata of a [`Subject`].
+pub enum SubjectText {
+    /// As it was read when its request arrived.
+    Stated(Arc<StatedPayment>),
+    /// As the ledger stores it.
+    Stored(EncryptedMetadata),
 }
 
 /// What a sanctions case shows to the person who decides it. It is stored encrypted.
@@ -148,11 +157,15 @@ impl Service {
                 if Instant::now() >= deadline {
                     return None;
                 }
-                let json = node
-                    .decrypt_metadata(Some(subject.metadata))
-                    .ok()?
-                    .unwrap_or_default();
-                if search.screen(subject.target, subject.transfer.as_ref(), &json) {
+                let (target, transfer) = (subject.target, subject.transfer.as_ref());
+                let has_name = match subject.text {
+                    SubjectText::Stated(stated) => search.screen_stated(target, transfer, &stated),
+                    SubjectText::Stored(encrypted) => {
+                        let json = node.decrypt_metadata(Some(encrypted)).ok()?;
+                        search.screen(target, transfer, &json.unwrap_or_default())
+                    }
+                };
+                if has_name {
                     named.push(subject.target);
                 }
             }

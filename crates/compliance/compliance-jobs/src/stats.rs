@@ -67,6 +67,11 @@ impl Service {
         out.gauge("shanraq_frozen_accounts", "The accounts that are frozen.")
             .value(compliance.freezes().len());
         out.gauge(
+            "shanraq_owners_are_customers",
+            "1 if confirmed hits and monitoring cover all accounts of an owner.",
+        )
+        .value(u8::from(compliance.owners_are_customers()));
+        out.gauge(
             "shanraq_aml_lag_seconds",
             "How far transaction monitoring is behind the ledger.",
         )

@@ -8,6 +8,9 @@ use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The `user_data_32` of the clearing accounts that payment files open. They have an owner, but no customer.
+const CLEARING_ACCOUNT: u32 = 2;
+
 /// What the controls protect, as of one time.
 pub(crate) struct Protection {
     pub controls: Arc<Controls>,
@@ -96,9 +99,14 @@ impl Protection {
     }
 
     /// Why the text that the account shares with others must be kept. A case names one of the bank's own accounts only
-    /// as the other side of a payment.
+    /// as the other side of a payment. Reconciling a customer's account does not make it the bank's.
     pub(crate) fn of_co_owner(&self, account: &Account) -> Option<Obstacle> {
-        self.first_reason(account, !self.bank_accounts.contains(&account.id.0))
+        let is_customers = self.controls.compliance().customer_of(account).is_some()
+            && account.user_data_32 != CLEARING_ACCOUNT;
+        self.first_reason(
+            account,
+            is_customers || !self.bank_accounts.contains(&account.id.0),
+        )
     }
 
     pub(crate) fn of_text(&self, text: &SharedText) -> Option<Obstacle> {

@@ -1,6 +1,6 @@
 //! Applies commands that have passed [`Controls::refusal`].
 
-use crate::compliance::{ComplianceAction, Stamp, freeze_item};
+use crate::compliance::{ComplianceAction, Stamp, customer_freeze_item, freeze_item};
 use crate::content::ExternalValue;
 use crate::privacy::PrivacyAction;
 use crate::refusal::is_approver;
@@ -127,9 +127,7 @@ impl Controls {
             Action::UseApproval { proposal } => self.use_approval(*proposal, now),
             Action::Recovery(action) => self.apply_recovery(access, now, actor, action),
             Action::Compliance(action) => {
-                if let ComplianceAction::Freeze { account, .. } = action {
-                    self.outdate_proposals(now, &freeze_item(*account));
-                }
+                self.outdate_unfreezing(now, action);
                 let last_case_id = self.last_case_id();
                 let closed_before = self.compliance.closed_case_count();
                 self.compliance.apply(now.0, actor, last_case_id, action);
@@ -148,6 +146,22 @@ impl Controls {
                 }
                 self.privacy.apply(Stamp { by: actor, at: now.0 }, action);
             }
+        }
+    }
+
+    /// An approver must not end a freeze whose newest cause the maker did not know.
+    pub(crate) fn outdate_unfreezing(&mut self, now: TimestampNs, action: &ComplianceAction) {
+        match action {
+            ComplianceAction::Freeze { account, .. } => self.outdate_proposals(now, &freeze_item(*account)),
+            ComplianceAction::FreezeCustomer { owner, .. } => {
+                self.outdate_proposals(now, &customer_freeze_item(*owner))
+            }
+            ComplianceAction::ConfirmHit { customers, .. } => {
+                for owner in customers {
+                    self.outdate_proposals(now, &customer_freeze_item(*owner));
+                }
+            }
+            _ => {}
         }
     }
 

@@ -178,6 +178,11 @@ impl Command {
     #[must_use]
     pub fn first_rules_version(&self) -> u32 {
         match &self.action {
+            Action::Compliance(ComplianceAction::FreezeCustomer { .. }) => ledger::PARTIES_SINCE,
+            Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {
+                ledger::PARTIES_SINCE
+            }
+            Action::Recovery(RecoveryAction::Carry(restriction)) => restriction.first_rules_version(),
             Action::Compliance(ComplianceAction::MappingTimeZone(_)) => crate::TIME_ZONE_SINCE,
             Action::Compliance(
                 ComplianceAction::ConfirmHit { .. } | ComplianceAction::RevokeClearance { .. },

@@ -146,6 +146,9 @@ impl Setting {
                 crate::compliance::DECISIONS_SINCE
             }
             Self::Compliance(ComplianceSetting::Chart(_)) => crate::compliance::CHART_SINCE,
+            Self::Compliance(
+                ComplianceSetting::UnfreezeCustomer { .. } | ComplianceSetting::OwnersAreCustomers(_),
+            ) => ledger::PARTIES_SINCE,
             Self::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Self::Privacy(_) => ledger::PRIVACY_SINCE,
             Self::Allow(_) | Self::BeginReplay(_) | Self::WaiveReplay => ledger::RECOVERY_SINCE,

@@ -252,9 +252,12 @@ impl Controls {
         }
         let transfers = request.content.transfers().map_or(&[][..], |it| &it.events);
         let mut totals = BTreeMap::new();
-        for transfer in transfers {
-            let total: &mut u128 = totals.entry(transfer.ledger.0).or_default();
-            *total = total.saturating_add(crate::protection::new_amount(transfer));
+        if let Some(events) = request.content.transfers() {
+            for index in 0..transfers.len() {
+                let committed = crate::protection::commitment(events, index);
+                let total: &mut u128 = totals.entry(committed.ledger.0).or_default();
+                *total = total.saturating_add(committed.amount.0);
+            }
         }
         self.last_proposal += 1;
         let proposal = Proposal {

@@ -6,8 +6,8 @@ use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
 use access::{Access, Change, ChangeResult};
-use ledger::envelope::ciphertext;
-use ledger::{ActorId, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
+use ledger::envelope::{PartyChange, ciphertext};
+use ledger::{ActorId, Amount, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -147,15 +147,15 @@ struct ChainSums {
 
 impl ChainSums {
     /// Adds the transfer at `index`, and returns the larger of its two accounts' sums. Indexes must ascend.
-    fn add(&mut self, transfers: &[Transfer], index: usize) -> u128 {
+    fn add(&mut self, events: &Events<Transfer>, index: usize) -> u128 {
         let is_linked = |transfer: &Transfer| transfer.flags.contains(TransferFlags::LINKED);
-        if !transfers[std::mem::replace(&mut self.last, index)..index]
+        if !events.events[std::mem::replace(&mut self.last, index)..index]
             .iter()
             .all(is_linked)
         {
             self.sums.clear();
         }
-        let transfer = &transfers[index];
+        let transfer = &commitment(events, index);
         if self.sums.is_empty() && !is_linked(transfer) {
             return transfer.amount.0;
         }
@@ -187,12 +187,20 @@ fn is_in_same_chain(one: (&[Transfer], usize), other: (&[Transfer], usize)) -> b
     neighbourhood(one) == neighbourhood(other)
 }
 
-/// The most that a transfer can newly commit. Posting or voiding commits nothing, because the hold was judged.
-pub(crate) fn new_amount(transfer: &Transfer) -> u128 {
+/// The transfer at `index`, with the most that it can newly commit as its amount. Posting or voiding commits nothing,
+/// because the hold was judged, unless the post names another party.
+pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
     let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
-    match transfer.flags.intersects(resolves_hold) {
-        true => 0,
-        false => transfer.amount.0,
+    let transfer = &events.events[index];
+    if !transfer.flags.intersects(resolves_hold) {
+        return *transfer;
+    }
+    match metadata_at(events, index).and_then(|stored| PartyChange::split(stored).0) {
+        Some(change) => change.resolve(transfer),
+        None => Transfer {
+            amount: Amount(0),
+            ..*transfer
+        },
     }
 }
 
@@ -264,10 +272,10 @@ impl Controls {
             if !is_new(index)? {
                 continue;
             }
-            let Transfer { amount, ledger, .. } = events.events[index];
+            let Transfer { amount, ledger, .. } = commitment(events, index);
             if rule
                 .amount_max
-                .is_some_and(|limit| chain.add(&events.events, index) > limit)
+                .is_some_and(|limit| chain.add(events, index) > limit)
             {
                 return Ok(Some(Reason::Amount));
             }
@@ -291,17 +299,14 @@ impl Controls {
         events: &'a Events<Transfer>,
     ) -> impl Iterator<Item = (usize, &'a AmountRule)> {
         let name = access.actor(actor).map_or("", |user| &user.name);
-        events
-            .events
-            .iter()
-            .enumerate()
-            .filter_map(move |(index, transfer)| {
-                let rule = self.approval()?.amounts.get(&transfer.ledger.0)?;
-                let is_limited = new_amount(transfer) > 0
-                    && !rule.exempt.contains(name)
-                    && !self.is_approved_payment(now, actor, events, index);
-                is_limited.then_some((index, rule))
-            })
+        (0..events.events.len()).filter_map(move |index| {
+            let transfer = commitment(events, index);
+            let rule = self.approval()?.amounts.get(&transfer.ledger.0)?;
+            let is_limited = transfer.amount.0 > 0
+                && !rule.exempt.contains(name)
+                && !self.is_approved_payment(now, actor, events, index);
+            is_limited.then_some((index, rule))
+        })
     }
 
     /// Whether the transfer is in a payment file that was approved for this maker. Its due time is not compared,
@@ -369,7 +374,7 @@ impl Controls {
         let mut totals = BTreeMap::new();
         for (index, _) in self.limited_transfers(access, now, actor, events) {
             if result_at(index) == CreateTransferResult::Created {
-                let Transfer { amount, ledger, .. } = events.events[index];
+                let Transfer { amount, ledger, .. } = commitment(events, index);
                 let total = totals
                     .entry(ledger.0)
                     .or_insert_with(|| self.daily_total(actor, ledger.0, now));

@@ -40,7 +40,7 @@ struct Snapshot {
     unsettled_intents: Option<(u64, u64)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     ended_keys: Vec<(String, u64)>,
-    #[serde(default, skip_serializing_if = "Compliance::is_unused")]
+    #[serde(default, skip_serializing_if = "Compliance::is_default")]
     compliance: Compliance,
     #[serde(default, skip_serializing_if = "Privacy::is_unused")]
     privacy: Privacy,

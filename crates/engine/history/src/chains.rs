@@ -2,7 +2,7 @@
 
 use crate::view::{RecordKind, RecordReader};
 use crate::{HistoryError, Reader};
-use ledger::{Row, RowKind, RowNumber, TransferFlags, TransferId};
+use ledger::{Row, RowKind, RowNumber, Transfer, TransferFlags, TransferId};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn is_linked(row: &Row) -> bool {
@@ -44,6 +44,37 @@ impl Reader {
     /// # Errors
     /// [`HistoryError`] when the files cannot be read.
     pub fn chain(&self, id: TransferId) -> Result<Vec<TransferId>, HistoryError> {
+        Ok(self.legs(id)?.iter().map(|leg| leg.id).collect())
+    }
+
+    /// Those of these transfers whose chain debits several accounts and credits several, in their ledger. Reads each
+    /// chain once.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn pooled_legs(&self, ids: &[TransferId]) -> Result<Vec<TransferId>, HistoryError> {
+        let (mut unread, mut pooled) = (BTreeSet::new(), Vec::new());
+        unread.extend(ids.iter().copied());
+        while let Some(id) = unread.pop_first() {
+            // The legs that a transaction has in one ledger are consecutive.
+            for legs in self.legs(id)?.chunk_by(|a, b| a.ledger == b.ledger) {
+                let is_pooled = legs
+                    .iter()
+                    .any(|it| it.debit_account_id != legs[0].debit_account_id)
+                    && legs
+                        .iter()
+                        .any(|it| it.credit_account_id != legs[0].credit_account_id);
+                for leg in legs {
+                    if (unread.remove(&leg.id) || leg.id == id) && is_pooled {
+                        pooled.push(leg.id);
+                    }
+                }
+            }
+        }
+        Ok(pooled)
+    }
+
+    fn legs(&self, id: TransferId) -> Result<Vec<Transfer>, HistoryError> {
         let Some(member) = self.lookup_transfers(&[id])?.pop().flatten() else {
             return Ok(Vec::new());
         };
@@ -53,14 +84,14 @@ impl Reader {
         while first > 0 && is_linked(&rows.row(first - 1)?.0) {
             first -= 1;
         }
-        let mut ids = Vec::new();
+        let mut legs = Vec::new();
         for number in first..view.end(RecordKind::Rows) {
             let (row, _) = rows.row(number)?;
-            ids.push(row.transfer.id);
+            legs.push(row.transfer);
             if !is_linked(&row) {
                 break;
             }
         }
-        Ok(ids)
+        Ok(legs)
     }
 }

@@ -73,7 +73,7 @@ pub use node::sharding::{
 pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus, run_query};
 pub use node::{TextInventory, UnbookedState, UnbookedText};
 pub use options::NodeOptions;
-pub use preconditions::{Preconditions, Proposer, Screened};
+pub use preconditions::{Preconditions, Proposer, Screened, first_to_pay};
 pub use priority::{Priority, run_at_low_priority};
 pub use reads::{AccountRange, LedgerView};
 pub use recent::EncryptedFeed;

@@ -5,7 +5,7 @@
 //! no longer holds.
 
 use crate::IdempotencyMarkers;
-use ledger::{AccountId, Archive, ArchiveFault, TransferId};
+use ledger::{AccountId, Archive, ArchiveFault, Transfer, TransferFlags, TransferId};
 use state::State;
 
 /// What must hold for a request to be applied.
@@ -37,6 +37,15 @@ pub struct Screened {
     /// The revision of the lists and settings that was used.
     pub revision: u64,
     pub findings: Vec<controls::compliance::Finding>,
+}
+
+/// The transfer for which the text of the first of these is screened. A void moves no money, but the transfers that are
+/// linked to it can inherit its text.
+#[must_use]
+pub fn first_to_pay(transfers: &[Transfer]) -> Option<&Transfer> {
+    let linked_void = TransferFlags::LINKED | TransferFlags::VOID_PENDING_TRANSFER;
+    let first = transfers.iter().find(|it| !it.flags.contains(linked_void));
+    first.filter(|it| !it.flags.contains(TransferFlags::VOID_PENDING_TRANSFER))
 }
 
 /// What a proposal records besides its content; see [`controls::NewProposal`].

@@ -31,6 +31,8 @@ pub enum Collection {
     /// The id of the account that has a number. The key is the number's hash. It is derived from
     /// [`Self::AccountNumbers`], and no command writes it.
     NumberHolders = 8,
+    /// A label or a mapping that was replaced. The key is the time of its replacement. No command writes it.
+    EarlierVersions = 9,
 }
 
 impl Collection {
@@ -46,6 +48,7 @@ impl Collection {
             Self::WebhookProgress,
             Self::AccountNumbers,
             Self::NumberHolders,
+            Self::EarlierVersions,
         ]
         .into_iter()
         .find(|collection| *collection as u8 == code)
@@ -84,8 +87,13 @@ pub struct Command {
 }
 
 impl Records {
-    /// Applies a command whose first document gets `first_timestamp`.
+    /// Applies a command whose first document gets `first_timestamp`, without keeping what it replaces.
     pub fn apply(&mut self, first_timestamp: TimestampNs, command: &Command) {
+        self.apply_under(ledger::RECORDS_SINCE, first_timestamp, command);
+    }
+
+    /// Like [`Self::apply`], but keeps the [earlier versions](Self::earlier_versions) if the rules have them.
+    pub fn apply_under(&mut self, rules_version: u32, first_timestamp: TimestampNs, command: &Command) {
         for (timestamp, put) in (first_timestamp.0..).zip(&command.documents) {
             self.changed_at = TimestampNs(timestamp);
             let document = Document {
@@ -94,6 +102,12 @@ impl Records {
             };
             match put.collection {
                 Collection::AccountNumbers | Collection::NumberHolders => self.insert_number(put, document),
+                Collection::AccountLabels | Collection::PaymentMapping
+                    if rules_version >= ledger::PARTIES_SINCE =>
+                {
+                    self.insert_version(command.actor, put, document);
+                }
+                Collection::EarlierVersions => {}
                 collection => self.insert_document(collection, put.key, document),
             }
         }

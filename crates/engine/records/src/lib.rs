@@ -12,6 +12,7 @@ mod receipts;
 mod refund_table;
 mod refunds;
 mod snapshot;
+mod versions;
 
 pub use documents::{
     Collection, Command, DOCUMENTS_PER_COMMAND_MAX, Document, PutDocument, SHARED_DURABILITY_SINCE,
@@ -19,6 +20,7 @@ pub use documents::{
 pub use numbers::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
 pub use refunds::{RefundRefusal, is_refundable, refund_of};
 pub use snapshot::RestoreError;
+pub use versions::EarlierVersion;
 
 use ledger::TimestampNs;
 use rpds::RedBlackTreeMapSync;

@@ -11,7 +11,7 @@ use records::Collection;
 #[must_use]
 pub fn document_kind(collection: Collection) -> ChangeKind {
     match collection {
-        Collection::AccountLabels => ChangeKind::AccountLabel,
+        Collection::AccountLabels | Collection::EarlierVersions => ChangeKind::AccountLabel,
         Collection::AccountNumbers | Collection::NumberHolders => ChangeKind::AccountNumber,
         Collection::PaymentMapping => ChangeKind::PaymentMapping,
         Collection::ImportReceipts => ChangeKind::ImportReceipt,

@@ -9,6 +9,7 @@
 #![deny(missing_docs)]
 
 mod command;
+mod customers;
 mod kinds;
 mod pinned;
 mod replayed;
@@ -209,6 +210,10 @@ impl State {
     /// # Panics
     /// If [`State::can_activate_rules`] returns `false`.
     pub fn activate_rules(&mut self, version: u32) {
+        if version >= ledger::PARTIES_SINCE && version > self.rules_version() && self.last_timestamp().0 == 0
+        {
+            self.controls.begin_with_customers();
+        }
         self.ledger.follow_rules(version);
         self.usage.follow_rules(version);
     }
@@ -227,6 +232,19 @@ impl State {
     /// # Errors
     /// [`ArchiveFault`], as for [`Ledger::apply`]. The state must then be discarded.
     pub fn apply<A: Archive>(
+        &mut self,
+        archive: &A,
+        now: TimestampNs,
+        command: &Command,
+        outcome: &mut Outcome,
+    ) -> Result<(), ArchiveFault> {
+        let covered = self.covered_by_customer_freezes();
+        self.route(archive, now, command, outcome)?;
+        self.extend_customer_freezes(covered);
+        Ok(())
+    }
+
+    fn route<A: Archive>(
         &mut self,
         archive: &A,
         now: TimestampNs,
@@ -271,7 +289,8 @@ impl State {
                 self.records.record_refunds(outcome);
             }
             Command::Documents(command) => {
-                self.records.apply(first_timestamp, command);
+                self.records
+                    .apply_under(self.rules_version(), first_timestamp, command);
                 self.advance_time(self.records.changed_at(), outcome);
                 outcome.timestamp = first_timestamp;
             }

@@ -39,6 +39,8 @@ enum Update {
     Numbers(Vec<((u128, u128), EncryptedMetadata)>),
     /// Encrypted durability settings, by ledger.
     Durabilities(Vec<(u128, EncryptedMetadata)>),
+    /// To and from shard 0: accounts of frozen customers, each with its owner.
+    FrozenAccounts(Vec<(u128, u128)>),
 }
 enum_codec! {
     Update {
@@ -50,6 +52,7 @@ enum_codec! {
         6 => Findings(command),
         7 => Numbers(numbers),
         8 => Durabilities(settings),
+        9 => FrozenAccounts(accounts),
     }
 }
 
@@ -263,6 +266,14 @@ impl State {
         self.send([ShardId::FIRST], &Update::Findings(command.encode().into()));
     }
 
+    pub(crate) fn announce_frozen_accounts(&mut self, accounts: Vec<(u128, u128)>) {
+        let update = Update::FrozenAccounts(accounts);
+        match self.is_added_shard() {
+            true => self.send([ShardId::FIRST], &update),
+            false => self.replicate(|| update),
+        }
+    }
+
     fn apply_replicated_documents(&mut self, now: TimestampNs, documents: Vec<PutDocument>) {
         let actor = ActorId(0);
         self.records
@@ -320,6 +331,10 @@ impl State {
                     .into_document()
                 });
                 self.apply_replicated_documents(now, documents.collect());
+            }
+            Update::FrozenAccounts(accounts) => {
+                self.controls.freeze_with_customers(now, &accounts);
+                self.replicate(|| Update::FrozenAccounts(accounts));
             }
             Update::Findings(command) => {
                 let command = decode_controls_command(&command)?;

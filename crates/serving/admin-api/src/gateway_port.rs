@@ -197,10 +197,11 @@ impl GatewayPort {
             return Ok(());
         };
         let metadata = indexed(plan.iter().map(|new| &new.metadata));
-        let events = self
-            .state
-            .gateway
-            .build_events(plan.iter().map(|new| new.transfer).collect(), metadata)?;
+        let events = self.state.gateway.build_transfers(
+            plan.iter().map(|new| new.transfer).collect(),
+            metadata,
+            Vec::new(),
+        )?;
         let step = self.step(UPLOAD, self.call.deadline);
         self.wait(async move {
             step.gateway
@@ -271,7 +272,7 @@ fn indexed<'a>(metadata: impl Iterator<Item = &'a Option<String>>) -> Vec<(u32, 
 
 impl LedgerPort for GatewayPort {
     fn create_accounts(&mut self, accounts: &[NewAccount]) -> Result<Vec<AccountReply>, PortError> {
-        let events = self.state.gateway.build_events(
+        let events = self.state.gateway.build_accounts(
             accounts.iter().map(|new| new.account).collect(),
             indexed(accounts.iter().map(|new| &new.metadata)),
         );
@@ -289,7 +290,10 @@ impl LedgerPort for GatewayPort {
         let metadata = indexed(transfers.iter().map(|new| &new.metadata));
         let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
         self.require_may_book(UPLOAD, &transfers)?;
-        let events = self.state.gateway.build_events(transfers, metadata);
+        let events = self
+            .state
+            .gateway
+            .build_transfers(transfers, metadata, Vec::new());
         let events = events.map_err(|error| self.fail(error.into()))?;
         let holder = self.locks.as_ref().filter(|it| it.has_keys).map(|it| it.holder);
         let input = (events, self.key.clone());
@@ -611,6 +615,9 @@ impl StatementPort for GatewayPort {
             } else {
                 RowKind::Applied
             },
+            pooled_in: entry
+                .transaction_id
+                .filter(|_| entry.facts.as_ref().is_some_and(|it| it.is_pooled)),
             transfer: entry.transfer,
             metadata: Some(
                 api::views::take_payment_facts(&mut entry).into_statement_metadata(entry.metadata.as_deref()),

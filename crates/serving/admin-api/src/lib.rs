@@ -27,6 +27,7 @@ mod shared;
 mod statements;
 mod status;
 mod table;
+mod versions;
 mod webhooks;
 
 #[cfg(test)]

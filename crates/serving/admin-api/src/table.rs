@@ -40,6 +40,8 @@ const AREAS: &[fn() -> Vec<Endpoint>] = &[
     compliance::screening::endpoints,
     compliance::limits::endpoints,
     compliance::freezes::endpoints,
+    compliance::customers::endpoints,
+    crate::versions::endpoints,
     compliance::monitoring::endpoints,
     compliance::cases::endpoints,
     compliance::clearances::endpoints,

@@ -53,6 +53,7 @@ pub mod time_zone;
 pub mod transactions;
 pub mod transfers;
 pub mod values;
+pub mod versions;
 
 #[cfg(test)]
 mod tests;

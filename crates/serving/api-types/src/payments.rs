@@ -18,6 +18,12 @@ pub struct Party {
     /// The BIC or clearing system member id that the payment states.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bank: Option<String>,
+    /// The town of the address that the payment states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub town: Option<String>,
+    /// The country of that address, as stated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub country: Option<String>,
 }
 
 /// The fields of a stored transfer that describe its payment.
@@ -42,9 +48,18 @@ pub struct PaymentFacts {
     /// Whether what it inherits is missing, because its home shard could not be reached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// Whether its two accounts were paired by position, so that neither is the other's counterparty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pooled: bool,
 }
 
 impl PaymentFacts {
+    /// The transaction whose transfers on one side of an account add up to one posting.
+    #[must_use]
+    pub fn pooled_in(&self) -> Option<u128> {
+        self.transaction_id.filter(|_| self.pooled).map(|id| id.0)
+    }
+
     /// The transfer's `own` metadata together with these facts, under the keys that statements read.
     #[must_use]
     pub fn into_statement_metadata(self, own: Option<&[u8]>) -> String {

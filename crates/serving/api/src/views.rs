@@ -184,15 +184,13 @@ pub fn account(LabeledAccount { view, label, number }: LabeledAccount) -> Result
 /// Takes the facts of its payment out of a row.
 pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
     let facts = *view.facts.take().unwrap_or_default();
-    let party = |auth::Party {
-                     name,
-                     account_number,
-                     bank,
-                 }| {
+    let party = |it: auth::Party| {
         Some(Party {
-            name,
-            account_number,
-            bank,
+            name: it.name,
+            account_number: it.account_number,
+            bank: it.bank,
+            town: it.town,
+            country: it.country,
         })
         .filter(|it| *it != Party::default())
     };
@@ -205,6 +203,7 @@ pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
         creditor: party(facts.creditor),
         inherited_metadata: Some(facts.inherited_metadata).filter(|it| !it.is_empty()),
         incomplete: facts.is_incomplete,
+        pooled: facts.is_pooled,
     }
 }
 

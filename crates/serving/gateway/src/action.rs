@@ -142,6 +142,25 @@ impl Action {
         }
     }
 
+    /// The operations with the same permission whose effect this one can have. A `forbid` that names one of them applies to
+    /// this one too. Every reversal is a refund, and refunding a transaction without amounts reverses it.
+    pub(crate) fn same_effect_as(&self) -> &'static [&'static str] {
+        match self.name {
+            "refundTransfer" => &["refundTransaction"],
+            "refundTransaction" => &["refundTransfer", "reverseTransfer", "reverseTransaction"],
+            "reverseTransfer" => &["refundTransfer", "refundTransaction", "reverseTransaction"],
+            "reverseTransaction" => &["refundTransfer", "refundTransaction", "reverseTransfer"],
+            "describeAccount" => &["describeAccounts"],
+            "describeAccounts" => &["describeAccount"],
+            "getPayment" | "queryPayments" => &["getTransfer", "getTransaction"],
+            "issueStatement" => &["getStatement"],
+            "freezeCustomer" => &["freezeAccount"],
+            "unfreezeCustomer" => &["unfreezeAccount"],
+            "getCustomer" | "listFrozenCustomers" => &["listFreezes"],
+            _ => &[],
+        }
+    }
+
     /// The operation as policies see it.
     #[must_use]
     pub fn to_policy_action(&self) -> policy::Action {

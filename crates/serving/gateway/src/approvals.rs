@@ -3,7 +3,7 @@
 
 use crate::action::{APPROVE_PROPOSAL, GET_APPROVAL_RULES, LOOKUP_TRANSFERS};
 use crate::gateway::unexpected_reply;
-use crate::{AuthError, Caller, Gateway, Permission, Request};
+use crate::{AuthError, Caller, Gateway, Payments, Permission, Request};
 use access::ActorKind;
 use controls::contract::{Approval, ChangeKind};
 use controls::{
@@ -12,7 +12,8 @@ use controls::{
 };
 use data_encoding::BASE64;
 use http::HeaderMap;
-use ledger::{CONTROLS_SINCE, Events, Height, Transfer};
+use ledger::envelope::PartyChange;
+use ledger::{CONTROLS_SINCE, Height, Transfer};
 use node::SubmitError;
 use node::{Proposer, Reply, RequestBody, SystemClock};
 use std::collections::BTreeSet;
@@ -35,6 +36,8 @@ pub struct VisibleProposal {
     pub approver_part: Option<String>,
     /// The controls that refused its stored transfers. Only [`Gateway::proposal`] looks them up.
     pub refused_by: BTreeSet<&'static str>,
+    /// What it changes, old and new. Only [`Gateway::proposal`] works them out.
+    pub effects: Vec<controls::Difference>,
 }
 
 pub(crate) fn wants_proposal(headers: &HeaderMap) -> Result<Option<bool>, AuthError> {
@@ -190,7 +193,7 @@ impl Gateway {
         &self,
         request: Request<'_>,
         sha256: String,
-        events: Events<Transfer>,
+        plan: Payments,
     ) -> Result<(), AuthError> {
         // The approval books nothing by itself, so this is safe for a program that did not ask for it.
         let mut caller = request.caller.clone();
@@ -200,7 +203,10 @@ impl Gateway {
                 caller: &caller,
                 ..request
             },
-            RequestBody::CheckPaymentFile { sha256, events },
+            RequestBody::CheckPaymentFile {
+                sha256,
+                events: plan.stored,
+            },
         )
         .await
         .map(drop)
@@ -249,7 +255,7 @@ impl Gateway {
             };
             self.act(request, Action::Propose(Box::new(proposal))).await?;
         }
-        self.visible_proposal(request, pending().ok_or(AuthError::ResponseLost)?)
+        self.proposal(request, pending().ok_or(AuthError::ResponseLost)?.id)
             .await
     }
 
@@ -284,6 +290,9 @@ impl Gateway {
         let proposal = proposal.filter(|it| self.may_see(request.caller, it));
         let proposal = proposal.ok_or(AuthError::NotFound("proposal"))?;
         let mut visible = self.visible_proposal(request, proposal.clone()).await?;
+        if visible.shows_content {
+            visible.effects = self.proposal_effects(request, &visible).await?;
+        }
         if let Some(events) = proposal.request.content.transfers()
             && visible.shows_content
             && !proposal.refused.is_empty()
@@ -342,11 +351,17 @@ impl Gateway {
             shows_content,
             obstacle,
             refused_by: BTreeSet::new(),
+            effects: Vec::new(),
         })
     }
 
     /// Proposed transfers are shown only to a caller who could read all of them once they are booked.
     async fn shows_content(&self, request: Request<'_>, proposal: &Proposal) -> Result<bool, AuthError> {
+        if let Content::Setting(Setting::Allow(operation)) = &proposal.request.content
+            && let Some(is_shown) = self.shows_operation(request, operation).await?
+        {
+            return Ok(is_shown);
+        }
         let Some(events) = proposal.request.content.transfers() else {
             // A maker may have logged in with only a password, or may use a key with a narrow scope.
             let mut actions = self.authorizer.actions.iter();
@@ -402,7 +417,12 @@ impl Gateway {
             let accounts = crate::HasAccounts::accounts(transfer);
             let (metadata, _) = self.node.read_text(accounts, encrypted)?;
             let (_, reference) = self.node.read_annotations(accounts, encrypted)?;
-            Ok((*transfer, metadata, reference))
+            let party_change = encrypted.and_then(|it| PartyChange::split(it).0);
+            Ok((
+                party_change.map_or(*transfer, |it| it.resolve(transfer)),
+                metadata,
+                reference,
+            ))
         };
         events
             .events

@@ -55,7 +55,7 @@ impl Gateway {
             _ => return Ok(None),
         };
         let deadline = Instant::now() + SCREENING_TIMEOUT;
-        let mut subjects = payment_subjects(events);
+        let mut subjects = payment_subjects(events, &[]);
         let mut payments: Vec<&mut Transfer> = subjects
             .iter_mut()
             .filter_map(|it| it.transfer.as_mut())

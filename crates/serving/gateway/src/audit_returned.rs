@@ -33,6 +33,7 @@ fn with_accounts(transfer: &Transfer) -> impl Iterator<Item = Subject> + use<> {
 impl Request<'_> {
     pub(crate) fn note_rows(&self, rows: &[VisibleTransfer]) {
         self.note_all(rows.iter().map(subject_of));
+        self.note_revealed(rows.iter().map(|it| &it.transfer));
     }
 
     pub(crate) fn note_unapplied<'t>(&self, transfers: impl Iterator<Item = &'t Transfer>) {
@@ -76,6 +77,7 @@ impl Gateway {
             match &entry.body {
                 FeedBody::Transfers(events)
                     if events.len() > WRITE_IDS_MAX
+                        && !request.is_from_person()
                         && events.iter().all(|it| it.result == CreateTransferResult::Created)
                         && is_consecutive(&self.node, events.iter().map(|it| &it.event)) =>
                 {
@@ -85,6 +87,7 @@ impl Gateway {
                 FeedBody::Transfers(events) => {
                     for it in events {
                         match it.result == CreateTransferResult::Created
+                            && !request.is_from_person()
                             && !it.event.flags.contains(TransferFlags::SCHEDULED)
                         {
                             true => subjects.push((SubjectKind::Transfer, it.event.id.0)),

@@ -65,7 +65,7 @@ impl Gateway {
         }
     }
 
-    /// Notes the accounts that a legal hold covers through their owner. A shard that is down must not prevent the hold.
+    /// Notes the accounts that a legal hold or a freeze covers through their owner. A shard that is down must not prevent it.
     pub(crate) async fn note_owner(&self, request: Request<'_>, owner: Option<u128>) {
         let Some(owner) = owner.filter(|it| *it != 0 && request.caller.audit_notes.is_some()) else {
             return;
@@ -109,6 +109,15 @@ impl Gateway {
             | Action::Set(Setting::Compliance(
                 ComplianceSetting::Unfreeze { account, .. } | ComplianceSetting::ResetReconciliation(account),
             )) => vec![*account],
+            Action::Compliance(ComplianceAction::FreezeCustomer { owner, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { owner, .. })) => {
+                let controls = self.node.controls();
+                let frozen = controls
+                    .compliance()
+                    .freezes()
+                    .filter(|(_, it)| it.customer == Some(*owner));
+                frozen.map(|(id, _)| *id).collect()
+            }
             Action::Set(Setting::Compliance(ComplianceSetting::Limit { ledger, .. })) => {
                 vec![(*ledger).into()]
             }

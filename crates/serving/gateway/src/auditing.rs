@@ -35,6 +35,8 @@ pub struct AuditNotes {
 #[derive(Debug, Default)]
 struct Collected {
     subjects: Vec<Subject>,
+    /// The accounts among them that a read has shown as a side of a transfer.
+    revealed: HashSet<u128>,
     /// The id and the two accounts of each transfer of the latest large write.
     batch: Vec<[u128; 3]>,
     /// For how many other transfers the first one of that write stands.
@@ -166,6 +168,32 @@ impl Request<'_> {
         } else if COMPOUND_READS.contains(&notes.operation) {
             notes.add_all(subjects.into_iter().filter(|it| it.0 == SubjectKind::Transfer));
         }
+    }
+
+    /// Adds the accounts of transfers that a person reads, so that `bulk_read` counts them. For other callers, the search
+    /// resolves a transfer to its accounts.
+    pub(crate) fn note_revealed<'t>(&self, transfers: impl Iterator<Item = &'t Transfer>) {
+        let Some(notes) = self
+            .caller
+            .audit_notes
+            .as_ref()
+            .filter(|it| self.is_from_person() && audit::is_read(it.operation))
+        else {
+            return;
+        };
+        let mut collected = notes.lock();
+        for id in transfers.flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0]) {
+            let subject = (SubjectKind::Account, id);
+            if id != 0 && collected.subjects.first() != Some(&subject) && collected.revealed.insert(id) {
+                collected.subjects.push(subject);
+            }
+        }
+    }
+
+    pub(crate) fn is_from_person(&self) -> bool {
+        self.caller
+            .actor()
+            .is_some_and(|it| it.kind == access::ActorKind::Person)
     }
 
     /// Like [`Self::note`], without the ids that the record has already.

@@ -163,11 +163,12 @@ fn evaluator_via(
         _ => (action, action.equivalent),
     };
     let [equivalent, via] = [equivalent, via].map(|other| other.map(Action::to_policy_action));
-    let grant = policies.grant(
-        user,
-        &action.to_policy_action(),
-        [equivalent.as_ref(), via.as_ref()],
-    );
+    let own = action.to_policy_action();
+    let mut others = [equivalent, via, None, None, None];
+    for (index, &name) in action.same_effect_as().iter().enumerate() {
+        others[2 + index] = Some(policy::Action { name, ..own });
+    }
+    let grant = policies.grant(user, &own, others.each_ref().map(Option::as_ref));
     grant.evaluator(environment)
 }
 

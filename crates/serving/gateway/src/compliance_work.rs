@@ -2,9 +2,9 @@
 //!
 //! Cases, limits and reconciliations cannot be filtered by account, so they need a caller who may read all books.
 
-use crate::books::Write;
+use crate::books::{StatedText, Write, text_at};
 use crate::{AuthError, Gateway, Request};
-use compliance::{Service, StatementImport, Subject};
+use compliance::{Service, StatementImport, Subject, SubjectText};
 use controls::compliance::{
     CaseStatus, CaseStep, ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter, DECISIONS_SINCE,
     LimitSubject, Target,
@@ -25,28 +25,28 @@ use std::time::{Duration, Instant};
 /// How long a request that posts a hold waits for a rescreen, before the client is told to retry.
 const RESCREEN_WAIT: Duration = Duration::from_secs(2);
 
-/// The transfers that have metadata. A void moves no money, so it always passes.
-pub(crate) fn payment_subjects(transfers: &Events<Transfer>) -> Vec<Subject> {
-    let with_metadata = transfers
-        .metadata
-        .iter()
-        .filter(|at| at.has_text())
-        .map(|at| (transfers.events[at.index as usize], &at.sealed));
-    with_metadata
-        .filter(|(transfer, _)| !transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER))
-        .map(|(transfer, metadata)| Subject {
+/// The transfers that have metadata. Those that are not among `texts` are decrypted.
+pub(crate) fn payment_subjects(transfers: &Events<Transfer>, texts: &[StatedText]) -> Vec<Subject> {
+    let with_text = transfers.metadata.iter().filter(|at| at.has_text());
+    let subjects = with_text.filter_map(|at| {
+        let transfer = *node::first_to_pay(&transfers.events[at.index as usize..])?;
+        Some(Subject {
             target: Target::Payment(transfer.id.0),
             transfer: Some(transfer),
-            metadata: metadata.clone(),
+            text: match text_at(texts, at.index as usize) {
+                Some(stated) => SubjectText::Stated(stated.clone()),
+                None => SubjectText::Stored(at.sealed.clone()),
+            },
         })
-        .collect()
+    });
+    subjects.collect()
 }
 
 pub(crate) fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Subject {
     Subject {
         target: Target::Holder(account),
         transfer: None,
-        metadata: metadata.clone(),
+        text: SubjectText::Stored(metadata.clone()),
     }
 }
 
@@ -67,9 +67,11 @@ impl Gateway {
     ) -> Result<Option<Screened>, AuthError> {
         let subjects = match write {
             Write::Transfers(transfers) => {
-                let (screened, named) = self.screen_transfers(request, transfers, is_refund).await?;
+                let (screened, named) = self
+                    .screen_transfers(request, transfers, &transfers.texts, is_refund)
+                    .await?;
                 // Text that could not be screened may well have had names.
-                if !is_refund && (screened.is_some() || payment_subjects(transfers).is_empty()) {
+                if !is_refund && (screened.is_some() || payment_subjects(transfers, &[]).is_empty()) {
                     self.compliance.count_payments(&transfers.events, &named);
                 }
                 return Ok(screened);
@@ -100,9 +102,10 @@ impl Gateway {
                     subjects.push(Subject {
                         target: Target::Payment(refund.id.0),
                         transfer: Some(*refund),
-                        metadata: self
-                            .node
-                            .encrypt_metadata(view.metadata.as_deref().unwrap_or(b"{}")),
+                        text: SubjectText::Stored(
+                            self.node
+                                .encrypt_metadata(view.metadata.as_deref().unwrap_or(b"{}")),
+                        ),
                     });
                 }
             }
@@ -118,6 +121,7 @@ impl Gateway {
         &self,
         request: Request<'_>,
         transfers: &Events<Transfer>,
+        texts: &[StatedText],
         is_refund: bool,
     ) -> Result<(Option<Screened>, Vec<Target>), AuthError> {
         if transfers
@@ -134,7 +138,7 @@ impl Gateway {
             )
             .await;
         }
-        let mut subjects = payment_subjects(transfers);
+        let mut subjects = payment_subjects(transfers, texts);
         if self.node.is_screening_on() {
             // The evidence of a hit belongs to the accounts, which a post need not name.
             let mut payments: Vec<&mut Transfer> = subjects
@@ -207,8 +211,8 @@ impl Gateway {
         transfers: &Events<Transfer>,
         is_refund: bool,
     ) -> Result<(), AuthError> {
-        let (screened, _) = self.screen_transfers(request, transfers, is_refund).await?;
-        if screened.is_none() && !payment_subjects(transfers).is_empty() {
+        let (screened, _) = self.screen_transfers(request, transfers, &[], is_refund).await?;
+        if screened.is_none() && !payment_subjects(transfers, &[]).is_empty() {
             return Err(SubmitError::ScreeningUnavailable.into());
         }
         let hits = screened.unwrap_or_default().findings;
@@ -276,7 +280,9 @@ impl Gateway {
                 }
                 RequestBody::Controls(command) => match self.approved_transfers(command) {
                     Some((transfers, is_refund)) => {
-                        self.screen_transfers(request, &transfers, is_refund).await?.0
+                        self.screen_transfers(request, &transfers, &[], is_refund)
+                            .await?
+                            .0
                     }
                     None => None,
                 },
@@ -370,13 +376,13 @@ impl Gateway {
         note: Option<String>,
     ) -> Result<(), AuthError> {
         let controls = self.node.controls();
-        let is_hit = controls
+        let hit = controls
             .compliance()
             .case(case)
-            .is_some_and(|it| it.hit_key().is_some());
+            .filter(|it| it.hit_key().is_some());
         let has_rules = !self.is_in_cluster || self.node.rules_version() >= DECISIONS_SINCE;
         let action = match step {
-            CaseStep::Clear if is_hit && has_rules => {
+            CaseStep::Clear if hit.is_some() && has_rules => {
                 return self
                     .set_compliance(request, ComplianceSetting::ClearHit { case, note })
                     .await;
@@ -386,10 +392,40 @@ impl Gateway {
                     .set_compliance(request, ComplianceSetting::ReopenHit { case, note })
                     .await;
             }
-            CaseStep::Confirm if is_hit && has_rules => ComplianceAction::ConfirmHit { case, note },
+            CaseStep::Confirm if has_rules && let Some(hit) = &hit => {
+                let customers = self
+                    .await_read(request.deadline, self.compliance.customers_of_case(hit))
+                    .await?;
+                ComplianceAction::ConfirmHit {
+                    case,
+                    note,
+                    customers,
+                }
+            }
             _ => ComplianceAction::UpdateCase { case, step, note },
         };
         self.record_compliance(request, action, Vec::new())
+            .await
+            .map(drop)
+    }
+
+    /// Freezes all accounts of a customer. A shard that is down enforces that before it moves money again.
+    pub async fn freeze_customer(
+        &self,
+        request: Request<'_>,
+        owner: u128,
+        reason: String,
+    ) -> Result<(), AuthError> {
+        self.require_all_books(request)?;
+        if !self.node.controls().compliance().owners_are_customers() {
+            return Err(SubmitError::ControlsRefused(Refusal::Compliance(
+                ComplianceRefusal::OwnersAreNotCustomers,
+            ))
+            .into());
+        }
+        self.note_owner(request, Some(owner)).await;
+        let freeze = ComplianceAction::FreezeCustomer { owner, reason };
+        self.act(request, controls::Action::Compliance(freeze))
             .await
             .map(drop)
     }

@@ -68,9 +68,12 @@ mod tests {
                 id,
                 ..Transfer::default()
             }];
-            has_only_probe_ids(&Write::Transfers(Events {
-                events,
-                metadata: Vec::new(),
+            has_only_probe_ids(&Write::Transfers(crate::Payments {
+                texts: Vec::new(),
+                stored: Events {
+                    events,
+                    metadata: Vec::new(),
+                },
             }))
         };
         assert!(accepts_transfer(probe_transfer_id(u128::MAX)) && accepts_transfer(probe_transfer_id(0)));

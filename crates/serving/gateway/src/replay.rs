@@ -71,7 +71,7 @@ fn replayed_subjects(chain: &Events<Transfer>) -> Vec<Subject> {
         it.flags
             .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
     };
-    let mut subjects = payment_subjects(chain);
+    let mut subjects = payment_subjects(chain, &[]);
     for subject in &mut subjects {
         let waiting = subject.transfer.filter(is_waiting);
         subject.target = waiting.map_or(Target::Pattern, |it| Target::WaitingPayment(it.id.0));
@@ -81,7 +81,7 @@ fn replayed_subjects(chain: &Events<Transfer>) -> Vec<Subject> {
         subjects.extend(other_legs.map(|leg| Subject {
             target: Target::WaitingPayment(leg.id.0),
             transfer: Some(leg),
-            metadata: text.sealed.clone(),
+            text: compliance::SubjectText::Stored(text.sealed.clone()),
         }));
     }
     subjects

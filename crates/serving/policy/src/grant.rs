@@ -59,7 +59,7 @@ impl Grant {
         rules: &[Rule],
         user: &Arc<Actor>,
         action: &Action,
-        equivalent_actions: [Option<&Action>; 2],
+        equivalent_actions: &[Option<&Action>],
     ) -> Self {
         let applies = |rule: &&Rule| match action.policy_control {
             PolicyControl::Policies => true,
@@ -73,7 +73,8 @@ impl Grant {
                 |other: &&Action| rule.is_forbid && rule.references.operations.contains(other.name);
             for effective_action in std::iter::once(action).chain(
                 equivalent_actions
-                    .into_iter()
+                    .iter()
+                    .copied()
                     .flatten()
                     .filter(is_forbidden_by_name),
             ) {

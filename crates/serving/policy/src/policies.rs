@@ -56,7 +56,14 @@ pub(crate) struct Rule {
 
 /// The user's number and revision, the operation, and the equivalent operations whose `forbid` rules also
 /// apply.
-type GrantKey = (u64, u64, &'static str, [Option<&'static str>; 2]);
+type GrantKey = (
+    u64,
+    u64,
+    &'static str,
+    [Option<&'static str>; EQUIVALENT_ACTIONS_MAX],
+);
+
+const EQUIVALENT_ACTIONS_MAX: usize = 5;
 
 /// The policies of the built-in roles together with custom ones.
 pub struct Policies {
@@ -166,18 +173,19 @@ impl Policies {
     ///
     /// `equivalent_actions` are operations with the same effect: a `forbid` that names one of them applies too.
     #[must_use]
-    pub fn grant(
+    pub fn grant<const N: usize>(
         &self,
         user: &Arc<Actor>,
         action: &Action,
-        equivalent_actions: [Option<&Action>; 2],
+        equivalent_actions: [Option<&Action>; N],
     ) -> Arc<Grant> {
-        let equivalent_names = equivalent_actions.map(|action| action.map(|action| action.name));
+        const { assert!(N <= EQUIVALENT_ACTIONS_MAX) };
+        let equivalent_names = std::array::from_fn(|index| equivalent_actions.get(index)?.map(|it| it.name));
         let key = (user.number, user.revision, action.name, equivalent_names);
         metrics::Cache::PolicyGrants
             .count(self.grant_cache.get(&key))
             .unwrap_or_else(|| {
-                let grant = Arc::new(Grant::new(&self.rules, user, action, equivalent_actions));
+                let grant = Arc::new(Grant::new(&self.rules, user, action, &equivalent_actions));
                 self.grant_cache.insert(key, grant.clone());
                 grant
             })

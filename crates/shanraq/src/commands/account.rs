@@ -5,6 +5,7 @@ use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result, bail};
 use api_types::account_numbers::{AccountNumberSet, SetAccountNumber, TwinList};
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
+use api_types::versions::NameHistory;
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
 use remote::account_lookup::{AccountArg, account_names};
@@ -73,6 +74,11 @@ enum Action {
         id: u128,
         /// An IBAN, or another account number.
         number: String,
+    },
+    /// List the names that an account has had, newest first.
+    Names {
+        /// The account's id or number.
+        id: AccountArg,
     },
     /// List the accounts that carry the number of another account.
     Twins,
@@ -191,6 +197,11 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
             output::print(&[json!(label)], json).map(|()| true)
         }
         Action::SetNumber { id, number } => set_number(&args.remote, *id, number),
+        Action::Names { id } => {
+            let history = AdminClient::new(&args.remote)?
+                .get_all::<NameHistory>(&format!("/v1/accounts/{}/names", id_of(id)?))?;
+            output::print_with_times(&history.json_items().into(), &["since", "until"], json).map(|()| true)
+        }
         Action::Twins => list_twins(&args.remote),
         Action::Search { words, ledger, limit } => {
             let books = books()?;

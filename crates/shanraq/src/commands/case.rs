@@ -236,6 +236,24 @@ fn print_case(case: &CaseDetails) {
     for id in &case.confirmed_cases {
         print_line(&format!("case {id} confirmed the same name or list entry"));
     }
+    for customer in &case.customers {
+        let effect = if customer.frozen {
+            "is frozen"
+        } else {
+            "will be frozen by a confirmation"
+        };
+        let mut accounts: Vec<String> = customer.account_ids.iter().map(ToString::to_string).collect();
+        accounts.extend(
+            customer
+                .incomplete
+                .then(|| "others that are not listed".to_owned()),
+        );
+        print_line(&format!(
+            "customer {} {effect}, with the accounts {}",
+            customer.owner,
+            accounts.join(", ")
+        ));
+    }
     case.hits.iter().for_each(print_hit);
     for observation in &case.observations {
         print_line(&format!(

@@ -30,6 +30,7 @@ pub mod cluster_upgrade;
 pub mod completion;
 pub mod compliance;
 pub mod config;
+pub mod customer;
 pub mod doctor;
 pub mod drill;
 pub mod etcd_connection;

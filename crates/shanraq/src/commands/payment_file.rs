@@ -1,12 +1,15 @@
 //! `shanraq payment-file`: lets a node import payment files, and reads their receipts.
 
 use super::import::FuturePayments;
+use crate::output::{format_time, print_line};
 use anyhow::{Context, Result};
 use api_types::payment_files::{
     FilePayment, FilePaymentOutcome, PaymentCounts, PaymentFileOutcome, ReceiptSummary,
 };
+use api_types::versions::{MappingHistory, MappingVersion};
 use clap::{Args, Subcommand};
 use logs::escape_for_terminal;
+use remote::admin_client::AdminClient;
 use remote::grpc::RemoteArgs;
 use remote::payment_files::{PaymentFilesClient, UploadOptions};
 use remote::response::Response;
@@ -34,6 +37,8 @@ enum PaymentFileCommand {
         /// The new mapping. See docs/reference/payment-files.md.
         file: Option<PathBuf>,
     },
+    /// Print the current mapping and the earlier ones, newest first.
+    MappingHistory,
     /// Print the outcome that every payment would have, without changing anything.
     Plan(FileArgs),
     /// Pay a file. Uploading it again pays nothing twice. Exits with 2 if any payment was refused.
@@ -104,6 +109,13 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
         PaymentFileCommand::Mapping { file: Some(path) } => {
             let stored = client.set_mapping(path)?;
             print(&stored.json, &|| println!("the mapping was stored"));
+        }
+        PaymentFileCommand::MappingHistory => {
+            let history =
+                AdminClient::new(&args.remote)?.get_all::<MappingHistory>("/v1/payment-mapping/history")?;
+            print(&history.json, &|| {
+                history.mappings.iter().for_each(print_mapping_version)
+            });
         }
         PaymentFileCommand::Plan(file) => return client.plan(&file.file, &file.options(false)).map(report),
         PaymentFileCommand::Upload { file, reports } => {
@@ -217,4 +229,18 @@ fn print_payment(payment: &FilePayment) {
     let details: Vec<&str> = fields.iter().filter_map(|field| field.as_deref()).collect();
     let (outcome, details) = (payment.outcome.name(), escape_for_terminal(&details.join(" ")));
     println!("{number:>7}  line {line:<7} {outcome:<17} {details}");
+}
+
+fn print_mapping_version(version: &MappingVersion) {
+    let user = version.replaced_by.as_deref().unwrap_or("an anonymous client");
+    let end = version
+        .until
+        .map(|at| format!(", until {user} replaced it at {}", format_time(at)));
+    print_line(&format!(
+        "# In force from {}{}",
+        format_time(version.since),
+        end.unwrap_or_default()
+    ));
+    version.mapping.lines().for_each(print_line);
+    println!();
 }

@@ -231,6 +231,8 @@ fn describe(status: &PersonStatus) -> Vec<String> {
 struct Export {
     exported: String,
     accounts: Vec<Box<RawValue>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_names: Vec<Box<RawValue>>,
     transfers: Vec<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unbooked_transfers: Vec<Box<RawValue>>,

@@ -5,8 +5,10 @@
 mod base_backups;
 mod contracts;
 mod control_failures;
+mod customers;
 mod keys;
 mod lifetime_caps;
+mod parties;
 mod planted;
 mod pruning;
 mod recovery;

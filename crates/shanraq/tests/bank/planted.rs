@@ -103,3 +103,26 @@ fn lost_and_repeated_payments_are_caught() {
         });
     });
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_changed_payee_and_a_released_customer_are_caught() {
+    let bank = &mut Bank::start(2);
+    bank.lower_approval_limit();
+    let (hold, approved) = bank.hold_for_supplier();
+    bank.freeze_customer();
+    let owner = *bank.model.frozen_customers.keys().next().unwrap();
+    bank.mark();
+    bank.restore(
+        0,
+        &format!("--leave-out approval --leave-out customer-freeze:{owner}"),
+    );
+    assert_eq!(bank.replay().code, 0);
+    bank.capture_stating(hold, approved, &harness::bank::parties::other_payee());
+    assert_caught(bank, "a payment that nobody approved", |it| it.check_parties());
+    assert_caught(
+        bank,
+        "a frozen customer moved money",
+        Bank::check_frozen_customers,
+    );
+}

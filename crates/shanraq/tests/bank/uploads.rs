@@ -9,8 +9,7 @@ const MAPPING: &str = "overdraft = ['CFUND']\n[bank]\nname = 'Bank'\n[[currency]
 
 /// Uploads one payment, and returns its transfer id.
 fn upload(bank: &Bank, key: &str, creditor: &str) -> u128 {
-    bank.admin
-        .call("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+    bank.put_with_approval("/v1/payment-mapping", &json!({ "mapping": MAPPING }));
     let headers = format!("content-type: text/csv\nidempotency-key: {key}");
     let columns = "payment_id,debtor_account,creditor_account,amount,currency";
     let file = format!("{columns}\n{creditor},CFUND,{creditor},0.01,CHF\n");

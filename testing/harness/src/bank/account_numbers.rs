@@ -15,8 +15,7 @@ fn number_of(account: u128) -> String {
 
 impl Bank {
     pub fn give_number(&self, account: u128) {
-        self.admin.call(
-            "PUT",
+        self.put_with_approval(
             &format!("/v1/accounts/{account}/number"),
             &json!({ "account_number": number_of(account) }),
         );

@@ -12,6 +12,7 @@ mod limits;
 pub mod model;
 pub mod money;
 mod monitoring;
+pub mod parties;
 mod reconciling;
 mod restrictions;
 mod trail;
@@ -45,7 +46,7 @@ pub const STEPS: &[Step] = steps! {
     lower_account_limit: 1, forbid_code: 1, reject_payment: 2, erase_customer: 2, hold_customer: 1, rotate_secret: 1,
     erase_payee_of_suspect: 1,
     add_and_remove_webhook: 1, change_screening: 1, change_privacy: 1, change_staff: 1, keep_the_books: 1,
-    structure_deposits: 1,
+    structure_deposits: 1, redirect_capture: 2, redirect_by_settings: 1, freeze_customer: 2, release_customer: 1,
     use_up_limit: 1, reconcile: 2,
     kill: 2, restore_and_replay: 4, start_from_base_backup: 1,
 };
@@ -60,7 +61,7 @@ pub const ROUTINE_STEPS: &[Step] = steps! { pay, refund, hold, schedule, pay_wit
 /// The checks that other clients' traffic does not affect.
 pub const STATE_CHECKS: &[Step] = steps! {
     check_payments, check_repeats, check_freezes, check_lists, check_revocations, check_limits_and_policies,
-    check_approval, check_account_numbers, check_reconciliations,
+    check_approval, check_account_numbers, check_reconciliations, check_parties, check_frozen_customers,
 };
 
 /// The checks that read the whole history. Other clients must have stopped.

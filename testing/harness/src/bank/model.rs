@@ -89,6 +89,10 @@ pub struct Model {
     pub payment_files: Vec<String>,
     pub statements: Vec<super::reconciling::ImportedStatement>,
     pub frozen: BTreeSet<u128>,
+    /// The accounts of each frozen customer, by owner.
+    pub frozen_customers: BTreeMap<u128, Vec<u128>>,
+    /// What an approver last saw of each payment to a named party, by the id of the transfer that moved its money.
+    pub approved_payees: BTreeMap<u128, super::parties::Payout>,
     pub listed_names: Vec<String>,
     pub confirmed_cases: Vec<u128>,
     pub revoked: Vec<Client>,
@@ -345,6 +349,14 @@ impl Bank {
     #[track_caller]
     pub fn change(&self, method: &str, path: &str, body: &Value) {
         self.environment.approve(&self.propose(method, path, body));
+    }
+
+    /// Makes a change that may need approval beforehand, and then a repeat.
+    #[track_caller]
+    pub fn put_with_approval(&self, path: &str, body: &Value) {
+        if self.environment.administer("PUT", path, body)["proposal"].is_string() {
+            self.admin.call("PUT", path, body);
+        }
     }
 
     /// Runs a command that needs approval beforehand, and approves it.

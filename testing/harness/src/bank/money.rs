@@ -267,8 +267,7 @@ impl Bank {
     }
 
     pub fn upload(&self, path: &str) {
-        self.admin
-            .call("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+        self.put_with_approval("/v1/payment-mapping", &json!({ "mapping": MAPPING }));
         self.admin.run_ok(&format!("payment-file upload {path}"));
     }
 }

@@ -382,6 +382,7 @@ impl StatementPort for MemoryLedger {
             })
             .take(self.page_size)
             .map(|(number, (row, metadata))| EntryRow {
+                pooled_in: None,
                 number: RowNumber(number as u64),
                 kind: row.kind,
                 transfer: row.transfer,

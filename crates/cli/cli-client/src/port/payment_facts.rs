@@ -24,6 +24,7 @@ pub(super) fn add_to(rows: &mut [EntryRow], account: AccountId, rest: &AdminClie
             let position =
                 rows.binary_search_by_key(&stored.timestamp.0, |it| u128::from(it.transfer.timestamp.0));
             if let Ok(position) = position {
+                rows[position].pooled_in = stored.facts.pooled_in();
                 let own = rows[position].metadata.as_deref().map(str::as_bytes);
                 rows[position].metadata = Some(stored.facts.into_statement_metadata(own));
             }

@@ -99,7 +99,11 @@ impl<'a> Comparison<'a> {
                 Carrier::Lists => self.lists(out)?,
                 Carrier::Screening => self.screening(out),
                 Carrier::ComplianceCases => self.compliance_cases(out),
-                Carrier::Freezes => self.freezes(out),
+                Carrier::Freezes => {
+                    self.freezes(out);
+                    self.customer_freezes(out);
+                }
+                Carrier::Customers => self.customer_setting(out),
                 Carrier::Limits => self.limits(out),
                 Carrier::Monitoring => self.monitoring(out),
                 Carrier::Webhooks => self.webhooks(out)?,
@@ -419,6 +423,51 @@ impl<'a> Comparison<'a> {
                 current.freeze(*account).is_some(),
                 format!("unfreezing account {account}"),
             );
+        }
+    }
+
+    fn customer_freezes(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::compliance);
+        for (&owner, freeze) in after.customer_freezes() {
+            let mut known = [before, current]
+                .into_iter()
+                .filter_map(|it| it.customer_freeze(owner));
+            if let Some((ordered, reason)) = freeze.order.clone()
+                && known.all(|it| it.order != freeze.order)
+            {
+                out.carry(
+                    format!("customer-freeze:{owner}"),
+                    Restriction::CustomerFreeze {
+                        owner,
+                        ordered,
+                        reason,
+                    },
+                );
+            }
+        }
+        for (&owner, _) in before.customer_freezes() {
+            out.undo_if(
+                after.customer_freeze(owner).is_none() && current.customer_freeze(owner).is_some(),
+                format!("unfreezing customer {owner}"),
+            );
+        }
+    }
+
+    fn customer_setting(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::compliance);
+        match after
+            .customer_setting()
+            .filter(|it| Some(*it) != before.customer_setting())
+        {
+            Some(true) if !current.owners_are_customers() => {
+                let setting = ComplianceSetting::OwnersAreCustomers(true);
+                self.carry_setting(out, "customers", Setting::Compliance(setting));
+            }
+            Some(false) => out.undo_if(
+                current.owners_are_customers(),
+                "no longer treating owners as customers",
+            ),
+            Some(true) | None => {}
         }
     }
 

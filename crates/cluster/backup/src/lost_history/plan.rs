@@ -479,11 +479,15 @@ impl Plan {
     fn append(&self, journal: &mut dyn Journal, commands: Vec<Command>) -> Result<()> {
         let term = journal.begin_term(self.writer, self.state.time)?;
         let epoch_block = journal.reader().read(journal.head().height)?;
-        let activation = (epoch_block.rules_version < RECOVERY_SINCE).then(|| vec![Command::BeginEpoch]);
+        let needed_rules = commands
+            .iter()
+            .map(Command::first_rules_version)
+            .fold(RECOVERY_SINCE, u32::max);
+        let activation = (epoch_block.rules_version < needed_rules).then(|| vec![Command::BeginEpoch]);
         let mut timestamp = epoch_block.last_event_timestamp();
         for commands in activation.into_iter().chain([commands]) {
             let mut draft = Draft::new();
-            draft.set_rules_version(epoch_block.rules_version.max(RECOVERY_SINCE));
+            draft.set_rules_version(epoch_block.rules_version.max(needed_rules));
             for command in commands {
                 timestamp.0 += 1;
                 let results = match command {

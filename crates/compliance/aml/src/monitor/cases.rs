@@ -30,6 +30,7 @@ struct Case {
     state: CaseState,
     waiting_transfers: Vec<u128>,
     waiting_accounts: Vec<u128>,
+    is_about_owner: bool,
 }
 
 /// The cases that a live monitor knows, with the payments that wait to join them.
@@ -64,6 +65,21 @@ fn reserve(rule: Rule) -> usize {
     }
 }
 
+/// The account that a case names for a payment: the subject's, or for an outside party the one that dealt with it. The
+/// subject of a cycle is not a party to all of its payments, but to the `first`.
+fn cited_account(window: &Window, subject: Slot, payment: Sequence, first: Sequence) -> Option<u128> {
+    let is_cited = |slot: Slot| match window.account(subject).is_outside {
+        true => !window.account(slot).is_outside,
+        false => slot == subject,
+    };
+    let mut sides = [payment, first]
+        .into_iter()
+        .flat_map(|it| window.entry(it).sides());
+    sides
+        .find(|(slot, _)| is_cited(*slot))
+        .map(|(_, account)| account)
+}
+
 impl Cases {
     /// Call this for each latest case at the start, and whenever a case is closed.
     pub fn set(&mut self, rule: Rule, subject: u128, state: CaseState) {
@@ -96,7 +112,12 @@ impl Cases {
                 };
                 alerts.push(Alert {
                     rule,
-                    account,
+                    account: if case.is_about_owner {
+                        case.waiting_accounts[0]
+                    } else {
+                        account
+                    },
+                    customer: case.is_about_owner.then_some(account),
                     accounts: std::mem::take(&mut case.waiting_accounts),
                     transfers: std::mem::take(&mut case.waiting_transfers),
                     timestamp_ns: case.state.cited_until_ns,
@@ -112,11 +133,11 @@ impl Cases {
         &mut self,
         window: &Window,
         rule: Rule,
-        subject: Slot,
+        subject_slot: Slot,
         first: Sequence,
         evidence: &[Sequence],
     ) -> bool {
-        let subject = window.account(subject);
+        let subject = window.account(subject_slot);
         let time_ns = |sequence| window.entry(sequence).timestamp_ns;
         let now_ns = time_ns(evidence[evidence.len() - 1]);
         if let Some(case) = self.by_subject.get_mut(&(rule, subject.id)) {
@@ -130,12 +151,12 @@ impl Cases {
                             self.queues[rule as usize].push_back(subject.id);
                         }
                         let entry = window.entry(sequence);
-                        let parties = [subject, window.account(entry.payer), window.account(entry.payee)];
-                        let customer = parties.into_iter().find(|it| !it.is_outside).map(|it| it.id);
+                        let customer = cited_account(window, subject_slot, sequence, evidence[0]);
                         let customer = customer.filter(|id| !case.waiting_accounts.contains(id));
                         case.waiting_accounts.extend(customer);
                         case.waiting_transfers.push(entry.id);
                         case.state.transfers += 1;
+                        case.is_about_owner = subject.is_owner;
                         case.state.cited_until_ns = entry.timestamp_ns;
                     }
                     return false;

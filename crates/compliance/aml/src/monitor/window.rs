@@ -9,7 +9,7 @@ pub(super) use eviction::Renumbering;
 
 use super::pass_through::Forwarding;
 use super::sum::RunningSum;
-use crate::{OutsideParties, Payment, Rule};
+use crate::{Customers, OutsideParties, Payment, Rule};
 use foldhash::HashMap;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -25,6 +25,15 @@ pub(super) struct Entry {
     pub timestamp_ns: u64,
     pub payer: Slot,
     pub payee: Slot,
+    /// The ids of the paying and the paid account. A slot may stand for all accounts of a customer.
+    accounts: [u128; 2],
+}
+
+impl Entry {
+    /// The payer and the payee, each with the account that they used.
+    pub fn sides(&self) -> [(Slot, u128); 2] {
+        [(self.payer, self.accounts[0]), (self.payee, self.accounts[1])]
+    }
 }
 
 /// A payment as one of its accounts sees it.
@@ -59,6 +68,8 @@ pub(super) struct Account {
     pub id: u128,
     pub is_exempt: bool,
     pub is_outside: bool,
+    /// Whether `id` is one of [`Customers`].
+    pub is_owner: bool,
     /// Whether a live monitor has found a cycle with this origin.
     pub has_cycle_case: bool,
     ledger: u32,
@@ -155,13 +166,24 @@ impl Window {
         &mut self,
         payment: &Payment,
         outside: OutsideParties,
+        customers: Customers,
         exempt_accounts: &BTreeSet<u128>,
     ) -> Sequence {
         let sequence = self.first + self.entries.len() as u64;
-        let payer = self.slot(payment.ledger, payment.payer, exempt_accounts);
-        let payee = self.slot(payment.ledger, payment.payee, exempt_accounts);
+        let payer = self.slot(
+            payment.ledger,
+            customers.payer.unwrap_or(payment.payer),
+            exempt_accounts,
+        );
+        let payee = self.slot(
+            payment.ledger,
+            customers.payee.unwrap_or(payment.payee),
+            exempt_accounts,
+        );
         self.account_mut(payer).is_outside = outside.payer.is_some();
         self.account_mut(payee).is_outside = outside.payee.is_some();
+        self.account_mut(payer).is_owner = customers.payer.is_some();
+        self.account_mut(payee).is_owner = customers.payee.is_some();
         for (slot, direction, counterparty) in sides(payer, payee) {
             let link = Link {
                 sequence,
@@ -180,6 +202,7 @@ impl Window {
             timestamp_ns: payment.timestamp_ns,
             payer,
             payee,
+            accounts: [payment.payer, payment.payee],
         });
         sequence
     }

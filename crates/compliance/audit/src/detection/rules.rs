@@ -15,6 +15,7 @@ pub(super) const WINDOW_NS: u64 = 600 * SECOND_NS;
 
 /// A client that is misconfigured repeats one request, so only different requests count.
 const DISTINCT_REFUSALS: usize = 25;
+const DENIED_PAYMENTS: usize = 25;
 const FAILED_LOGINS: u64 = 20;
 /// Many people behind one address mistype too, but most of them then log in.
 const FAILURES_PER_SUCCESS: u64 = 4;
@@ -30,7 +31,19 @@ const LOGINS: [&str; 2] = ["login", "loginWithPasskey"];
 /// An import looks up every account of its file.
 const IMPORTS: [&str; 3] = ["lockImports", "planPaymentFile", "uploadPaymentFile"];
 /// The other operations name accounts in order to change them.
-const READ_PREFIXES: [&str; 4] = ["get", "lookup", "query", "search"];
+#[rustfmt::skip]
+const READ_PREFIXES: [&str; 11] = [
+    "export", "feed", "get", "issueStatement", "list", "lookup", "preview", "query", "scheduledTransfers", "search",
+    "transferStates",
+];
+/// The operations that move or reserve money.
+#[rustfmt::skip]
+const PAYMENTS: [&str; 10] = [
+    "captureTransaction", "createTransaction", "createTransfers", "putTransfer", "refundTransaction", "refundTransfer",
+    "reverseTransaction", "reverseTransfer", "submit", "uploadPaymentFile",
+];
+/// Begins the subject of a case about denied payments.
+pub(super) const PAYMENTS_SUBJECT_PREFIX: &str = "payments of ";
 
 /// For each key, the distinct items in the window and when each was last seen.
 struct Distinct<K, I>(HashMap<K, HashMap<I, u64>>);
@@ -65,6 +78,7 @@ fn is_recent(time: u64, now: u64) -> bool {
 #[derive(Default)]
 pub(super) struct Detector {
     refusals: Distinct<u64, (String, Option<Subject>)>,
+    denied_payments: Distinct<u64, u128>,
     guessing_networks: Distinct<u128, IpAddr>,
     accounts_read: Distinct<u64, u128>,
     /// By network: the time, the failures and the successes of each record.
@@ -109,6 +123,7 @@ impl Detector {
         }
         if let Some(user) = access.actor(ActorId(record.user.into())) {
             findings.extend(self.refusal_burst(user, record));
+            findings.extend(self.denied_payments(user, record));
             if !NOT_ADMITTED.contains(&record.outcome) {
                 findings.extend(self.bulk_read(user, record));
             }
@@ -121,6 +136,7 @@ impl Detector {
         if !is_recent(self.swept_at, now) {
             self.swept_at = now;
             self.refusals.forget_old(now);
+            self.denied_payments.forget_old(now);
             self.guessing_networks.forget_old(now);
             self.accounts_read.forget_old(now);
             self.logins
@@ -192,7 +208,7 @@ impl Detector {
     fn refusal_burst(&mut self, user: &Actor, record: &Record<'_>) -> Option<Action> {
         // A client that merely keeps sending the same kind of write names other accounts and transfers each time.
         let is_target = |(kind, _): &Subject| {
-            is_read(record) || !matches!(kind, SubjectKind::Account | SubjectKind::Transfer)
+            is_read(record.operation) || !matches!(kind, SubjectKind::Account | SubjectKind::Transfer)
         };
         let target = || record.subjects.iter().copied().find(is_target);
         let request = || std::iter::once((record.operation.to_owned(), target()));
@@ -215,12 +231,33 @@ impl Detector {
         })
     }
 
+    /// A retry repeats its id, and counts once. A request that was denied before it was read has no id.
+    fn denied_payments(&mut self, user: &Actor, record: &Record<'_>) -> Option<Action> {
+        if record.outcome != PERMISSION_DENIED || !PAYMENTS.contains(&record.operation) {
+            return None;
+        }
+        let id = record.ids(SubjectKind::Transfer).next();
+        let requests = (0..record.count)
+            .take(DENIED_PAYMENTS)
+            .map(|number| id.unwrap_or(u128::from(record.time) << 32 | u128::from(number)));
+        self.denied_payments
+            .reaches(DENIED_PAYMENTS, user.number, requests, record.time)
+            .then(|| {
+                let subject = format!("{PAYMENTS_SUBJECT_PREFIX}{}", user.name);
+                let detail = format!(
+                    "{} was denied {DENIED_PAYMENTS} payments within ten minutes.",
+                    user.name
+                );
+                finding(CaseKind::RefusalBurst, subject, Some(user), detail, record)
+            })
+    }
+
     fn bulk_read(&mut self, user: &Actor, record: &Record<'_>) -> Option<Action> {
         if IMPORTS.contains(&record.operation) && record.outcome == OK {
             self.imports.insert(user.number, record.time);
         }
         // Reading in bulk is the job of service accounts and auditors.
-        if user.kind != ActorKind::Person || user.roles.contains("auditor") || !is_read(record) {
+        if user.kind != ActorKind::Person || user.roles.contains("auditor") || !is_read(record.operation) {
             return None;
         }
         let is_importing = self
@@ -286,10 +323,10 @@ impl Detector {
     }
 }
 
-fn is_read(record: &Record<'_>) -> bool {
-    READ_PREFIXES
-        .iter()
-        .any(|prefix| record.operation.starts_with(prefix))
+/// Whether the accounts in an operation's record are those that it has shown.
+#[must_use]
+pub fn is_read(operation: &str) -> bool {
+    READ_PREFIXES.iter().any(|prefix| operation.starts_with(prefix))
 }
 
 #[cfg(test)]

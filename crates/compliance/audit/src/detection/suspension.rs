@@ -21,6 +21,8 @@ pub(super) fn for_finding(
     };
     let settings = controls.audit_settings();
     let (seconds, target) = match kind {
+        // A service's customers can cause denied payments, and must not be able to stop all of its others.
+        CaseKind::RefusalBurst if subject.starts_with(super::rules::PAYMENTS_SUBJECT_PREFIX) => return None,
         CaseKind::RefusalBurst | CaseKind::BulkRead => {
             (settings.suspend_credential_s, credential(access, record)?)
         }

@@ -1,146 +1,231 @@
-//! Finds the customers of other banks behind exempt accounts and the clearing accounts of payment files.
+//! Finds whom a payment's accounts stand for: a customer, or the customer of another bank behind one of the bank's own.
 //!
-//! Text is read only for the payments of those accounts, in batches. Any other account is always its own party, so a
-//! customer cannot escape a rule by stating another number. No number is kept, only its keyed hash.
+//! Text counts only for the bank's own accounts, so a customer cannot escape a rule by stating another number. No number
+//! is kept, only its keyed hash.
 
-use crate::bank_accounts::{is_clearing_account, may_be_derived};
+use crate::bank_accounts::{Holder, holder_of, may_be_derived, opening_number};
 use crate::compute;
-use aml::{OutsideParties, Payment, Rules};
+use aml::{Customers, OutsideParties, Payment, Rules};
 use boxed_async::boxed;
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
-use node::{AccountView, Node, ReadError, Withheld};
-use payment_view::{Ancestry, Completeness, Member, Party};
-use payments::account_names::identification;
+use foldhash::{HashMap, HashSet};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferId};
+use node::{Node, ReadError, Withheld};
+use payment_view::{Ancestry, Completeness, Member, Party, Role, StatedPayment};
 use payments::{AccountKind, AccountRef};
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 /// Beyond this many, accounts are looked up again.
 const KNOWN_ACCOUNTS_MAX: usize = 1_500_000;
 
+/// A payment with the parties for whom its accounts stand.
+pub(super) struct Observed {
+    pub payment: Payment,
+    pub outside: OutsideParties,
+    pub customers: Customers,
+}
+
+/// A payment from or to another bank.
+struct Crossing {
+    /// The payment's position in its page.
+    position: usize,
+    /// The side of the outside party, and the bank's account on that side.
+    role: Role,
+    account: AccountId,
+}
+
+/// Turns an owner into a subject of the rules, and back. It is secret, so nobody can give an account the id of a subject.
+#[derive(Clone, Copy)]
+pub(super) struct CustomerMask(u128);
+
+impl CustomerMask {
+    pub fn of(node: &Node) -> Self {
+        Self(node.account_number_hasher()(AccountId(0)))
+    }
+
+    pub fn apply(self, number: u128) -> u128 {
+        number ^ self.0
+    }
+}
+
 pub(super) struct PartyReader {
+    pub owners_are_customers: bool,
+    pub mask: CustomerMask,
     /// The accounts that may stand for outside parties, each with the number under which a file opened it.
-    intermediaries: BTreeMap<u128, Option<String>>,
-    known_accounts: HashSet<u128>,
+    intermediaries: HashMap<u128, Option<String>>,
+    /// The owner of each account that was looked up, or 0 if it belongs to no customer.
+    owners: HashMap<u128, u128>,
 }
 
 impl PartyReader {
-    pub fn new(rules: &Rules) -> Self {
+    pub fn new(node: &Node, rules: &Rules) -> Self {
         Self {
+            owners_are_customers: node.controls().compliance().owners_are_customers(),
+            mask: CustomerMask::of(node),
             intermediaries: rules
                 .exempt_accounts
                 .iter()
                 .flatten()
                 .map(|id| (id.0, None))
                 .collect(),
-            known_accounts: HashSet::new(),
+            owners: HashMap::default(),
         }
     }
 
-    /// The outside parties of one page of payments, by transfer id.
+    /// Adds the parties to one page of payments. `texts` has the metadata of some, by transfer id.
     #[boxed]
     pub async fn read(
         &mut self,
         node: &Node,
-        page: &[Payment],
-    ) -> Result<HashMap<u128, OutsideParties>, ReadError> {
-        self.look_up_new_accounts(node, page).await?;
-        let (mut ids, mut own_numbers) = (Vec::new(), BTreeMap::new());
-        for payment in page {
-            let [payer, payee] =
-                [payment.payer, payment.payee].map(|id| self.intermediaries.get_key_value(&id));
-            if let Some((id, number)) = payer.xor(payee) {
-                ids.push(TransferId(payment.id));
-                own_numbers
-                    .entry(AccountId(*id))
-                    .or_insert_with(|| number.clone());
-            }
+        page: &[Transfer],
+        mut texts: HashMap<u128, Arc<StatedPayment>>,
+    ) -> Result<Vec<Observed>, ReadError> {
+        let unreadable = self.look_up_new_accounts(node, page).await?;
+        let mut observed: Vec<Observed> = page.iter().map(|it| self.with_customers(it)).collect();
+        for id in unreadable {
+            self.owners.remove(&id);
         }
-        if ids.is_empty() {
-            return Ok(HashMap::new());
+        let (mut stated, mut stored, mut own_numbers) = (Vec::new(), HashMap::default(), HashMap::default());
+        for crossing in (0..)
+            .zip(page)
+            .filter_map(|(position, it)| self.crossing(position, it))
+        {
+            own_numbers.entry(crossing.account).or_insert(None);
+            let id = page[crossing.position].id;
+            match texts.remove(&id.0) {
+                Some(text) => stated.push((crossing, text)),
+                None => drop(stored.insert(id, crossing)),
+            }
         }
         for (id, number) in &mut own_numbers {
-            *number = node.account_number(*id)?.or(number.take());
+            *number = node
+                .account_number(*id)?
+                .or_else(|| self.intermediaries[&id.0].clone());
         }
-        let mut views = Vec::new();
-        for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
-            views.extend(node.transfers(ids.to_vec()).await?);
-        }
-        let heirs: Vec<Member> = views
-            .iter()
-            .filter(|it| it.metadata.is_none() || it.row.transfer.pending_id.0 != 0)
-            .map(Member::from)
-            .collect();
-        let ancestry = Box::pin(Ancestry::load(node, heirs, Completeness::Required)).await?;
-        if views
-            .iter()
-            .chain(ancestry.ancestors())
-            .any(|it| it.withheld == Some(Withheld::KeyUnavailable))
-        {
-            // This fails while the key store is down, so that the page is read again.
-            node.key_set()?;
-        }
-        let hasher = node.account_number_hasher();
+        let (stored, hasher) = (stored_parties(node, stored).await?, node.account_number_hasher());
         compute(move || {
-            let hash = |account: AccountId, party: &Party| {
-                let (own, stated) = (own_numbers.get(&account)?, party.account_number.as_deref()?);
-                outside_id(stated, party.bank.as_deref(), own.as_deref()).map(&hasher)
-            };
-            let mut found = HashMap::with_capacity(views.len());
-            for view in &views {
-                let (transfer, holders) = (&view.row.transfer, [Party::default(), Party::default()]);
-                let facts = ancestry.facts(
-                    view.into(),
-                    view.metadata.as_deref(),
-                    view.withheld.is_some(),
-                    holders,
-                );
-                let parties = OutsideParties {
-                    payer: hash(transfer.debit_account_id, &facts.debtor),
-                    payee: hash(transfer.credit_account_id, &facts.creditor),
-                };
-                found.insert(transfer.id.0, parties);
+            let stated = stated
+                .into_iter()
+                .map(|(crossing, text)| (text.party(crossing.role), crossing));
+            for (party, crossing) in stated.chain(stored) {
+                let own = own_numbers[&crossing.account].as_deref();
+                let id = party
+                    .account_number
+                    .and_then(|it| outside_id(&it, party.bank.as_deref(), own));
+                let outside = &mut observed[crossing.position].outside;
+                match crossing.role {
+                    Role::Debtor => outside.payer = id.map(&hasher),
+                    Role::Creditor => outside.payee = id.map(&hasher),
+                }
             }
-            found
+            observed
         })
         .await
     }
 
-    async fn look_up_new_accounts(&mut self, node: &Node, page: &[Payment]) -> Result<(), ReadError> {
-        if self.known_accounts.len() > KNOWN_ACCOUNTS_MAX {
-            self.known_accounts.clear();
+    fn with_customers(&self, transfer: &Transfer) -> Observed {
+        let (payer, payee) = (transfer.debit_account_id.0, transfer.credit_account_id.0);
+        let customer = |id| {
+            self.owners
+                .get(&id)
+                .filter(|it| **it != 0)
+                .map(|it| self.mask.apply(*it))
+        };
+        Observed {
+            payment: Payment {
+                id: transfer.id.0,
+                payer,
+                payee,
+                ledger: transfer.ledger.0,
+                amount: transfer.amount.0,
+                timestamp_ns: transfer.timestamp.0,
+            },
+            outside: OutsideParties::default(),
+            customers: Customers {
+                payer: customer(payer),
+                payee: customer(payee),
+            },
         }
-        let ids: BTreeSet<AccountId> = page
-            .iter()
-            .flat_map(|it| [it.payer, it.payee])
-            .filter(|id| may_be_derived(*id) && !self.known_accounts.contains(id))
-            .map(AccountId)
-            .collect();
-        for ids in Vec::from_iter(ids).chunks(EVENTS_PER_REQUEST_MAX) {
-            for view in node.accounts(ids.to_vec()).await? {
-                self.classify(&view);
-            }
-        }
-        Ok(())
     }
 
-    fn classify(&mut self, view: &AccountView) {
-        let id = view.account.id;
-        if view.withheld != Some(Withheld::KeyUnavailable) {
-            self.known_accounts.insert(id.0);
-        }
-        let Some(metadata) = view.metadata.as_deref() else {
-            return;
+    fn crossing(&self, position: usize, transfer: &Transfer) -> Option<Crossing> {
+        let side = |role, account: AccountId| {
+            self.intermediaries.contains_key(&account.0).then_some(Crossing {
+                position,
+                role,
+                account,
+            })
         };
-        let fields: serde_json::Value = serde_json::from_slice(metadata).unwrap_or_default();
-        let currency = fields["currency"].as_str().unwrap_or_default();
-        if let Some(number) = identification(id, currency, metadata) {
-            self.intermediaries
-                .entry(id.0)
-                .and_modify(|it| *it = Some(number.to_string()));
-        } else if is_clearing_account(view) {
-            self.intermediaries.insert(id.0, None);
-        }
+        side(Role::Debtor, transfer.debit_account_id).xor(side(Role::Creditor, transfer.credit_account_id))
     }
+
+    /// Returns the accounts whose metadata could not be read. They count for their owner, and must be looked up again.
+    async fn look_up_new_accounts(&mut self, node: &Node, page: &[Transfer]) -> Result<Vec<u128>, ReadError> {
+        if self.owners.len() > KNOWN_ACCOUNTS_MAX {
+            self.owners.clear();
+        }
+        let ids: HashSet<AccountId> = page
+            .iter()
+            .flat_map(|it| [it.debit_account_id, it.credit_account_id])
+            .filter(|id| {
+                (self.owners_are_customers || may_be_derived(id.0)) && !self.owners.contains_key(&id.0)
+            })
+            .collect();
+        let mut unreadable = Vec::new();
+        for ids in Vec::from_iter(ids).chunks(EVENTS_PER_REQUEST_MAX) {
+            for view in node.accounts(ids.to_vec()).await? {
+                let id = view.account.id.0;
+                unreadable.extend((view.withheld == Some(Withheld::KeyUnavailable)).then_some(id));
+                let owner = match holder_of(
+                    &view,
+                    self.intermediaries.contains_key(&id),
+                    self.owners_are_customers,
+                ) {
+                    Holder::Customer(owner) => owner,
+                    Holder::Unknown => 0,
+                    Holder::Bank => {
+                        self.intermediaries.insert(id, opening_number(&view));
+                        0
+                    }
+                };
+                self.owners.insert(id, owner);
+            }
+        }
+        Ok(unreadable)
+    }
+}
+
+/// Reads the outside parties from the history, with what their payments inherit.
+async fn stored_parties(
+    node: &Node,
+    mut crossings: HashMap<TransferId, Crossing>,
+) -> Result<Vec<(Party, Crossing)>, ReadError> {
+    let (ids, mut views) = (Vec::from_iter(crossings.keys().copied()), Vec::new());
+    for ids in ids.chunks(EVENTS_PER_REQUEST_MAX) {
+        views.extend(node.transfers(ids.to_vec()).await?);
+    }
+    // A refund has its original's id as its user data.
+    let may_follow_up = |it: &Transfer| it.pending_id.0 != 0 || it.user_data_128 != 0;
+    let heirs = views
+        .iter()
+        .filter(|it| it.metadata.is_none() || may_follow_up(&it.row.transfer));
+    let heirs = heirs.map(Member::from).collect();
+    let ancestry = Ancestry::load(node, heirs, Completeness::Required).await?;
+    if views
+        .iter()
+        .chain(ancestry.ancestors())
+        .any(|it| it.withheld == Some(Withheld::KeyUnavailable))
+    {
+        // This fails while the key store is down, so that the page is read again.
+        node.key_set()?;
+    }
+    compute(move || {
+        let parties = views.into_iter().filter_map(|view| {
+            let crossing = crossings.remove(&view.row.transfer.id)?;
+            Some((ancestry.party_of(view, crossing.role), crossing))
+        });
+        parties.collect()
+    })
+    .await
 }
 
 /// An unkeyed id for the stated account, unless that is the intermediary's `own` number.

@@ -28,3 +28,13 @@ pub(crate) fn join_address_lines(found: &[Name]) -> Vec<Name> {
     }
     joined
 }
+
+/// An import states the lines of an address twice: in `address_lines`, and as the parts of a postal address. One hit must
+/// not open two cases.
+pub(super) fn remove_copies(found: &mut Vec<Name>) {
+    let lines = found.iter().filter(|it| it.field == "address_lines");
+    let lines: Vec<String> = lines.map(|it| it.text.clone()).collect();
+    found.retain(|it| {
+        !(it.kind == TextKind::Address && lines.contains(&it.text) && it.field.contains("_postal_address."))
+    });
+}

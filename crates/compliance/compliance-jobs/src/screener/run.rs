@@ -10,11 +10,13 @@ use controls::compliance::{
     AccountPair, Compliance, ComplianceCase, Confirmation, Finding, HitKey, Observation, Target,
 };
 use data_encoding::BASE64;
+use foldhash::HashMap;
 use ledger::Transfer;
 use node::{Node, ReadError, SystemClock};
+use payment_view::StatedPayment;
 use screening::{Hit, TextKind};
 use std::cell::{OnceCell, RefCell};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The kind of the cases that screening opens.
@@ -29,6 +31,7 @@ pub(crate) struct Search<'a> {
     screener: &'a Screener,
     /// All payments of a file have the same payer.
     hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
+    flat_finder: names::FlatFinder,
     pub flagged: Vec<Flagged>,
 }
 
@@ -75,7 +78,8 @@ impl Screener {
     pub(crate) fn start(&self) -> Search<'_> {
         Search {
             screener: self,
-            hits_by_name: HashMap::new(),
+            hits_by_name: HashMap::default(),
+            flat_finder: names::FlatFinder::default(),
             flagged: Vec::new(),
         }
     }
@@ -197,9 +201,39 @@ impl Screener {
 impl Search<'_> {
     /// Flags the subject if a name in its JSON text is a hit. Returns whether the text has any name.
     pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) -> bool {
+        self.screen_names(
+            target,
+            transfer,
+            json,
+            names::find(json, &self.screener.extra_fields),
+        )
+    }
+
+    /// Like [`Self::screen`], for text that was read already.
+    pub(crate) fn screen_stated(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        stated: &StatedPayment,
+    ) -> bool {
+        let (json, extra_fields) = (stated.json().as_bytes(), &self.screener.extra_fields);
+        let found = self
+            .flat_finder
+            .find(stated, extra_fields)
+            .or_else(|| names::find(json, extra_fields));
+        self.screen_names(target, transfer, json, found)
+    }
+
+    /// `found` is `None` if the text cannot be read.
+    fn screen_names(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        json: &[u8],
+        found: Option<Vec<names::Name>>,
+    ) -> bool {
         let screener = self.screener;
         let (mut suspects, mut has_name) = (Vec::new(), false);
-        let found = names::find(json, &screener.extra_fields);
         if found.is_none() {
             let sha256 = storage::hex(digest(&SHA256, json).as_ref());
             suspects.push(screener.unscreened("", UNREADABLE_TEXT, &sha256));

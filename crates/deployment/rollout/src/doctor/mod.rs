@@ -38,10 +38,11 @@ pub enum Check {
     PatroniSettings,
     VolumeEncryption,
     ExternalPostgres,
+    Customers,
 }
 
 impl Check {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Health,
         Self::Versions,
         Self::Clocks,
@@ -54,6 +55,7 @@ impl Check {
         Self::PatroniSettings,
         Self::VolumeEncryption,
         Self::ExternalPostgres,
+        Self::Customers,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -70,6 +72,7 @@ impl Check {
             Self::PatroniSettings => "patroni_settings",
             Self::VolumeEncryption => "volume_encryption",
             Self::ExternalPostgres => "external_postgres",
+            Self::Customers => "customers",
         }
     }
 

@@ -119,10 +119,17 @@ pub(super) fn check_node(subject: &str, samples: &Samples) -> Vec<Finding> {
 
 /// The checks of what only a writer does.
 pub(super) fn check_writer(subject: &str, samples: &Samples) -> Vec<Finding> {
-    vec![
+    let mut findings = vec![
         Check::FlushLatency.finding(subject, flush_latency(samples).unwrap_or_else(unobserved)),
         Check::Archive.finding(subject, archive(samples).unwrap_or_else(unobserved)),
-    ]
+    ];
+    // Only the bank knows what its owners are, so this is a hint and no failure.
+    if samples.sum("shanraq_owners_are_customers") == Ok(0.0) {
+        let hint = "hits and monitoring judge each account alone; if an account's owner is a customer, run \
+                    `shanraq compliance customer enable`";
+        findings.push(Check::Customers.finding(subject, pass(hint)));
+    }
+    findings
 }
 
 fn tasks(samples: &Samples) -> Result<Outcome, String> {

@@ -1,4 +1,7 @@
 //! The accounts that the bank has declared to be its own.
+//!
+//! Exempting an account from monitoring needs approval, while one person can reconcile any account. Only the former may
+//! therefore relax a control.
 
 use super::Compliance;
 use serde::{Deserialize, Serialize};
@@ -11,7 +14,7 @@ use std::sync::Arc;
 pub(super) struct MonitoringRules {
     pub(super) json: String,
     /// `None` if the text cannot be read.
-    exempt_accounts: Option<Arc<[u128]>>,
+    exempt_accounts: Option<Arc<BTreeSet<u128>>>,
 }
 
 impl From<String> for MonitoringRules {
@@ -35,13 +38,26 @@ struct Exemptions {
     exempt_accounts: Option<Vec<String>>,
 }
 
-fn exempt_accounts(json: &str) -> Option<Arc<[u128]>> {
+/// The accounts that monitoring rules exempt, or `None` if their text cannot be read.
+#[must_use]
+pub fn exempt_accounts(json: &str) -> Option<Arc<BTreeSet<u128>>> {
     let rules: Exemptions = serde_json::from_str(json).ok()?;
     let ids = rules.exempt_accounts.unwrap_or_default();
-    ids.iter().map(|id| id.parse::<u128>().ok()).collect()
+    let ids: Option<_> = ids.iter().map(|id| id.parse::<u128>().ok()).collect();
+    ids.map(Arc::new)
 }
 
 impl Compliance {
+    /// Whether a declaration that needs approval names the account. One that cannot be read names none.
+    #[must_use]
+    pub fn is_approved_bank_account(&self, account: u128) -> bool {
+        let exempt = self
+            .monitoring
+            .as_ref()
+            .and_then(|it| it.exempt_accounts.as_deref());
+        exempt.is_some_and(|ids| ids.contains(&account))
+    }
+
     /// The accounts that are reconciled or exempt from monitoring, or `None` if the monitoring rules cannot be read.
     #[must_use]
     pub fn declared_bank_accounts(&self) -> Option<BTreeSet<u128>> {

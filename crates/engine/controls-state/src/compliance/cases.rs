@@ -92,6 +92,9 @@ pub struct CarriedCase {
     pub case: ComplianceCase,
     frozen_accounts: Vec<u128>,
     blocked_payments: Vec<u128>,
+    /// The owners of the customers whom the case has frozen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub frozen_customers: Vec<u128>,
 }
 
 /// How far a case has come.
@@ -177,6 +180,15 @@ impl ComplianceCase {
     #[must_use]
     pub fn finding_key(&self) -> &str {
         &self.key
+    }
+
+    /// The accounts whose holder is a sanctions hit. A hit in a payment has none.
+    pub fn hit_holders(&self) -> impl Iterator<Item = u128> {
+        let on_holders = self
+            .observations
+            .iter()
+            .filter(|it| self.evidence.is_some() && it.transfers.is_empty());
+        on_holders.flat_map(|it| it.accounts.iter().copied())
     }
 
     /// The time of the latest observation, in nanoseconds since the epoch.
@@ -340,6 +352,7 @@ impl Compliance {
             case: case.clone(),
             frozen_accounts: Vec::new(),
             blocked_payments: Vec::new(),
+            frozen_customers: Vec::new(),
         };
         let mut cases: BTreeMap<_, _> = self
             .cases
@@ -352,6 +365,11 @@ impl Compliance {
                 cases
                     .entry(*id)
                     .and_modify(|it| it.frozen_accounts.push(*account));
+            }
+        }
+        for (owner, freeze) in self.customer_freezes() {
+            for id in &freeze.cases {
+                cases.entry(*id).and_modify(|it| it.frozen_customers.push(*owner));
             }
         }
         for (payment, ids) in &self.blocked {
@@ -397,6 +415,9 @@ impl Compliance {
         self.cases.by_id.insert(case);
         for account in &carried.frozen_accounts {
             self.edit_freeze(now, *account, |freeze| freeze.cases.extend([id]));
+        }
+        for owner in &carried.frozen_customers {
+            self.edit_customer_freeze(now, *owner, |freeze| freeze.cases.extend([id]));
         }
         for payment in &carried.blocked_payments {
             self.edit_block(*payment, |cases| cases.insert(id));
@@ -495,6 +516,9 @@ impl Compliance {
             }
             for account in accounts {
                 self.edit_freeze(now, account, |freeze| freeze.cases.retain(|case| *case != id));
+            }
+            for owner in self.customers_frozen_by(id) {
+                self.edit_customer_freeze(now, owner, |freeze| freeze.cases.retain(|case| *case != id));
             }
             for payment in payments {
                 self.edit_block(payment, |cases| cases.remove(&id));

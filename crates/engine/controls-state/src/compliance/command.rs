@@ -38,6 +38,9 @@ pub enum ComplianceAction {
         case: u64,
         /// The encrypted reason, in Base64.
         note: Option<String>,
+        /// The customers who hold the accounts that were hit. They are frozen.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        customers: Vec<u128>,
     },
     /// Ends a clearance, and starts a rescreen.
     RevokeClearance {
@@ -69,6 +72,13 @@ pub enum ComplianceAction {
     },
     /// Tells all shards the zone of the payment mapping. It moves no limit's day.
     MappingTimeZone(Option<String>),
+    /// Freezes all accounts of a customer, including those that are opened later.
+    FreezeCustomer {
+        /// The accounts' owner.
+        owner: u128,
+        /// Why.
+        reason: String,
+    },
 }
 
 /// A change that needs a second person while approval is on.
@@ -127,6 +137,15 @@ pub enum ComplianceSetting {
     TimeZone(Calendar),
     /// Replaces the chart of accounts of the open period. The codes ascend.
     Chart(Vec<ChartEntry>),
+    /// Ends the freeze of a customer. An account stays frozen if it has a cause of its own.
+    UnfreezeCustomer {
+        /// The accounts' owner.
+        owner: u128,
+        /// Why.
+        reason: String,
+    },
+    /// Sets whether the accounts of one owner are one customer. It ends no freeze.
+    OwnersAreCustomers(bool),
 }
 
 impl ComplianceSetting {

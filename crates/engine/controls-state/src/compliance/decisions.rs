@@ -300,7 +300,16 @@ mod tests {
     fn a_confirmation_outlasts_its_case_and_covers_only_its_party() {
         let mut state = Compliance::default();
         let case = open(&mut state, "name,entry/iban/a", [1, 2]);
-        state.apply(2, 0, case, &ComplianceAction::ConfirmHit { case, note: None });
+        state.apply(
+            2,
+            0,
+            case,
+            &ComplianceAction::ConfirmHit {
+                case,
+                note: None,
+                customers: Vec::new(),
+            },
+        );
         state.remove_closed_cases(&[case]);
         let mut state: Compliance = serde_json::from_slice(&serde_json::to_vec(&state).unwrap()).unwrap();
         for (key, accounts, is_covered) in [

@@ -13,18 +13,21 @@ mod charges;
 mod chart;
 mod clearance_table;
 mod command;
+mod customers;
 mod decisions;
 mod guard;
 mod limits;
 mod refusal;
 mod settings;
 
+pub use bank_accounts::exempt_accounts;
 pub use calendar::{Calendar, Day};
 pub use case_table::CaseOutline;
 pub(crate) use case_table::merge;
 pub use cases::{CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
 pub use chart::{CHART_SINCE, ChartEntry};
 pub use command::{ComplianceAction, ComplianceSetting};
+pub(crate) use customers::customer_freeze_item;
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};
 pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
@@ -68,6 +71,8 @@ pub struct Compliance {
     /// The charts of accounts, by the first time to which each applies.
     #[serde(default, with = "pairs", skip_serializing_if = "Map::is_empty")]
     charts: Map<u64, Vec<ChartEntry>>,
+    #[serde(default, skip_serializing_if = "customers::Customers::is_unused")]
+    customers: customers::Customers,
 }
 
 /// The sanctions lists and how names are compared with them. Screening is on while there is a list.
@@ -130,7 +135,7 @@ pub struct Stamp {
     pub at: u64,
 }
 
-/// Why an account is frozen. The freeze ends with its last cause.
+/// Why an account or a customer is frozen. The freeze ends with its last cause.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Freeze {
     /// When the freeze began, in nanoseconds since the epoch.
@@ -139,6 +144,28 @@ pub struct Freeze {
     pub order: Option<(Stamp, String)>,
     /// The cases in which the account's holder is a hit.
     pub cases: BTreeSet<u64>,
+    /// The frozen customer to whom the account belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub customer: Option<u128>,
+}
+
+impl Freeze {
+    fn beginning_at(since: u64) -> Self {
+        Self {
+            since,
+            ..Self::default()
+        }
+    }
+
+    fn has_cause(&self) -> bool {
+        self.order.is_some() || !self.cases.is_empty() || self.customer.is_some()
+    }
+
+    /// Removes the causes that concern this account or customer alone.
+    fn lift(&mut self) {
+        self.order = None;
+        self.cases.clear();
+    }
 }
 
 /// A closed period. It covers the times before its cut-off and from the previous cut-off on.
@@ -173,6 +200,11 @@ impl Compliance {
     #[must_use]
     pub fn is_unused(&self) -> bool {
         self.revision == 0
+    }
+
+    /// Whether a snapshot can leave this state out.
+    pub(crate) fn is_default(&self) -> bool {
+        self.is_unused() && self.customers.is_unused()
     }
 
     /// Increases with each change, such as a freeze or a finding.
@@ -264,7 +296,14 @@ impl Compliance {
                 let (step, note) = (*step, note.clone());
                 self.update_case(*case, CaseEvent { stamp, step, note });
             }
-            ComplianceAction::ConfirmHit { case, note } => {
+            ComplianceAction::ConfirmHit {
+                case,
+                note,
+                customers,
+            } => {
+                for owner in customers {
+                    self.edit_customer_freeze(now, *owner, |freeze| freeze.cases.extend([*case]));
+                }
                 let (step, note) = (CaseStep::Confirm, note.clone());
                 self.decide(*case, CaseEvent { stamp, step, note });
             }
@@ -273,6 +312,9 @@ impl Compliance {
                 self.edit_freeze(now, *account, |freeze| {
                     freeze.order = Some((stamp, reason.clone()))
                 });
+            }
+            ComplianceAction::FreezeCustomer { owner, reason } => {
+                self.edit_customer_freeze(now, *owner, |freeze| freeze.order = Some((stamp, reason.clone())));
             }
             ComplianceAction::RecordTrialBalance { cutoff, sha256 } => {
                 if let Some(period) = self.periods.get_mut(cutoff) {
@@ -311,12 +353,13 @@ impl Compliance {
 
     /// Changes the causes of an account's freeze, and thereby freezes or unfreezes it.
     fn edit_freeze(&mut self, now: u64, account: u128, edit: impl FnOnce(&mut Freeze)) {
-        let mut freeze = self.freezes.get(&account).cloned().unwrap_or(Freeze {
-            since: now,
-            ..Freeze::default()
-        });
+        let mut freeze = self
+            .freezes
+            .get(&account)
+            .cloned()
+            .unwrap_or_else(|| Freeze::beginning_at(now));
         edit(&mut freeze);
-        if freeze.order.is_some() || !freeze.cases.is_empty() {
+        if freeze.has_cause() {
             self.freezes.insert_mut(account, freeze);
         } else {
             self.freezes.remove_mut(&account);

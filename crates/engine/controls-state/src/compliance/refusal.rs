@@ -1,7 +1,7 @@
 //! The checks that a compliance command must pass before it is journaled, and again on replay.
 
 use super::{
-    CaseStatus, CaseStep, Compliance, ComplianceAction, ComplianceCase, ComplianceSetting, Finding,
+    CaseStatus, CaseStep, Compliance, ComplianceAction, ComplianceCase, ComplianceSetting, Finding, Freeze,
     ListSummary, Target,
 };
 use std::fmt;
@@ -36,6 +36,8 @@ pub enum ComplianceRefusal {
     CutoffInFuture,
     CutoffIsClosed,
     Outdated,
+    FrozenWithCustomer,
+    OwnersAreNotCustomers,
 }
 
 use ComplianceRefusal as Refusal;
@@ -81,6 +83,7 @@ impl Compliance {
             ),
             ComplianceAction::FinishRescreen { .. }
             | ComplianceAction::Freeze { .. }
+            | ComplianceAction::FreezeCustomer { .. }
             | ComplianceAction::MappingTimeZone(_) => Ok(()),
         }
     }
@@ -138,6 +141,17 @@ impl Compliance {
         )
     }
 
+    fn check_unfreeze(&self, freeze: Option<&Freeze>) -> Result<(), Refusal> {
+        let mut cases = freeze.into_iter().flat_map(|it| &it.cases);
+        match cases.find(|id| self.case(**id).is_some_and(|it| !it.status.is_closed())) {
+            Some(id) => Err(Refusal::FrozenByCase(*id)),
+            None => require(
+                freeze.is_none_or(|it| it.customer.is_none()),
+                Refusal::FrozenWithCustomer,
+            ),
+        }
+    }
+
     pub(crate) fn check_setting(&self, now: u64, setting: &ComplianceSetting) -> Result<(), Refusal> {
         match setting {
             ComplianceSetting::RemoveList(source) => {
@@ -163,10 +177,9 @@ impl Compliance {
                 let case = self.case(*case).ok_or(Refusal::NoSuchCase)?;
                 require(case.confirmation().is_some(), Refusal::NoConfirmedHit)
             }
-            ComplianceSetting::Unfreeze { account, .. } => {
-                let mut cases = self.freeze(*account).into_iter().flat_map(|it| &it.cases);
-                let open = cases.find(|id| self.case(**id).is_some_and(|it| !it.status.is_closed()));
-                open.map_or(Ok(()), |id| Err(Refusal::FrozenByCase(*id)))
+            ComplianceSetting::Unfreeze { account, .. } => self.check_unfreeze(self.freeze(*account)),
+            ComplianceSetting::UnfreezeCustomer { owner, .. } => {
+                self.check_unfreeze(self.customer_freeze(*owner))
             }
             ComplianceSetting::ClosePeriod { cutoff, .. } => {
                 require(*cutoff <= now, Refusal::CutoffInFuture)?;
@@ -177,6 +190,7 @@ impl Compliance {
             | ComplianceSetting::Monitoring(_)
             | ComplianceSetting::TimeZone(_)
             | ComplianceSetting::Chart(_)
+            | ComplianceSetting::OwnersAreCustomers(_)
             | ComplianceSetting::ResetReconciliation(_) => Ok(()),
         }
     }
@@ -206,6 +220,10 @@ impl fmt::Display for ComplianceRefusal {
             }
             Self::ConfirmedByCase(id) => {
                 return write!(formatter, "case {id} confirmed this party as a true hit; confirm this case too, or reopen that one");
+            }
+            Self::FrozenWithCustomer => "the account's customer is frozen; unfreeze the customer first",
+            Self::OwnersAreNotCustomers => {
+                "this ledger does not treat owners as customers; see `shanraq compliance customer enable`"
             }
             Self::NoConfirmedHit => "only a confirmed sanctions case can be reopened",
             Self::RetiredClearing => "the hit was cleared in a form that the active rules no longer accept; clear it again",

@@ -2,7 +2,7 @@
 
 use super::{
     CaseEvent, CaseStep, Compliance, ComplianceSetting, Freeze, LimitSubject, Period, ScreeningSettings,
-    Stamp, chart,
+    Stamp, chart, customer_freeze_item,
 };
 use access::Access;
 use ledger::ActorId;
@@ -20,6 +20,8 @@ impl ComplianceSetting {
             Self::Limit { ledger, subject, .. } => format!("limit of {subject} in ledger {ledger}"),
             Self::ClearHit { case, .. } | Self::ReopenHit { case, .. } => format!("sanctions case {case}"),
             Self::Unfreeze { account, .. } => freeze_item(*account),
+            Self::UnfreezeCustomer { owner, .. } => customer_freeze_item(*owner),
+            Self::OwnersAreCustomers(_) => "meaning of an account's owner".to_owned(),
             Self::TimeZone(_) => "time zone".to_owned(),
             Self::Chart(_) => "chart of accounts".to_owned(),
             Self::Monitoring(_) => "monitoring rules".to_owned(),
@@ -68,13 +70,20 @@ impl Compliance {
                 self.reopen(*case, CaseEvent { stamp, step, note });
             }
             ComplianceSetting::Unfreeze { account, .. } => {
-                self.edit_freeze(now, *account, |freeze| *freeze = Freeze::default());
+                self.edit_freeze(now, *account, Freeze::lift);
             }
+            ComplianceSetting::UnfreezeCustomer { owner, .. } => {
+                self.edit_customer_freeze(now, *owner, Freeze::lift)
+            }
+            ComplianceSetting::OwnersAreCustomers(is_on) => self.customers.setting = Some(*is_on),
             ComplianceSetting::TimeZone(calendar) => {
                 self.zone.calendar = Some(calendar.clone());
                 self.zone.is_set = true;
             }
-            ComplianceSetting::Monitoring(rules) => self.monitoring = rules.clone().map(Into::into),
+            ComplianceSetting::Monitoring(rules) => {
+                self.monitoring = rules.clone().map(Into::into);
+                self.follow_declaration(now);
+            }
             ComplianceSetting::Chart(entries) => {
                 self.charts.insert_mut(self.closed_before(), entries.clone())
             }
@@ -132,7 +141,15 @@ impl Compliance {
                 ("open".to_owned(), lines.join("\n"))
             }
             ComplianceSetting::ReopenHit { .. } => ("confirmed as a true hit".to_owned(), "open".to_owned()),
-            ComplianceSetting::Unfreeze { reason, .. } => {
+            ComplianceSetting::OwnersAreCustomers(is_on) => {
+                let text = |is_on| match is_on {
+                    true => "a customer: hits and monitoring cover all of the owner's accounts",
+                    false => "no customer: hits and monitoring cover each account alone",
+                };
+                (text(!*is_on).to_owned(), text(*is_on).to_owned())
+            }
+            ComplianceSetting::Unfreeze { reason, .. }
+            | ComplianceSetting::UnfreezeCustomer { reason, .. } => {
                 ("frozen".to_owned(), format!("not frozen: {reason}"))
             }
             ComplianceSetting::TimeZone(calendar) => (

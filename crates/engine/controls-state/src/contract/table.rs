@@ -49,7 +49,7 @@ contracts! {
     CreateTransfers "Transfers, holds, captures and refunds":
         Replayed, Local, If("an amount rule applies"), AccountKey, Transfer;
     DescribeLedger "Describe a ledger":
-        Replayed, Replicated, Never("moves no money"), None, Ledger;
+        Replayed, Replicated, Never("the currency and the scale cannot change"), None, Ledger;
     CancelScheduled "Cancel a scheduled transfer":
         Carried(Schedule), Local, Never(RESTRICTS), None, Transfer;
     ApplyScheduled "Run the schedule":
@@ -57,11 +57,11 @@ contracts! {
     ExpireHolds "Expire holds":
         Replayed, Local, System, None, None;
     AccountLabel "Name an account":
-        Replayed, Replicated, Never("routes no payment"), AccountKey, Account;
+        Replayed, Replicated, Beforehand("the account is frozen"), AccountKey, Account;
     AccountNumber "Give an account its number":
-        Replayed, Replicated, Never("takes no number from another account"), AccountKey, Account;
+        Replayed, Replicated, Beforehand("a mapping exists, and does not call the number the bank's own"), AccountKey, Account;
     PaymentMapping "Set the payment mapping":
-        Undone, FirstOnly, Never("the amount rules judge each file"), None, None;
+        Undone, FirstOnly, Beforehand("it changes"), None, None;
     ImportReceipt "Store the receipt of a payment file":
         Undone, FirstOnly, Never(RECORDS), None, None;
     Durability "Set a ledger's durability":
@@ -95,7 +95,7 @@ contracts! {
     Reject "Reject or withdraw a proposal":
         Carried(Rejections), Replicated, Never(RESTRICTS), StaffText, Proposal;
     AllowOperation "Allow an operation beforehand":
-        Internal, Replicated, Always, None, None;
+        Internal, Replicated, Always, AccountKey, None;
     Exception "Record an exception, or a suspected intrusion and its suspensions":
         Carried(ControlCases), Replicated, System, Staff, None;
     CloseControlCase "Close such a case":
@@ -130,6 +130,12 @@ contracts! {
         Carried(Freezes), Replicated, Never(RESTRICTS), StaffText, Account;
     Unfreeze "Unfreeze an account":
         Carried(Freezes), Replicated, Always, StaffText, Account;
+    FreezeCustomer "Freeze a customer":
+        Carried(Freezes), Replicated, Never(RESTRICTS), StaffText, Account;
+    UnfreezeCustomer "Unfreeze a customer":
+        Carried(Freezes), Replicated, Always, StaffText, Account;
+    CustomerSetting "Set whether owners are customers":
+        Carried(Customers), Replicated, Always, None, None;
     Limit "Set or remove a limit":
         Carried(Limits), Replicated, Always, None, Ledger;
     MonitoringRules "Set the monitoring rules":
@@ -139,7 +145,7 @@ contracts! {
     TimeZone "Set the time zone":
         Undone, Replicated, Always, None, None;
     MappingTimeZone "Tell all shards the mapping's time zone":
-        Internal, Replicated, Never(RECORDS), None, None;
+        Internal, Replicated, Never("the mapping was approved"), None, None;
     ClosePeriod "Close a period":
         Undone, Replicated, Always, StaffText, None;
     TrialBalance "Store a period's trial balance":

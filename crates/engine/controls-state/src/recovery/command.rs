@@ -61,6 +61,22 @@ pub enum Restriction {
     Rejection(Box<Proposal>),
     Setting(Setting),
     Privacy(PrivacyChange),
+    CustomerFreeze {
+        owner: u128,
+        ordered: Stamp,
+        reason: String,
+    },
+}
+
+impl Restriction {
+    pub(crate) fn first_rules_version(&self) -> u32 {
+        match self {
+            Self::CustomerFreeze { .. } => ledger::PARTIES_SINCE,
+            Self::ComplianceCase(case) if !case.frozen_customers.is_empty() => ledger::PARTIES_SINCE,
+            Self::Setting(setting) => setting.first_rules_version().max(ledger::RECOVERY_SINCE),
+            _ => ledger::RECOVERY_SINCE,
+        }
+    }
 }
 
 /// A change to data protection, with its original author and time.

@@ -248,6 +248,18 @@ impl Controls {
                 };
                 self.compliance.apply(ordered.at, ordered.by, last_case, &freeze);
             }
+            Restriction::CustomerFreeze {
+                owner,
+                ordered,
+                reason,
+            } => {
+                let freeze = ComplianceAction::FreezeCustomer {
+                    owner: *owner,
+                    reason: reason.clone(),
+                };
+                self.outdate_unfreezing(now, &freeze);
+                self.compliance.apply(ordered.at, ordered.by, last_case, &freeze);
+            }
             Restriction::List { list, salt } => {
                 let import = ComplianceAction::ImportList {
                     list: list.summary.clone(),

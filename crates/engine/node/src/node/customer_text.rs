@@ -4,7 +4,7 @@ use super::Node;
 use crate::metadata::account_header;
 use crate::{PlainText, ReadError, Withheld};
 use account_keys::{AccountKeys, KeySet};
-use ledger::envelope::Envelope;
+use ledger::envelope::{Envelope, PartyChange};
 use ledger::{AccountId, EncryptedMetadata};
 use std::sync::Arc;
 
@@ -89,7 +89,10 @@ impl Node {
             reference_hash: stored.reference_hash.filter(|_| erasable.is_some()),
             ciphertext: Some(erasable.as_deref().unwrap_or(account_keys::UNREADABLE.as_slice())),
         };
-        *encrypted = replacement.encode();
+        *encrypted = match PartyChange::split(encrypted).0 {
+            Some(change) => change.prepend_to(&replacement.encode()),
+            None => replacement.encode(),
+        };
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //! hits of one that was in the same block as the request itself.
 
 use super::Sequencer;
-use crate::{NodeError, Screened, SubmitError};
+use crate::{NodeError, Screened, SubmitError, first_to_pay};
 use controls::compliance::{ComplianceAction, Finding, Target};
 use controls::contract::PersonalData;
 use controls::{Action, Content};
@@ -98,12 +98,10 @@ impl<A: Archive> Sequencer<A> {
     ) -> Result<bool, NodeError> {
         for transfer in transfers.iter().flat_map(|(it, is_refund)| {
             let with_text = it.metadata.iter().filter(|at| at.has_text());
-            let with_metadata = with_text.map(|at| &it.events[at.index as usize]);
+            let with_metadata = with_text.filter_map(|at| first_to_pay(&it.events[at.index as usize..]));
             with_metadata.chain(it.events.iter().filter(move |_| *is_refund))
         }) {
-            if !transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER)
-                && self.is_unused(transfer.id)?
-            {
+            if self.is_unused(transfer.id)? {
                 return Ok(true);
             }
         }

@@ -80,9 +80,12 @@ pub(super) fn proposal_with_content(
     offset: usize,
 ) -> Result<StoredProposal, ApiError> {
     let mut view = proposal_summary(state, visible);
-    for (change, difference) in view.changes.iter_mut().zip(&visible.proposal.differences) {
-        (change.before, change.after) = (readable(&difference.before), readable(&difference.after));
-    }
+    let change = |it: &Difference| ProposedChange {
+        item: it.item.clone(),
+        before: readable(&it.before),
+        after: readable(&it.after),
+    };
+    view.changes = visible.effects.iter().map(change).collect();
     let transfers = state
         .gateway
         .proposed_transfers(visible, offset..offset + TRANSFERS_PER_PAGE)?;

@@ -124,7 +124,7 @@ fn history_item(
     })
 }
 
-fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiError> {
+async fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiError> {
     let service = state.gateway.compliance_service(call.auth_request())?;
     let (controls, access) = (
         state.gateway.controls(call.auth_request())?,
@@ -133,6 +133,7 @@ fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiErr
     let stored = controls.compliance().case(id);
     let case = stored.as_deref().ok_or(ApiError::NotFound("case"))?;
     let evidence = evidence(service, case)?;
+    let customers = super::customers::of_case(state, call, case).await?;
     let decimals = |ids: &[u128]| ids.iter().copied().map(Decimal).collect();
     let observations = case.observations.iter().map(|it| CaseObservation {
         timestamp: Uint64(it.at),
@@ -151,6 +152,7 @@ fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiErr
         metadata: evidence.as_ref().map(|it| it.metadata.clone()),
         account_number: account_number(case, evidence.as_ref()),
         confirmed_cases: confirmations.iter().map(|it| Uint64(it.case)).collect(),
+        customers,
         hits: evidence
             .iter()
             .flat_map(|it| &it.hits)
@@ -210,11 +212,7 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Complianc
 
 async fn get(state: ApiState, call: Call, input: Input) -> RestResult<CaseDetails> {
     params::parse_query(input.uri.query(), &[])?;
-    json_response(&details(
-        &state,
-        &call,
-        params::uint64("id", Some(&input.path_value))?,
-    )?)
+    json_response(&details(&state, &call, params::uint64("id", Some(&input.path_value))?).await?)
 }
 
 async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> RestResult<CaseDetails> {
@@ -262,14 +260,14 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
     if step == CaseStep::Confirm {
         wait_for_follow_up(&call, service.wait_until(|it| !it.screening().is_rescreen_due())).await;
     }
-    json_response(&details(&state, &call, case)?)
+    json_response(&details(&state, &call, case).await?)
 }
 
 async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped> {
     let id = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
     let (case, gateway) = (
-        details(&state, &call, params::uint64("id", Some(&id))?)?,
+        details(&state, &call, params::uint64("id", Some(&id))?).await?,
         &state.gateway,
     );
     let ids = |of: fn(&CaseObservation) -> &[Decimal]| -> Vec<u128> {

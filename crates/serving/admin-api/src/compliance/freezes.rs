@@ -44,6 +44,7 @@ fn account_freeze(access: &Access, account: u128, freeze: Option<&Freeze>) -> Ac
         since: freeze.map(|it| Uint64(it.since)),
         ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
         reason: order.map(|(_, reason)| reason.clone()),
+        customer: freeze.and_then(|it| it.customer).map(Decimal),
         cases: freeze
             .iter()
             .flat_map(|it| &it.cases)

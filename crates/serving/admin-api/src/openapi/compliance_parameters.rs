@@ -27,6 +27,8 @@ pub(super) fn all() -> Map<String, Value> {
         "BookingZone": query("time_zone", text("The zone of the booking days. Default: the bank's time zone.")),
         "MatchedTransfer": query("transfer_id", id("List only the match of this transfer.")),
         "DryRun": query("dry_run", boolean("Whether to report the outcome without storing it.")),
+        "CustomerOwner": parameter("path", "id", id("The `user_data_128` of the customer's accounts.")),
+        "VersionOffset": query("offset", int32(0, i32::MAX as u32, "How many versions to skip. A page has 20. Default: 0.")),
         "PersonOwner": query("owner", id("The `user_data_128` of the person's accounts.")),
         "PersonAccounts": query("account_ids", text("Further accounts of the person, separated by commas.")),
         "ExportPage": query("page", text("The `next_page` of the previous response.")),

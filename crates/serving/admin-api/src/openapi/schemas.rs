@@ -299,6 +299,10 @@ fn transfer_schemas() -> Vec<Field> {
                             "incomplete",
                             json!({ "type": "boolean", "description": "True if what it inherits is missing, because another shard could not be reached." }),
                         ),
+                        (
+                            "pooled",
+                            json!({ "type": "boolean", "description": "True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states." }),
+                        ),
                     ],
                 ),
             ),

@@ -19,6 +19,7 @@ use api_types::privacy::{
     CancelErasure, ErasePerson, ErasureList, PersonAccountStatus, PersonStatus, StoredErasure,
 };
 use api_types::values::{Decimal, Uint64};
+use api_types::versions::NameVersion;
 use auth::{LabeledAccount, Permission};
 use controls::privacy::{Erasure, ErasureStage, Privacy, PrivacyAction, PrivacySetting};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
@@ -42,7 +43,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .long_running()
             .rest(RestBinding::new("GET", "/v1/persons/export")
                 .parameters(&["PersonOwner", "PersonAccounts", "ExportPage"]).error_statuses(&[404, 422]))
-            .untyped_handler(ResponseKind::AnyObject("The fields `exported`, `accounts`, `transfers` and, unless this is the last page, `next_page`. The last page has `unbooked_transfers`, if there are any."), export),
+            .untyped_handler(ResponseKind::AnyObject("The fields `exported`, `accounts`, `transfers` and, unless this is the last page, `next_page`. The last page has `unbooked_transfers`, and each has `earlier_names`, if there are any."), export),
         Operation::new(Writer, Permission::Privacy, "erasePerson", "Withhold the text of a person's closed accounts, and have their keys destroyed.")
             .changes_state().long_running()
             .rest(RestBinding::new("POST", "/v1/persons/erase")
@@ -195,6 +196,8 @@ fn parse_page(token: &str) -> Option<(usize, u64)> {
 struct Export<A, T> {
     exported: serde_json::Value,
     accounts: Vec<A>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    earlier_names: Vec<NameVersion>,
     transfers: Vec<T>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unbooked_transfers: Vec<UnbookedTransfer>,
@@ -227,6 +230,7 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
     };
     let accounts = labeled_accounts(&state, &call, &person).await?;
     let identity = Identity::of(&accounts);
+    let earlier_names = earlier_names(&state, &call, &accounts).await?;
     let mut transfers = Vec::new();
     while let Some(account) = person
         .accounts
@@ -283,10 +287,34 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
     rendered_response(&Export {
         exported,
         accounts,
+        earlier_names,
         transfers,
         unbooked_transfers,
         next_page,
     })
+}
+
+/// Who renamed an account is not the person's data.
+async fn earlier_names(
+    state: &ApiState,
+    call: &Call,
+    accounts: &[LabeledAccount],
+) -> Result<Vec<NameVersion>, ApiError> {
+    let mut names = Vec::new();
+    for account in accounts {
+        let id = account.view.account.id;
+        let versions = state
+            .gateway
+            .label_versions(call.auth_request(), id, 1..usize::MAX)
+            .await?;
+        names.extend(
+            versions
+                .into_inner()
+                .into_iter()
+                .map(|it| crate::versions::name_version(id, None, it)),
+        );
+    }
+    Ok(names)
 }
 
 async fn erase(state: ApiState, call: Call, mut input: Input<ErasePerson>) -> RestResult<PersonStatus> {

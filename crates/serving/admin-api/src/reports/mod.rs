@@ -221,16 +221,24 @@ fn entry_view(entry: &DatedEntry) -> ReportEntry {
         code: code.map(u32::from),
         name: party.and_then(|it| it.name.clone()).unwrap_or_default(),
     };
+    let names = facts.map(|it| match it.is_pooled {
+        true => it.holders.each_ref(),
+        false => [&it.debtor, &it.creditor],
+    });
     let [debit_code, credit_code] = entry.codes;
     ReportEntry {
         transfer_id: Decimal(transfer.id.0),
         timestamp: Uint64(transfer.timestamp.0),
         accounting_time: Uint64(entry.accounting_time.0),
-        debit: party(transfer.debit_account_id, debit_code, facts.map(|it| &it.debtor)),
+        debit: party(
+            transfer.debit_account_id,
+            debit_code,
+            names.map(|[debit, _]| debit),
+        ),
         credit: party(
             transfer.credit_account_id,
             credit_code,
-            facts.map(|it| &it.creditor),
+            names.map(|[_, credit]| credit),
         ),
         amount: Decimal(transfer.amount.0),
         description: facts.and_then(|it| it.description.clone()).unwrap_or_default(),

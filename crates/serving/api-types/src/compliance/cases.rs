@@ -59,6 +59,9 @@ pub struct CaseDetails {
     /// The other cases that confirmed the same name or list entry. They may no longer be stored.
     #[serde(default)]
     pub confirmed_cases: Vec<Uint64>,
+    /// For a hit on an account's holder: the customer whom a confirmation freezes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub customers: Vec<super::customers::Customer>,
     /// The list entries that matched, best first.
     pub hits: Vec<SanctionsHit>,
     /// The lists that were in force when the case was opened.

@@ -32,6 +32,9 @@ pub struct AccountFreeze {
     pub reason: Option<String>,
     /// The cases in which the account's holder is a sanctions hit.
     pub cases: Vec<Uint64>,
+    /// The owner of the account, if that customer is frozen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub customer: Option<Decimal>,
 }
 
 /// The reason for freezing or unfreezing an account.

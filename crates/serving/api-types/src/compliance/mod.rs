@@ -1,6 +1,7 @@
 //! Screening, limits, freezes, monitoring, their cases, reconciliation, closed periods and the controls report.
 
 pub mod cases;
+pub mod customers;
 pub mod freezes;
 pub mod limits;
 pub mod monitoring;

@@ -20,11 +20,11 @@ use crate::service::shard_network::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiState, check_count};
 use crate::service::timeout_headers::grpc_timeout;
-use auth::{Filtered, PaymentText, RequestKey, TransferResults};
+use auth::{Filtered, PaymentText, Payments, RequestKey, StatedPayment, TransferResults};
 use axum::http::HeaderMap;
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
-    TransactionOutcome, Transfer, TransferId,
+    TransactionOutcome, TransferId,
 };
 use std::future::Future;
 use std::time::Instant;
@@ -135,11 +135,7 @@ impl Ledger for Service {
                 && events.events.iter().any(|it| it.id.0 == 0)
             {
                 let ids = self.state.gateway.derive_transfer_ids(key, &events.events);
-                for (transfer, id) in events.events.iter_mut().zip(ids) {
-                    if transfer.id.0 == 0 {
-                        transfer.id.0 = id;
-                    }
-                }
+                events.fill_missing_ids(ids);
             }
             let replies = self
                 .state
@@ -356,15 +352,23 @@ fn fill_id(id: &mut u128, key: Option<&RequestKey>, index: u32) {
 
 /// Separates and validates the reference and the metadata in a payment's `metadata_json`.
 fn payment_text(text: &str, field_name: impl Fn() -> String) -> Result<PaymentText, ApiError> {
+    let parts = checked_parts(text, &field_name)?;
+    Ok(PaymentText {
+        metadata: compact_metadata(parts.json, field_name)?,
+        reference: parts.reference.map(str::to_owned),
+    })
+}
+
+fn checked_parts(
+    text: &str,
+    field_name: impl Fn() -> String,
+) -> Result<wire::reference::Parts<'_>, ApiError> {
     let parts = wire::reference::split(text);
     if let Some(reference) = parts.reference {
         check_reference(reference)
             .map_err(|detail| invalid_field(field_name(), format!("the reference {detail}")))?;
     }
-    Ok(PaymentText {
-        metadata: compact_metadata(parts.json, field_name)?,
-        reference: parts.reference.map(str::to_owned),
-    })
+    Ok(parts)
 }
 
 /// Converts metadata to its stored form. In protobuf, an empty string means no metadata.
@@ -393,13 +397,10 @@ fn accounts_from_wire(
             metadata.push((index, json));
         }
     }
-    Ok(state.gateway.build_events(accounts, metadata)?)
+    Ok(state.gateway.build_accounts(accounts, metadata)?)
 }
 
-fn transfers_from_wire(
-    state: &ApiState,
-    request: v1::CreateTransfersRequest,
-) -> Result<Events<Transfer>, ApiError> {
+fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) -> Result<Payments, ApiError> {
     check_count(request.transfers.len(), || {
         ErrorLocation::Field("transfers".to_owned())
     })?;
@@ -411,12 +412,18 @@ fn transfers_from_wire(
         let transfer = convert::event_from_wire(event);
         transfers.push(transfer.map_err(|error| invalid_field(path(error.field), error.detail))?);
         if !event.metadata_json.is_empty() {
-            let text = payment_text(&event.metadata_json, || path("metadata_json"))?;
-            metadata.extend(text.metadata.map(|json| (index, json)));
-            references.extend(text.reference.map(|reference| (index, reference)));
+            let parts = checked_parts(&event.metadata_json, || path("metadata_json"))?;
+            if !parts.json.is_empty() {
+                let stated = StatedPayment::from_client(parts.json);
+                metadata.push((
+                    index,
+                    stated.map_err(|detail| invalid_field(path("metadata_json"), detail))?,
+                ));
+            }
+            references.extend(parts.reference.map(|reference| (index, reference.to_owned())));
         }
     }
-    Ok(state.gateway.build_transfers(transfers, metadata, references)?)
+    Ok(state.gateway.build_payments(transfers, metadata, references)?)
 }
 
 fn description_from_request(request: v1::DescribeLedgerRequest) -> Result<LedgerDescription, ApiError> {

@@ -160,7 +160,7 @@ async fn create_accounts(
         },
         |account, id| account.id = AccountId(id),
     );
-    let events = state.gateway.build_events(batch.events, batch.metadata)?;
+    let events = state.gateway.build_accounts(batch.events, batch.metadata)?;
     let replies = state
         .gateway
         .create_accounts(call.auth_request(), events, key.as_ref())

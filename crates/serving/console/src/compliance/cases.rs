@@ -185,6 +185,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
     let case = &details.summary;
     let observed = details.observations.iter();
     let accounts = observed.flat_map(|it| it.account_ids.iter().take(LINKS_MAX));
+    let accounts = accounts.chain(details.customers.iter().flat_map(|it| &it.account_ids));
     let directory = Directory::load(v, &accounts.copied().collect::<Vec<_>>()).await?;
     let facts = ui::facts(&[
         (t!(v, "case-screened-name"), ui::user_text(case.name.as_deref())),
@@ -201,6 +202,10 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
         @if is_evidence_withheld(case) { (ui::notice(Tone::Neutral, t!(v, "case-evidence-withheld"))) }
         @if !details.confirmed_cases.is_empty() {
             (ui::notice(Tone::Warn, html! { (t!(v, "case-confirmed-namesakes")) @for &id in &details.confirmed_cases { " " (link(v, id)) } }))
+        }
+        @for customer in &details.customers {
+            @let effect = if customer.frozen { t!(v, "case-customer-frozen") } else { t!(v, "case-customer-to-freeze") };
+            (ui::notice(Tone::Warn, html! { (effect) @for &id in &customer.account_ids { br; (directory.link_with_number(v, id)) } }))
         }
         (facts)
         @if !details.hits.is_empty() { (hits_table(v, &details.hits)) }

@@ -10,6 +10,7 @@ use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::compliance::customers::Customer;
 use api_types::compliance::freezes::FreezeList;
 use api_types::compliance::limits::{LimitFigures, LimitList, LimitOwner};
 use api_types::values::Decimal;
@@ -31,19 +32,31 @@ pub(super) async fn page(v: &Visitor, form: Params) -> PageResult {
 }
 
 async fn freeze(v: &Visitor, mut form: Params) -> PageResult {
-    let id = find_account(v, form.get("frozen_account")).await?.id;
+    let account = find_account(v, form.get("frozen_account")).await?;
+    let id = account.id;
     form.set("frozen_account", format!("#{id}"));
-    // An urgent freeze must not depend on the right to list freezes, or on the writer's release.
-    let current: Option<FreezeList> = v.get_as(&format!("/v1/freezes?account_id={id}")).await.ok();
-    let directory = Directory::load(v, &[id]).await?;
+    let (ids, is_frozen) = if form.get("extent") == "customer" {
+        let customer: Customer = v
+            .get_as(&format!("/v1/customers/{}", account.user_data_128))
+            .await?;
+        (customer.account_ids, Some(customer.frozen))
+    } else {
+        // An urgent freeze must not depend on the right to list freezes, or on the writer's release.
+        let current: Option<FreezeList> = v.get_as(&format!("/v1/freezes?account_id={id}")).await.ok();
+        (vec![id], current.map(|it| !it.freezes.is_empty()))
+    };
+    let directory = Directory::load(v, &ids).await?;
     let state = |is_frozen: bool| t!(v, if is_frozen { "freeze-on" } else { "freeze-off" });
     let setting = Setting {
         name: t!(v, "compliance-status"),
-        old: current.map_or_else(|| "?".to_owned(), |it| state(!it.freezes.is_empty())),
+        old: is_frozen.map_or_else(|| "?".to_owned(), state),
         new: state(form.get("action") == "freeze"),
     };
     let subject = ui::facts(&[
-        (t!(v, "account"), directory.link_with_number(v, id)),
+        (
+            t!(v, "account"),
+            html! { @for &id in &ids { div { (directory.link_with_number(v, id)) } } },
+        ),
         (t!(v, "freeze-reason"), ui::user_text(form.given("reason"))),
     ]);
     Ok(review::page(v, PATH, &form, subject, &[setting]))

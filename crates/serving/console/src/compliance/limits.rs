@@ -31,7 +31,10 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
         match form.get("action") {
             verb @ ("freeze" | "unfreeze") => {
                 let account = find_account(&v, form.get("frozen_account")).await?;
-                let path = format!("/v1/accounts/{}/{verb}", account.id);
+                let path = match form.get("extent") {
+                    "customer" => format!("/v1/customers/{}/{verb}", account.user_data_128),
+                    _ => format!("/v1/accounts/{}/{verb}", account.id),
+                };
                 let reason = form.get("reason").into();
                 v.post(&path, &ChangeFreeze { reason }).await
             }
@@ -197,6 +200,7 @@ pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &
                 td { @if let Some(since) = freeze.since { (v.time(since)) } div.muted { bdi { (freeze.ordered_by.as_deref().unwrap_or_default()) } } }
                 td {
                     bdi { (freeze.reason.as_deref().unwrap_or_default()) }
+                    @if freeze.customer.is_some() { div { (t!(v, "freeze-with-customer")) } }
                     @for case in &freeze.cases { div { (cases::link(v, *case)) } }
                 }
             }
@@ -229,8 +233,13 @@ fn freeze_form(v: &Visitor, form: &Params) -> Markup {
         t!(v, "compliance-account"),
         form.get("frozen_account"),
     );
+    let extents = [
+        ("account", t!(v, "freeze-one-account")),
+        ("customer", t!(v, "freeze-whole-customer")),
+    ];
     let content = html! {
         (account.hint(t!(v, "compliance-account-hint")).required())
+        @if v.can("freezeCustomer") { (Field::new("extent", t!(v, "freeze-extent"), form.get("extent")).options(extents)) }
         (Field::new("reason", t!(v, "freeze-reason"), form.get("reason")).hint(t!(v, "controls-note-hint")).required())
         p.actions {
             button.danger name="action" value="freeze" { (t!(v, "freeze")) }

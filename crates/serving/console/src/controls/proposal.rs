@@ -56,7 +56,9 @@ pub(super) fn change_text(
     text: &str,
 ) -> String {
     match proposal.kind.as_str() {
-        "controls" => readable::text(v, directory, text, readable::ledger_in(item)),
+        "controls" if item != "payment mapping" => {
+            readable::text(v, directory, text, readable::ledger_in(item))
+        }
         _ => text.to_owned(),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::accounts::{PAGE_SIZE, page_links};
 use super::directory::{Directory, account_name, metadata_text};
-use super::transfers::{self, Effect, metadata_details, party_link, text_lines};
+use super::transfers::{self, Effect, metadata_details, text_lines};
 use super::{done_notice, parse_id};
 use crate::compliance::restrictions::Restrictions;
 use crate::layout::PageResult;
@@ -267,7 +267,7 @@ impl AccountView<'_> {
             th.number { (t!(v, "amount")) }
             th.number.secondary { (t!(v, "balance")) }
         };
-        let rows = html! { @for row in &page.transfers { (self.entry(row)) } };
+        let rows = html! { @for row in &postings(self.account.id, &page.transfers) { (self.entry(row)) } };
         let body = html! {
             @if page.transfers.is_empty() {
                 (ui::empty(&t!(v, "entries-empty"), html! {}))
@@ -313,7 +313,7 @@ impl AccountView<'_> {
             tr {
                 td.secondary { (transfers::time_link(v, row)) }
                 td {
-                    (party_link(v, directory, counterparty, party)) " " (effect.badge(v))
+                    (transfers::counterparty(v, directory, counterparty, party, row.facts.pooled)) " " (effect.badge(v))
                     (text_lines(v, &row.facts, &row.metadata_withheld))
                     div.phone-only { (transfers::time_link(v, row)) }
                 }
@@ -349,4 +349,23 @@ impl AccountView<'_> {
         };
         ui::card(&t!(v, "statement"), form)
     }
+}
+
+/// Joins the transfers into which a transaction has split one posting. They are newest first, so the first has the balance.
+fn postings(account: Decimal, transfers: &[StoredTransfer]) -> Vec<StoredTransfer> {
+    let key = |it: &StoredTransfer| {
+        Some((
+            it.facts.pooled_in()?,
+            it.debit_account_id == account,
+            Effect::of(it),
+        ))
+    };
+    let join = |legs: &[StoredTransfer]| StoredTransfer {
+        amount: Decimal(legs.iter().fold(0, |sum, it| it.amount.0.saturating_add(sum))),
+        ..legs[0].clone()
+    };
+    transfers
+        .chunk_by(|a, b| key(a).is_some() && key(a) == key(b))
+        .map(join)
+        .collect()
 }

@@ -53,6 +53,7 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         div.stack.narrow {
             (done_notice(&v, &params))
             @if subject.has_hidden_legs { (ui::notice(Tone::Warn, t!(v, "refusal-hidden_legs"))) }
+            @if transfer.facts.pooled { (ui::notice(Tone::Neutral, t!(v, "transfer-pooled"))) }
             @if transfer.facts.incomplete { (ui::notice(Tone::Warn, t!(v, "transfer-incomplete"))) }
             (actions(&v, &subject))
             (ui::card_with(&t!(v, "money-details"), status(&v, transfer), body))

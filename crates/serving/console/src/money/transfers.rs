@@ -223,11 +223,25 @@ pub(super) fn time_link(v: &Visitor, row: &StoredTransfer) -> Markup {
     html! { a href={ "/console/transfers/" (id) } { (v.time(row.timestamp)) } }
 }
 
+/// The other side of a transfer. A pooled one has only the party that its text states.
+pub(crate) fn counterparty(
+    v: &Visitor,
+    directory: &Directory,
+    id: Decimal,
+    party: &Option<Party>,
+    is_pooled: bool,
+) -> Markup {
+    match is_pooled && party.is_none() {
+        true => html! { span.muted { (t!(v, "several-accounts")) } },
+        false => party_link(v, directory, id, party),
+    }
+}
+
 /// The cell that names both accounts and the description.
 pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect: Effect) -> Markup {
     html! {
         (party_link(v, directory, row.debit_account_id, &row.facts.debtor)) span.muted { " → " }
-        (party_link(v, directory, row.credit_account_id, &row.facts.creditor)) " " (effect.badge(v))
+        (counterparty(v, directory, row.credit_account_id, &row.facts.creditor, row.facts.pooled)) " " (effect.badge(v))
         (text_lines(v, &row.facts, &row.metadata_withheld))
     }
 }

@@ -1,7 +1,7 @@
 //! The panels on the books: each ledger's totals, and the latest transfers.
 
 use crate::money::directory::{Directory, is_probe};
-use crate::money::transfers::{account_ids, party_link};
+use crate::money::transfers::{account_ids, counterparty, party_link};
 use crate::operations::promptly;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
@@ -125,7 +125,7 @@ async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
             tr {
                 td { a href={ "/console/transfers/" (id) } { (v.time(transfer.timestamp)) } }
                 td.secondary { (party_link(v, &directory, transfer.debit_account_id, &transfer.facts.debtor)) }
-                td { (party_link(v, &directory, transfer.credit_account_id, &transfer.facts.creditor)) }
+                td { (counterparty(v, &directory, transfer.credit_account_id, &transfer.facts.creditor, transfer.facts.pooled)) }
                 td.number {
                     @if is_expiry || transfer.has_flag("void_pending_transfer") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-released"))) " "

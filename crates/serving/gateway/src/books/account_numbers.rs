@@ -8,6 +8,8 @@ use crate::{AuthError, Gateway, Request};
 use api_types::account_numbers::PayeeRoute;
 use api_types::values::Decimal;
 use boxed_async::boxed;
+use controls::Difference;
+use controls::contract::ChangeKind;
 use evidence::record::SubjectKind;
 use ledger::{Account, AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::replay::StepResult;
@@ -145,8 +147,43 @@ impl Gateway {
             hash,
             number: self.node.encrypt_account_number(&text),
         };
+        let difference = self.foreign_number(id, number)?;
+        let write = self.put_number_without_twin(request, entry, twin);
+        self.with_second_person(request, ChangeKind::AccountNumber, difference, write)
+            .await
+    }
+
+    /// Describes the assignment of a number that the mapping does not call the bank's own.
+    fn foreign_number(&self, id: AccountId, number: &AccountRef) -> Result<Option<Difference>, AuthError> {
+        if !self.node.is_approval_enabled() {
+            return Ok(None);
+        }
+        let mapping = self
+            .mapping_for_import()?
+            .map(|it| Mapping::parse(&it.text, "mapping"));
+        if mapping.is_none_or(|parsed| parsed.is_ok_and(|it| it.is_own(number))) {
+            return Ok(None);
+        }
+        Ok(Some(Difference {
+            item: format!("number of account {id}"),
+            before: String::new(),
+            after: self.encrypted_line(
+                id,
+                &format!("{number}, which the mapping does not call the bank's own"),
+            )?,
+        }))
+    }
+
+    async fn put_number_without_twin(
+        &self,
+        request: Request<'_>,
+        entry: NumberEntry,
+        twin: Option<AccountId>,
+    ) -> Result<Result<(), NumberRefusal>, AuthError> {
         loop {
-            if twin.is_some() && self.account_facts(request.deadline, &[derived]).await?[0].is_some() {
+            if let Some(twin) = twin
+                && self.account_facts(request.deadline, &[twin]).await?[0].is_some()
+            {
                 return Ok(Err(NumberRefusal::Taken));
             }
             match self.put_number(request, entry.clone(), twin).await {

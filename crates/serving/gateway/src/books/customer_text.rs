@@ -3,6 +3,7 @@
 
 use super::accounts::account_ids;
 use super::effects::resolves_hold;
+use super::stated_texts::{Payments, StatedText};
 use crate::{AuthError, Gateway};
 use controls::compliance::{ComplianceAction, ComplianceSetting};
 use controls::contract::PersonalData;
@@ -11,7 +12,9 @@ use controls::{Action, Setting};
 use ledger::envelope::{Envelope, HEADERS_SINCE};
 use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
 use node::{PlainText, RequestBody};
-use std::collections::{BTreeMap, BTreeSet};
+use payment_view::StatedPayment;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
@@ -54,27 +57,39 @@ fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> V
     accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect()
 }
 
+fn has_card_number(stated: &StatedPayment) -> bool {
+    match stated.flat() {
+        Some(mut members) => {
+            members.any(|(key, text)| card_numbers::contains(key) || card_numbers::contains(text))
+        }
+        None => card_numbers::contains_in_json(stated.json().as_bytes()),
+    }
+}
+
 impl Gateway {
-    /// Builds events with their metadata encrypted. `metadata` is compact JSON, in ascending index order.
+    /// Builds accounts with their metadata encrypted. `metadata` is compact JSON, in ascending index order.
     ///
     /// # Errors
     /// [`AuthError::CardNumber`].
-    pub fn build_events<E: HasAccounts>(
+    pub fn build_accounts(
         &self,
-        events: Vec<E>,
+        events: Vec<Account>,
         metadata: Vec<(u32, String)>,
-    ) -> Result<Events<E>, AuthError> {
-        let texts = metadata.into_iter().map(|(index, json)| {
-            let text = PaymentText {
-                metadata: Some(json),
-                reference: None,
-            };
-            (index, text)
+    ) -> Result<Events<Account>, AuthError> {
+        let set = self.node.key_set().ok().flatten();
+        let metadata = metadata.into_iter().map(|(index, json)| {
+            let position = (events.len() > 1).then_some(index);
+            let text = self.checked_text(Some(&StatedPayment::read(json)), None, position)?;
+            let sealed =
+                self.node
+                    .encrypt_event_text(set.as_deref(), &events[index as usize].accounts(), None, text);
+            Ok(EventMetadata { index, sealed })
         });
-        self.encrypt_texts(events, texts)
+        let metadata = metadata.collect::<Result<_, AuthError>>()?;
+        Ok(Events { events, metadata })
     }
 
-    /// Like [`Self::build_events`], for transfers that may have references.
+    /// Like [`Self::build_accounts`], for transfers, which may have references.
     ///
     /// # Errors
     /// [`AuthError::CardNumber`].
@@ -83,63 +98,72 @@ impl Gateway {
         transfers: Vec<Transfer>,
         metadata: Vec<(u32, String)>,
         references: Vec<(u32, String)>,
-    ) -> Result<Events<Transfer>, AuthError> {
-        if references.is_empty() {
-            return self.build_events(transfers, metadata);
-        }
-        let mut texts = BTreeMap::<u32, PaymentText>::new();
-        for (index, json) in metadata {
-            texts.entry(index).or_default().metadata = Some(json);
-        }
-        for (index, reference) in references {
-            texts.entry(index).or_default().reference = Some(reference);
-        }
-        self.encrypt_texts(transfers, texts.into_iter())
+    ) -> Result<Payments, AuthError> {
+        let stated = metadata
+            .into_iter()
+            .map(|(index, json)| (index, StatedPayment::read(json)));
+        self.build_payments(transfers, stated.collect(), references)
     }
 
-    fn encrypt_texts<E: HasAccounts>(
+    /// Like [`Self::build_transfers`], for metadata that was read already.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`].
+    pub fn build_payments(
         &self,
-        events: Vec<E>,
-        texts: impl Iterator<Item = (u32, PaymentText)>,
-    ) -> Result<Events<E>, AuthError> {
+        events: Vec<Transfer>,
+        stated: Vec<(u32, StatedPayment)>,
+        references: Vec<(u32, String)>,
+    ) -> Result<Payments, AuthError> {
         let set = self.node.key_set().ok().flatten();
-        let metadata = texts.map(|(index, text)| {
-            let text = self.checked_text(text, (events.len() > 1).then_some(index))?;
-            let accounts = events[index as usize].accounts();
+        let (mut metadata, mut texts) = (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
+        let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
+        while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
+            .into_iter()
+            .flatten()
+            .min()
+        {
+            let own = stated.next_if(|it| it.0 == index).map(|(_, it)| Arc::new(it));
+            let reference = references.next_if(|it| it.0 == index).map(|(_, it)| it);
+            let text = self.checked_text(own.as_deref(), reference, (events.len() > 1).then_some(index))?;
+            let transfer = &events[index as usize];
             let sealed = self
                 .node
-                .encrypt_event_text(set.as_deref(), &accounts, None, text);
-            Ok(EventMetadata { index, sealed })
-        });
-        let metadata = metadata.collect::<Result<_, AuthError>>()?;
-        Ok(Events { events, metadata })
+                .encrypt_event_text(set.as_deref(), &transfer.accounts(), None, text);
+            metadata.push(EventMetadata { index, sealed });
+            texts.extend(own.map(|stated| StatedText {
+                index: index as usize,
+
+                stated,
+            }));
+        }
+        Ok(Payments {
+            stored: Events { events, metadata },
+            texts,
+        })
     }
 
     /// Checks for card numbers, and notes unreadable metadata. `index` is the event's position in a batch.
-    fn checked_text(&self, text: PaymentText, index: Option<u32>) -> Result<PlainText, AuthError> {
+    fn checked_text(
+        &self,
+        stated: Option<&StatedPayment>,
+        reference: Option<String>,
+        index: Option<u32>,
+    ) -> Result<PlainText, AuthError> {
         let field = |name: &str| match index {
             Some(index) => format!("the {name} at index {index}"),
             None => name.to_owned(),
         };
-        if !text
-            .metadata
-            .as_deref()
-            .is_none_or(wire::metadata::is_readable_compact)
-        {
+        if !stated.is_none_or(StatedPayment::is_readable) {
             self.has_seen_unreadable_metadata.store(true, Relaxed);
         }
-        let (metadata, reference) = (text.metadata.map(String::into_bytes), text.reference);
-        if let Some(json) = &metadata
-            && card_numbers::contains_in_json(json)
-        {
+        if stated.is_some_and(has_card_number) {
             self.found_card_number(field("metadata"))?;
         }
-        if let Some(reference) = &reference
-            && card_numbers::contains(reference)
-        {
+        if reference.as_deref().is_some_and(card_numbers::contains) {
             self.found_card_number(field("reference"))?;
         }
-
+        let metadata = stated.map(|it| it.json().into());
         Ok(PlainText { metadata, reference })
     }
 
@@ -153,7 +177,7 @@ impl Gateway {
         id: Option<u128>,
         legs: Vec<Transfer>,
         text: &PaymentText,
-    ) -> Result<Events<Transfer>, AuthError> {
+    ) -> Result<Payments, AuthError> {
         if let Some(id) = id
             && (0u32..)
                 .zip(&legs)
@@ -163,7 +187,8 @@ impl Gateway {
         }
         // A request with a reference is only queued under the rules that have headers.
         let id = id.filter(|_| text.reference.is_some() || self.node.rules_version() >= HEADERS_SINCE);
-        let text = self.checked_text(text.clone(), None)?;
+        let stated = text.metadata.clone().map(StatedPayment::read).map(Arc::new);
+        let text = self.checked_text(stated.as_deref(), text.reference.clone(), None)?;
         let mut metadata = Vec::new();
         if text != PlainText::default() && !legs.is_empty() {
             let set = self.node.key_set().ok().flatten();
@@ -185,9 +210,15 @@ impl Gateway {
                 sealed: sealed.clone(),
             }));
         }
-        Ok(Events {
-            events: legs,
-            metadata,
+        let text = stated
+            .filter(|_| !legs.is_empty())
+            .map(|stated| StatedText { index: 0, stated });
+        Ok(Payments {
+            stored: Events {
+                events: legs,
+                metadata,
+            },
+            texts: Vec::from_iter(text),
         })
     }
 
@@ -207,6 +238,8 @@ impl Gateway {
         let texts = match action {
             Action::Reject { reason, .. }
             | Action::Compliance(ComplianceAction::Freeze { reason, .. })
+            | Action::Compliance(ComplianceAction::FreezeCustomer { reason, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { reason, .. }))
             | Action::Compliance(ComplianceAction::RevokeClearance { reason, .. })
             | Action::Set(Setting::Compliance(ComplianceSetting::Unfreeze { reason, .. })) => {
                 vec![("reason", reason)]

@@ -2,7 +2,7 @@
 
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
-use ledger::{EncryptedMetadata, RECORDS_SINCE};
+use ledger::{EncryptedMetadata, PARTIES_SINCE, RECORDS_SINCE};
 use node::{Node, ReadError, Reply, RequestBody};
 use records::{Collection, PutDocument};
 
@@ -31,6 +31,16 @@ impl Gateway {
         documents: Vec<PutDocument>,
     ) -> Result<(), AuthError> {
         self.require_rules(RECORDS_SINCE)?;
+        let records = self.node.records();
+        let replaces_version = |it: &PutDocument| {
+            matches!(
+                it.collection,
+                Collection::AccountLabels | Collection::PaymentMapping
+            ) && records.document(it.collection, it.key).is_some()
+        };
+        if documents.iter().any(replaces_version) {
+            self.prefer_rules(PARTIES_SINCE)?;
+        }
         match self
             .submit_screened(request, RequestBody::PutDocuments(documents))
             .await?

@@ -39,7 +39,7 @@ pub(super) fn resolves_hold(transfer: &Transfer) -> bool {
 }
 
 impl Holds {
-    fn resolved_by(&self, transfer: &Transfer) -> Option<&Transfer> {
+    pub(super) fn resolved_by(&self, transfer: &Transfer) -> Option<&Transfer> {
         resolves_hold(transfer).then(|| self.by_id.get(&transfer.pending_id))?
     }
 

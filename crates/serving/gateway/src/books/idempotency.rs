@@ -81,7 +81,7 @@ impl RequestKey {
             Write::Accounts(events) => keys::marks_of_accounts(client, key, events),
             Write::Transfers(events) if self.ignores_amounts => {
                 let mut events = events.clone();
-                for transfer in &mut events.events {
+                for transfer in &mut events.stored.events {
                     transfer.amount.0 = 0;
                 }
                 keys::marks_of_transfers(client, key, kind, &events)

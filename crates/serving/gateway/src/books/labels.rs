@@ -4,6 +4,8 @@
 use super::{Filtered, Page};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
+use controls::Difference;
+use controls::contract::ChangeKind;
 use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{AccountView, Node, ReadError};
@@ -120,7 +122,39 @@ impl Gateway {
             let json = serde_json::to_vec(label).expect("strings serialize to JSON");
             self.document(Collection::AccountLabels, id.0, &json)
         });
-        self.put_documents(request, documents.collect()).await?;
+        let write = self.put_documents(request, documents.collect());
+        let difference = self.protected_renaming(labels)?;
+        self.with_second_person(request, ChangeKind::AccountLabel, difference, write)
+            .await?;
         Ok(Ok(()))
+    }
+
+    /// Describes the change if it renames a frozen account. The description covers the whole request, so that it tells its
+    /// maker neither which account is frozen nor why.
+    fn protected_renaming(
+        &self,
+        labels: &[(AccountId, AccountLabel)],
+    ) -> Result<Option<Difference>, AuthError> {
+        let (controls, records) = (self.node.controls(), self.node.records());
+        let is_frozen = |id: AccountId| controls.compliance().freeze(id.0).is_some();
+        if !labels.iter().any(|(id, _)| is_frozen(*id)) {
+            return Ok(None);
+        }
+        let (mut before, mut after, mut is_protected) = (String::new(), String::new(), false);
+        for (id, label) in labels {
+            let stored = records.document(Collection::AccountLabels, id.0);
+            let stored = stored
+                .map(|it| AccountLabel::decrypt(&self.node, *id, it))
+                .transpose()?
+                .unwrap_or_default();
+            is_protected |= is_frozen(*id) && stored != *label;
+            before += &self.encrypted_line(*id, &stored.describe())?;
+            after += &self.encrypted_line(*id, &label.describe())?;
+        }
+        let item = match labels {
+            [(id, _)] => format!("name of account {id}"),
+            _ => format!("names of {} accounts", labels.len()),
+        };
+        Ok(is_protected.then_some(Difference { item, before, after }))
     }
 }

@@ -31,7 +31,7 @@ fn holder_in_metadata(view: &AccountView) -> Option<Party> {
             .filter(|it| !it.is_empty())
             .map(str::to_owned),
         account_number: Some(number.to_string()),
-        bank: None,
+        ..Party::default()
     })
 }
 
@@ -41,6 +41,7 @@ impl VisibleTransfer {
             number: self.number,
             transfer: self.transfer,
             is_expiry: self.is_expiry,
+            is_in_transaction: self.transaction_id.is_some(),
         }
     }
 }
@@ -81,6 +82,7 @@ impl Gateway {
             .visible_ancestry(request, filters, rows, completeness)
             .await?;
         let mut holders = self.visible_holders(request, filters, rows).await?;
+        request.note_revealed(rows.iter().map(|it| &it.transfer));
         let mut wanted = BTreeSet::new();
         for row in rows.iter_mut() {
             let facts = self.facts_of(row, &ancestry, &holders);
@@ -168,16 +170,39 @@ impl Gateway {
         rows: &[VisibleTransfer],
         completeness: Completeness,
     ) -> Result<Ancestry, AuthError> {
-        let members = rows.iter().map(VisibleTransfer::as_member).collect();
+        let members: Vec<Member> = rows.iter().map(VisibleTransfer::as_member).collect();
         let mut ancestry = self
             .await_read(
                 request.deadline,
-                Box::pin(Ancestry::load(&self.node, members, completeness)),
+                Box::pin(Ancestry::load(&self.node, members.clone(), completeness)),
             )
             .await?;
+        self.await_read(
+            request.deadline,
+            ancestry.load_pairings(&self.node, &members, completeness),
+        )
+        .await?;
+        self.hide_unreadable(request.deadline, filters, &mut ancestry)
+            .await?;
+        if completeness == Completeness::Required
+            && ancestry
+                .ancestors()
+                .any(|it| it.withheld == Some(Withheld::KeyUnavailable))
+        {
+            self.node.key_set()?;
+        }
+        Ok(ancestry)
+    }
+
+    pub(super) async fn hide_unreadable(
+        &self,
+        deadline: Instant,
+        filters: &[&ReadFilter],
+        ancestry: &mut Ancestry,
+    ) -> Result<(), AuthError> {
         if filters.iter().any(|it| !it.shows_all_records()) {
             let ancestors: Vec<Transfer> = ancestry.ancestors().map(|it| it.row.transfer).collect();
-            let accounts = self.transfer_accounts(request.deadline, &ancestors).await?;
+            let accounts = self.transfer_accounts(deadline, &ancestors).await?;
             for (index, ancestor) in ancestors.iter().enumerate() {
                 if filters
                     .iter()
@@ -187,14 +212,7 @@ impl Gateway {
                 }
             }
         }
-        if completeness == Completeness::Required
-            && ancestry
-                .ancestors()
-                .any(|it| it.withheld == Some(Withheld::KeyUnavailable))
-        {
-            self.node.key_set()?;
-        }
-        Ok(ancestry)
+        Ok(())
     }
 
     /// The names and numbers of those accounts of the rows that the caller may read.
@@ -226,7 +244,7 @@ impl Gateway {
                 let holder = Party {
                     name: label.map(|it| it.name).filter(|name| !name.is_empty()),
                     account_number: self.node.account_number(id)?,
-                    bank: None,
+                    ..Party::default()
                 };
                 holders.insert(id, holder);
             }

@@ -7,6 +7,7 @@ use super::documents::decrypt;
 use super::{Filtered, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
+use controls::contract::ChangeKind;
 use ledger::{ActorId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{Node, ReadError};
 use records::{Collection, Document, PutDocument};
@@ -14,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 
-const MAPPING_KEY: u128 = 0;
+pub(super) const MAPPING_KEY: u128 = 0;
 const NEEDS_ALL_ACCOUNTS: &str = "the mapping concerns every account, but your policies cover only some";
 
 /// The mapping with which uploads are imported.
@@ -185,7 +186,15 @@ impl Gateway {
         }
         self.check_for_card_number("the mapping", text)?;
         let document = self.document(Collection::PaymentMapping, MAPPING_KEY, text.as_bytes());
-        self.put_documents(request, vec![document]).await?;
+        let before = self.mapping_for_import()?.map(|it| it.text).unwrap_or_default();
+        let difference = (before != text).then(|| controls::Difference {
+            item: "payment mapping".to_owned(),
+            before,
+            after: text.to_owned(),
+        });
+        let write = self.put_documents(request, vec![document]);
+        self.with_second_person(request, ChangeKind::PaymentMapping, difference, write)
+            .await?;
         self.replicate_mapping_zone(request).await
     }
 

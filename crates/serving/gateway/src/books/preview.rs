@@ -10,8 +10,8 @@ use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use foldhash::{HashMap, HashSet};
 use ledger::{
-    Account, AccountId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, Events, SCHEDULED_SINCE, Transfer,
-    TransferFlags, TransferReply,
+    Account, AccountId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, SCHEDULED_SINCE, TransferFlags,
+    TransferReply,
 };
 
 /// What a chain of transfers would do.
@@ -33,7 +33,7 @@ impl Gateway {
         &self,
         request: Request<'_>,
         booked_by: &Action,
-        chain: Events<Transfer>,
+        chain: super::Payments,
     ) -> Result<Filtered<Preview>, AuthError> {
         let (deadline, transfers) = (request.deadline, chain.events.clone());
         let accounts = transfers
@@ -79,7 +79,7 @@ impl Gateway {
         self.require_rules_for_references(&chain.metadata)?;
         self.require_readable_transfers(deadline, booked_by, &chain)
             .await?;
-        let preview = self.node.preview(request.caller.actor_id(), chain);
+        let preview = self.node.preview(request.caller.actor_id(), chain.stored);
         let (replies, refused_by) = self.await_read(deadline, preview).await?;
         let results = self.filter_transfer_results(deadline, &result_filter, transfers, replies);
         let replies = results.await.replies;

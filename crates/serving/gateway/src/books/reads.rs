@@ -99,6 +99,7 @@ impl Gateway {
         }
         request.note(SubjectKind::Transfer, ids.iter().map(|id| id.0));
         let found = self.visible_transfers(request, &filter, ids).await?;
+        request.note_revealed(found.iter().map(|it| &it.transfer));
         self.note_read_ledgers(request.caller, found.iter().map(|it| it.transfer.ledger));
         self.abuse
             .record_lookup(request.caller, requested_count, found.len());

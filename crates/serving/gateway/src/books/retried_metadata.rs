@@ -4,8 +4,8 @@
 //! data key has changed. A difference that the ledger reports is therefore rechecked in plaintext, and an
 //! idempotency key also matches the markers that the request would have left in those other forms.
 
-use super::Write;
 use super::accounts::account_ids;
+use super::{Payments, Write};
 use crate::{AuthError, Gateway};
 use ledger::envelope::HEADERS_SINCE;
 use ledger::{
@@ -248,7 +248,11 @@ impl Write {
     /// Replaces each text, and drops the transaction's id, on which idempotency markers must not depend.
     fn with_metadata(&self, encrypted: impl IntoIterator<Item = EncryptedMetadata>) -> Self {
         let mut copy = self.clone();
-        if let Self::Accounts(Events { metadata, .. }) | Self::Transfers(Events { metadata, .. }) = &mut copy
+        if let Self::Accounts(Events { metadata, .. })
+        | Self::Transfers(Payments {
+            stored: Events { metadata, .. },
+            ..
+        }) = &mut copy
         {
             metadata.retain(EventMetadata::has_text);
             metadata

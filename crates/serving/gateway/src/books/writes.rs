@@ -1,22 +1,20 @@
-//! The path of a write: authorize it, queue it, wait for it, and filter its results.
+//! The operations that write: each sends its request down the [write path](super::write_path), waits for it, and filters
+//! its results.
 
-use super::accounts::{ledger_event, new_account_event};
-use super::effects::Decision;
+use super::accounts::ledger_event;
 use super::read_filter::ReadFilter;
 use super::retried_metadata::RequestMetadata;
-use super::{Filtered, RequestKey, TransferResults};
+use super::stated_texts::StatedText;
+use super::{Filtered, Payments, RequestKey, TransferResults};
 use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
-use crate::authorizer::Permissions;
 use crate::gateway::{QueuedWrite, unexpected_reply};
-use crate::probed::has_only_probe_ids;
 use crate::{Action, AuthError, Gateway, Request};
 use boxed_async::boxed;
 use ledger::{
-    ACCEPTANCE_ORDER_SINCE, Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult,
-    Events, LedgerDescription, LedgerId, SCHEDULED_SINCE, TransactionOutcome, Transfer, TransferFlags,
-    TransferId, TransferReply,
+    Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult, Events, LedgerDescription,
+    LedgerId, TransactionOutcome, Transfer, TransferId, TransferReply,
 };
-use node::{NotAcrossShards, Preconditions, Reply, RequestBody, SubmitError};
+use node::{IdempotencyMarkers, NotAcrossShards, Reply, RequestBody, SubmitError};
 use std::collections::HashMap;
 use std::time::Instant;
 use wire::keys::RequestKind;
@@ -25,16 +23,17 @@ use wire::keys::RequestKind;
 #[derive(Clone, Debug)]
 pub enum Write {
     Accounts(Events<Account>),
-    Transfers(Events<Transfer>),
+    Transfers(Payments),
     Ledger(LedgerDescription),
 }
 
 /// What a request needs in addition to its events.
 #[derive(Default)]
-struct WriteOptions {
-    preconditions: Preconditions,
+pub(super) struct WriteOptions {
+    pub markers: Option<IdempotencyMarkers>,
+    pub import_lock_holder: Option<u128>,
     /// Whether the transfers are refunds.
-    is_refund: bool,
+    pub is_refund: bool,
 }
 
 /// The result of a [`Write`] of the same kind.
@@ -56,20 +55,21 @@ pub struct TransactionResult {
 
 /// A write that has been queued. [`Gateway::await_result`] waits for it.
 pub struct PendingWrite {
-    progress: Progress,
-    deadline: Instant,
-    metadata: Option<Box<RequestMetadata>>,
+    pub(super) progress: Progress,
+    pub(super) deadline: Instant,
+    pub(super) monitored_texts: Vec<(TransferId, StatedText)>,
+    pub(super) metadata: Option<Box<RequestMetadata>>,
     /// `None` if the caller may read everything and no control can refuse a transfer.
-    restriction: Option<Box<ResultRestriction>>,
+    pub(super) restriction: Option<Box<ResultRestriction>>,
 }
 
-enum Progress {
+pub(super) enum Progress {
     Queued(QueuedWrite),
     Done(Reply),
 }
 
 /// The caller's read filter, and the events whose results it applies to.
-struct ResultRestriction {
+pub(super) struct ResultRestriction {
     filter: ReadFilter,
     accounts: Vec<AccountId>,
     /// Empty if the filter hides nothing.
@@ -79,7 +79,7 @@ struct ResultRestriction {
 }
 
 impl Write {
-    fn action(&self) -> &'static Action {
+    pub(super) fn action(&self) -> &'static Action {
         match self {
             Self::Accounts(_) => &CREATE_ACCOUNTS,
             Self::Transfers(_) => &CREATE_TRANSFERS,
@@ -94,19 +94,31 @@ impl Write {
         }
     }
 
-    fn accounts(&self) -> &[Account] {
+    pub(super) fn accounts(&self) -> &[Account] {
         match self {
             Self::Accounts(events) => &events.events,
             _ => &[],
         }
     }
 
-    fn into_body(self, is_refund: bool) -> RequestBody {
+    pub(super) fn ids(&self) -> impl Iterator<Item = u128> {
+        let transfers = self.transfers().iter().map(|it| it.id.0);
+        transfers.chain(self.accounts().iter().map(|it| it.id.0))
+    }
+
+    /// Moves the events into a request for the node.
+    pub(super) fn take_body(&mut self, is_refund: bool) -> RequestBody {
+        fn take<E>(from: &mut Events<E>) -> Events<E> {
+            Events {
+                events: std::mem::take(&mut from.events),
+                metadata: std::mem::take(&mut from.metadata),
+            }
+        }
         match self {
-            Self::Transfers(events) if is_refund => RequestBody::Refund(events),
-            Self::Accounts(events) => RequestBody::CreateAccounts(events),
-            Self::Transfers(events) => RequestBody::CreateTransfers(events),
-            Self::Ledger(description) => RequestBody::DescribeLedger(description),
+            Self::Transfers(payments) if is_refund => RequestBody::Refund(take(&mut payments.stored)),
+            Self::Accounts(events) => RequestBody::CreateAccounts(take(events)),
+            Self::Transfers(payments) => RequestBody::CreateTransfers(take(&mut payments.stored)),
+            Self::Ledger(description) => RequestBody::DescribeLedger(description.clone()),
         }
     }
 }
@@ -122,7 +134,7 @@ impl Gateway {
         write: Write,
         earlier_requests_done: impl Future<Output = ()>,
     ) -> Result<PendingWrite, AuthError> {
-        self.authorize_and_enqueue(
+        self.admit_and_enqueue(
             request,
             write,
             WriteOptions::default(),
@@ -131,157 +143,11 @@ impl Gateway {
         .await
     }
 
-    async fn authorize_and_enqueue(
+    pub(super) fn result_restriction(
         &self,
         request: Request<'_>,
-        mut write: Write,
-        options: WriteOptions,
-        mut earlier_requests_done: Option<impl Future<Output = ()>>,
-    ) -> Result<PendingWrite, AuthError> {
-        let (deadline, actor) = (request.deadline, request.caller.actor_id());
-        let (action, via) = match request.action.stream_actions {
-            [] => (request.action, None),
-            _ => (write.action(), Some(request.action)),
-        };
-        request.note_write(&self.node, &write);
-        // Calls to other shards can overtake each other, so a stream has only one in flight.
-        let ids =
-            (write.transfers().iter().map(|it| it.id.0)).chain(write.accounts().iter().map(|it| it.id.0));
-        let must_wait = earlier_requests_done.is_some() && !self.node.owns_all(ids);
-        loop {
-            let permissions =
-                self.authorizer
-                    .permissions(&self.node.access(), request.caller, action, via)?;
-            let Decision {
-                is_allowed,
-                denied,
-                mut preconditions,
-            } = self.authorize_write(deadline, &permissions, &write).await?;
-            if let Write::Transfers(transfers) = &mut write
-                && !transfers.metadata.is_empty()
-            {
-                let unused = Box::pin(self.encrypt_for_holds(deadline, transfers)).await?;
-                preconditions.unused_transfers.extend(unused);
-            }
-            if let Some(earlier_requests_done) =
-                earlier_requests_done.take_if(|_| must_wait || preconditions.can_be_outdated())
-            {
-                let waited = tokio::time::timeout_at(deadline.into(), earlier_requests_done).await;
-                waited.map_err(|_| AuthError::DeadlineExceeded)?;
-                continue;
-            }
-            if !denied.is_empty()
-                && action.name == CREATE_TRANSFERS.name
-                && write.transfers().len() > 1
-                && self.may_name_denied(request, &permissions, write.transfers())
-            {
-                return Err(AuthError::TransfersNotAllowed(denied));
-            }
-            if !is_allowed {
-                return Err(AuthError::NotAllowed(action.name));
-            }
-            if !write.accounts().is_empty() {
-                preconditions
-                    .missing_accounts
-                    .extend(self.unassigned_numbers(write.accounts()));
-                Box::pin(self.require_no_twins(request, write.accounts())).await?;
-            }
-            if write.has_metadata() {
-                Box::pin(self.require_readable_metadata(deadline, action, &write)).await?;
-            }
-            if write
-                .transfers()
-                .iter()
-                .any(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
-            {
-                self.require_rules(SCHEDULED_SINCE)?;
-                self.prefer_rules(ACCEPTANCE_ORDER_SINCE)?;
-            }
-            self.require_rules_for_references(write.metadata())?;
-            let (metadata, restriction) = (
-                RequestMetadata::from_write(&self.node, &write),
-                self.result_restriction(request, &write),
-            );
-            let pending_write = |progress| PendingWrite {
-                progress,
-                deadline,
-                metadata,
-                restriction,
-            };
-            let screened = match self.node.is_screening_on() {
-                true => Box::pin(self.screen_write(request, &write, options.is_refund)).await?,
-                false => None,
-            };
-            let preconditions = Preconditions {
-                screened,
-                markers: options.preconditions.markers,
-                import_lock_holder: options.preconditions.import_lock_holder,
-                ..preconditions
-            };
-            let ledgers = self.inherited_ledgers(request, write.transfers()).await?;
-            if !preconditions.can_be_outdated() {
-                let reply = self.enqueue_in(
-                    ledgers,
-                    request,
-                    actor,
-                    write.into_body(options.is_refund),
-                    preconditions,
-                )?;
-                return Ok(pending_write(match must_wait {
-                    true => Progress::Done(self.await_reply(reply, deadline).await?),
-                    false => Progress::Queued(reply),
-                }));
-            }
-            // The write may need to be authorized again, so no later request of the stream may be queued
-            // until it completes.
-            let reply = self.enqueue_in(
-                ledgers,
-                request,
-                actor,
-                write.clone().into_body(options.is_refund),
-                preconditions,
-            )?;
-            let reply = self.await_reply(reply, deadline).await;
-            if let Write::Transfers(transfers) = &write
-                && crate::compliance_work::needs_approval(&reply)
-            {
-                self.record_hits_before_approval(request, transfers, options.is_refund)
-                    .await?;
-            }
-            match reply {
-                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
-                reply => return Ok(pending_write(Progress::Done(reply?))),
-            }
-        }
-    }
-
-    async fn authorize_write(
-        &self,
-        deadline: Instant,
-        permissions: &Permissions,
         write: &Write,
-    ) -> Result<Decision, AuthError> {
-        let is_allowed = match (permissions, write) {
-            (Permissions::All, _) => true,
-            (Permissions::ProbeLedgerOnly, _) if !has_only_probe_ids(write) => false,
-            (_, Write::Transfers(events)) => {
-                return self
-                    .authorize_transfer_effects(deadline, permissions, &events.events)
-                    .await;
-            }
-            (_, Write::Accounts(events)) => events
-                .events
-                .iter()
-                .all(|account| permissions.allows(&new_account_event(account))),
-            (_, Write::Ledger(description)) => permissions.allows(&ledger_event(description.ledger)),
-        };
-        Ok(Decision {
-            is_allowed,
-            ..Decision::default()
-        })
-    }
-
-    fn result_restriction(&self, request: Request<'_>, write: &Write) -> Option<Box<ResultRestriction>> {
+    ) -> Option<Box<ResultRestriction>> {
         let filter = self.write_result_filter(request.caller);
         let is_restricted = !filter.shows_all_records() || !filter.shows_all_totals();
         let transfers = write.transfers();
@@ -340,6 +206,7 @@ impl Gateway {
             Progress::Queued(reply) => self.await_reply(reply, pending.deadline).await?,
             Progress::Done(reply) => reply,
         };
+        self.hand_to_monitor(pending.monitored_texts, &reply);
         if let Some(metadata) = pending.metadata {
             let reconciled =
                 tokio::time::timeout_at(pending.deadline.into(), Box::pin(metadata.reconcile(reply))).await;
@@ -382,7 +249,7 @@ impl Gateway {
         options: WriteOptions,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
         let pending = self
-            .authorize_and_enqueue(request, write, options, None::<std::future::Ready<()>>)
+            .admit_and_enqueue(request, write, options, None::<std::future::Ready<()>>)
             .await?;
         self.await_unfiltered_result(pending).await
     }
@@ -396,16 +263,13 @@ impl Gateway {
         import_lock: Option<u128>,
         is_refund: bool,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
-        let preconditions_with = |markers| WriteOptions {
-            preconditions: Preconditions {
-                markers,
-                import_lock_holder: import_lock,
-                ..Preconditions::default()
-            },
+        let options_with = |markers| WriteOptions {
+            markers,
+            import_lock_holder: import_lock,
             is_refund,
         };
         let Some((key, kind)) = key else {
-            return self.execute_write(request, write, preconditions_with(None)).await;
+            return self.execute_write(request, write, options_with(None)).await;
         };
         let markers = match write.has_metadata() && key.file_markers.is_none() {
             true => key.markers(kind, &self.canonical_request(&write)?),
@@ -414,16 +278,14 @@ impl Gateway {
         let is_retry =
             || self.has_markers_in_another_form(request.deadline, &write, |write| key.markers(kind, write));
         let result = match self
-            .execute_write(request, write.clone(), preconditions_with(Some(markers)))
+            .execute_write(request, write.clone(), options_with(Some(markers)))
             .await
         {
             Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly)))
                 if key.allows_any_shard || self.node.rules_version() >= node::CLAIMS_SINCE =>
             {
                 match Box::pin(self.claim_key_for_write(request, key, markers, write.transfers())).await {
-                    Ok(()) => {
-                        Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await
-                    }
+                    Ok(()) => Box::pin(self.execute_write(request, write.clone(), options_with(None))).await,
                     Err(error) => Err(error),
                 }
             }
@@ -431,7 +293,7 @@ impl Gateway {
         };
         let (mut reply, restriction) = match result {
             Err(AuthError::Submit(SubmitError::IdempotencyKeyConflict)) if Box::pin(is_retry()).await? => {
-                Box::pin(self.execute_write(request, write.clone(), preconditions_with(None))).await?
+                Box::pin(self.execute_write(request, write.clone(), options_with(None))).await?
             }
             result => result?,
         };
@@ -472,7 +334,7 @@ impl Gateway {
     pub async fn create_transfers(
         &self,
         request: Request<'_>,
-        events: Events<Transfer>,
+        events: Payments,
         key: Option<&RequestKey>,
         import_lock: Option<u128>,
     ) -> Result<Filtered<TransferResults>, AuthError> {
@@ -492,7 +354,7 @@ impl Gateway {
     pub(super) async fn create_chain(
         &self,
         request: Request<'_>,
-        legs: Events<Transfer>,
+        legs: Payments,
         key: Option<&RequestKey>,
         is_refund: bool,
     ) -> Result<TransactionResult, AuthError> {

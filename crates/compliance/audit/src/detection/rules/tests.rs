@@ -85,6 +85,8 @@ fn probing_for_permissions_opens_a_case_but_a_broken_client_does_not() {
     };
     let probing = (0..25).map(|id| denied(id, "getAccount", PERMISSION_DENIED, SubjectKind::Account, id));
     assert_eq!(cases(probing), [CaseKind::RefusalBurst]);
+    let payments = (0..25).map(|id| denied(id, "putTransfer", PERMISSION_DENIED, SubjectKind::Transfer, id));
+    assert_eq!(cases(payments), [CaseKind::RefusalBurst]);
     for (look_alike, pause_s, operation, outcome, kind, step) in [
         (
             "one request is retried",
@@ -95,11 +97,19 @@ fn probing_for_permissions_opens_a_case_but_a_broken_client_does_not() {
             0,
         ),
         (
-            "a client lost its role",
+            "one payment is retried",
             1,
             "createTransfers",
             PERMISSION_DENIED,
             SubjectKind::Transfer,
+            0,
+        ),
+        (
+            "a client may no longer open accounts",
+            1,
+            "createAccounts",
+            PERMISSION_DENIED,
+            SubjectKind::Account,
             1,
         ),
         (

@@ -230,10 +230,12 @@ impl OwnShard<'_> {
         cut: TimestampNs,
         query: Query,
     ) -> Result<Page<(Row, bool)>, ReadError> {
-        let (page, records) = (self.transfers_until(cut, query).await?, self.node.records());
-        let with_origin = |it: TransferView| (it.row, records.original_of(&it.row.transfer).is_some());
+        let page = self.transfers_until(cut, query).await?;
         Ok(Page {
-            items: page.items.into_iter().map(with_origin).collect(),
+            items: self
+                .node
+                .mark_returns(page.items.iter().map(|it| it.row).collect())
+                .await?,
             next_cursor: page.next_cursor,
         })
     }

@@ -4,9 +4,11 @@ use super::Node;
 use super::own_shard::OwnShard;
 use crate::ReadError;
 use boxed_async::boxed;
-use ledger::{RowNumber, Transfer, TransferId};
+use ledger::envelope::PartyChange;
+use ledger::{Row, RowNumber, Transfer, TransferId};
 use shards::ShardId;
 use shards::codec::struct_codec;
+use std::collections::HashSet;
 
 /// The relations of a transfer that its own fields do not show.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +63,48 @@ impl Node {
         }
     }
 
+    /// Those of these transfers whose chain debits several accounts and credits several, in their ledger. They must have
+    /// one home.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    #[boxed]
+    pub async fn pooled_legs(&self, ids: Vec<TransferId>) -> Result<Vec<TransferId>, ReadError> {
+        match (ids.first(), self.all_shards()) {
+            (None, _) => Ok(ids),
+            (Some(first), Some(shards)) => shards.owner_of(first.0).pooled_legs(ids).await,
+            (Some(_), None) => self.query_history(move |reader| reader.pooled_legs(&ids)).await,
+        }
+    }
+
+    /// Adds to each of this shard's rows whether it is a refund to the party that paid.
+    #[boxed]
+    pub(super) async fn mark_returns(&self, rows: Vec<Row>) -> Result<Vec<(Row, bool)>, ReadError> {
+        let records = self.records();
+        let refunds = rows
+            .iter()
+            .filter(|it| records.original_of(&it.transfer).is_some());
+        let ids: Vec<TransferId> = refunds.map(|it| it.transfer.id).collect();
+        let mut returns = HashSet::new();
+        if !ids.is_empty() {
+            let stored = self
+                .query_history(move |reader| reader.lookup_transfers(&ids))
+                .await?;
+            for refund in stored.into_iter().flatten() {
+                if PartyChange::split(refund.metadata.as_deref().unwrap_or_default())
+                    .0
+                    .is_none()
+                {
+                    returns.insert(refund.row.transfer.id);
+                }
+            }
+        }
+        Ok(rows
+            .into_iter()
+            .map(|row| (row, returns.contains(&row.transfer.id)))
+            .collect())
+    }
+
     async fn local_relations(&self, rows: Vec<(RowNumber, Transfer)>) -> Result<Vec<Relations>, ReadError> {
         let numbers = rows.iter().map(|(number, _)| *number).collect();
         let first_legs = self
@@ -90,6 +134,12 @@ impl OwnShard<'_> {
             .map(|it| (it.number, it.row.transfer))
             .collect();
         self.node.local_relations(rows).await
+    }
+
+    pub(super) async fn pooled_legs(self, ids: Vec<TransferId>) -> Result<Vec<TransferId>, ReadError> {
+        self.node
+            .query_history(move |reader| reader.pooled_legs(&ids))
+            .await
     }
 
     pub(super) async fn chain(self, id: TransferId) -> Result<Vec<TransferId>, ReadError> {

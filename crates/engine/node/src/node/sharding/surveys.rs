@@ -46,21 +46,20 @@ impl Target<'_> {
 }
 
 impl Node {
-    /// One page of the matching rows of all shards, each with whether it is a refund. The page has a cursor unless it
-    /// is empty, so that a caller can continue when there are new rows.
+    /// One page of the matching rows of all shards, each with whether it is a refund to the party that paid. The page has a
+    /// cursor unless it is empty, so that a caller can continue when there are new rows.
     ///
     /// # Errors
     /// [`ReadError`].
     #[boxed]
     pub async fn all_rows(&self, filter: Filter) -> Result<Page<(Row, bool)>, ReadError> {
         let Some(shards) = self.all_shards() else {
-            let (rows, records) = (self.rows(filter).await?, self.records());
+            let rows = self.rows(filter).await?;
             return Ok(Page {
                 next_cursor: rows.last().map(|(number, _)| *number),
-                items: rows
-                    .into_iter()
-                    .map(|(_, row)| (row, records.original_of(&row.transfer).is_some()))
-                    .collect(),
+                items: self
+                    .mark_returns(rows.into_iter().map(|(_, row)| row).collect())
+                    .await?,
             });
         };
         let timestamp_of = |(row, _): &(Row, bool)| row.transfer.timestamp;

@@ -26,6 +26,8 @@ const MEBIBYTES_MAX: usize = 64;
 struct Export {
     exported: String,
     accounts: Vec<Box<RawValue>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_names: Vec<Box<RawValue>>,
     transfers: Vec<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unbooked_transfers: Vec<Box<RawValue>>,

@@ -149,6 +149,7 @@ impl MoneyForm for OutsidePayment {
             name: Some(payee.name),
             account_number: Some(payee.iban),
             bank: payee.bic,
+            ..Party::default()
         });
         let payment = Payment {
             debit_account_id: from.id,

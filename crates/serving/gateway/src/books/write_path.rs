@@ -1,0 +1,235 @@
+//! The stages that every write of accounts, transfers or a ledger passes before it is queued.
+
+use super::accounts::{ledger_event, new_account_event};
+use super::effects::Decision;
+use super::retried_metadata::RequestMetadata;
+use super::writes::{Progress, WriteOptions};
+use super::{PendingWrite, Write};
+use crate::action::CREATE_TRANSFERS;
+use crate::authorizer::Permissions;
+use crate::compliance_work::needs_approval;
+use crate::probed::has_only_probe_ids;
+use crate::{Action, AuthError, Gateway, Request};
+use ledger::{ACCEPTANCE_ORDER_SINCE, SCHEDULED_SINCE, TransferFlags};
+use node::{Preconditions, SubmitError};
+use std::time::Instant;
+
+/// A write on its way through the stages.
+struct Admission<'a> {
+    gateway: &'a Gateway,
+    request: Request<'a>,
+    /// The write's own operation, also within a stream.
+    action: &'static Action,
+    write: Write,
+    options: WriteOptions,
+    /// What the stages have relied on. The sequencer checks it when it applies the write.
+    preconditions: Preconditions,
+}
+
+impl Gateway {
+    /// Runs the stages, and runs them again if something that they relied on has changed before the write was applied.
+    pub(super) async fn admit_and_enqueue(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        options: WriteOptions,
+        mut earlier_requests_done: Option<impl Future<Output = ()>>,
+    ) -> Result<PendingWrite, AuthError> {
+        request.note_write(&self.node, &write);
+        // Calls to other shards can overtake each other, so a stream has only one in flight.
+        let must_wait = earlier_requests_done.is_some() && !self.node.owns_all(write.ids());
+        let mut admission = Admission::new(self, request, write, options);
+        loop {
+            let denial = admission.authorize().await?;
+            if denial.is_none() {
+                admission.resolve_follow_ups().await?;
+            }
+            let depends_on_earlier = must_wait || admission.preconditions.can_be_outdated();
+            if let Some(done) = earlier_requests_done.take_if(|_| depends_on_earlier) {
+                let waited = tokio::time::timeout_at(request.deadline.into(), done).await;
+                waited.map_err(|_| AuthError::DeadlineExceeded)?;
+                continue;
+            }
+            if let Some(denial) = denial {
+                return Err(denial);
+            }
+            admission.validate().await?;
+            admission.screen().await?;
+            if let Some(pending) = admission.enqueue(must_wait).await? {
+                return Ok(pending);
+            }
+        }
+    }
+
+    async fn authorize_write(
+        &self,
+        deadline: Instant,
+        permissions: &Permissions,
+        write: &Write,
+    ) -> Result<Decision, AuthError> {
+        let is_allowed = match (permissions, write) {
+            (Permissions::All, _) => true,
+            (Permissions::ProbeLedgerOnly, _) if !has_only_probe_ids(write) => false,
+            (_, Write::Transfers(events)) => {
+                return self
+                    .authorize_transfer_effects(deadline, permissions, &events.events)
+                    .await;
+            }
+            (_, Write::Accounts(events)) => events
+                .events
+                .iter()
+                .all(|account| permissions.allows(&new_account_event(account))),
+            (_, Write::Ledger(description)) => permissions.allows(&ledger_event(description.ledger)),
+        };
+        Ok(Decision {
+            is_allowed,
+            ..Decision::default()
+        })
+    }
+}
+
+impl<'a> Admission<'a> {
+    fn new(gateway: &'a Gateway, request: Request<'a>, write: Write, options: WriteOptions) -> Self {
+        let action = match request.action.stream_actions {
+            [] => request.action,
+            _ => write.action(),
+        };
+        Self {
+            gateway,
+            request,
+            action,
+            write,
+            options,
+            preconditions: Preconditions::default(),
+        }
+    }
+
+    /// Decides by the write's effects, and returns the denial if there is one.
+    async fn authorize(&mut self) -> Result<Option<AuthError>, AuthError> {
+        let Self {
+            gateway,
+            request,
+            action,
+            ..
+        } = *self;
+        let stream = Some(request.action).filter(|it| !it.stream_actions.is_empty());
+        let permissions =
+            gateway
+                .authorizer
+                .permissions(&gateway.node.access(), request.caller, action, stream)?;
+        let decision = gateway
+            .authorize_write(request.deadline, &permissions, &self.write)
+            .await?;
+        self.preconditions = decision.preconditions;
+        let transfers = self.write.transfers();
+        if !decision.denied.is_empty()
+            && action.name == CREATE_TRANSFERS.name
+            && transfers.len() > 1
+            && gateway.may_name_denied(request, &permissions, transfers)
+        {
+            return Ok(Some(AuthError::TransfersNotAllowed(decision.denied)));
+        }
+        Ok((!decision.is_allowed).then_some(AuthError::NotAllowed(action.name)))
+    }
+
+    /// Gives the text of posts and voids the keys of their holds, and marks the follow-ups that name another party.
+    async fn resolve_follow_ups(&mut self) -> Result<(), AuthError> {
+        let (gateway, deadline) = (self.gateway, self.request.deadline);
+        if let Write::Transfers(payments) = &mut self.write
+            && !payments.metadata.is_empty()
+        {
+            let unused = &mut self.preconditions.unused_transfers;
+            unused.extend(Box::pin(gateway.encrypt_for_holds(deadline, &mut payments.stored)).await?);
+            unused.extend(
+                gateway
+                    .mark_party_changes(deadline, payments, self.options.is_refund)
+                    .await?,
+            );
+        }
+        Ok(())
+    }
+
+    /// Refuses what the ledger could not store or show, and activates the rules that the write needs.
+    async fn validate(&mut self) -> Result<(), AuthError> {
+        let (gateway, write) = (self.gateway, &self.write);
+        if !write.accounts().is_empty() {
+            self.preconditions
+                .missing_accounts
+                .extend(gateway.unassigned_numbers(write.accounts()));
+            Box::pin(gateway.require_no_twins(self.request, write.accounts())).await?;
+        }
+        if write.has_metadata() {
+            Box::pin(gateway.require_readable_metadata(self.request.deadline, self.action, write)).await?;
+        }
+        if write
+            .transfers()
+            .iter()
+            .any(|it| it.flags.contains(TransferFlags::SCHEDULED))
+        {
+            gateway.require_rules(SCHEDULED_SINCE)?;
+            gateway.prefer_rules(ACCEPTANCE_ORDER_SINCE)?;
+        }
+        gateway.require_rules_for_references(write.metadata())
+    }
+
+    /// Searches the sanctions lists. The sequencer refuses what was hit.
+    async fn screen(&mut self) -> Result<(), AuthError> {
+        if self.gateway.node.is_screening_on() {
+            let screened = self
+                .gateway
+                .screen_write(self.request, &self.write, self.options.is_refund);
+            self.preconditions.screened = Box::pin(screened).await?;
+        }
+        Ok(())
+    }
+
+    /// Hands the write to the sequencer, which enforces approval, freezes and limits. Returns `None` if it was outdated.
+    async fn enqueue(&mut self, must_wait: bool) -> Result<Option<PendingWrite>, AuthError> {
+        let Self { gateway, request, .. } = *self;
+        let WriteOptions {
+            markers,
+            import_lock_holder,
+            is_refund,
+        } = self.options;
+        let preconditions = Preconditions {
+            markers,
+            import_lock_holder,
+            ..std::mem::take(&mut self.preconditions)
+        };
+        let ledgers = gateway.inherited_ledgers(request, self.write.transfers()).await?;
+        let metadata = RequestMetadata::from_write(&gateway.node, &self.write);
+        let restriction = gateway.result_restriction(request, &self.write);
+        let monitored_texts = gateway.texts_for_monitor(&self.write, is_refund);
+        let may_repeat = preconditions.can_be_outdated();
+        let body = match may_repeat {
+            true => self.write.clone().take_body(is_refund),
+            false => self.write.take_body(is_refund),
+        };
+        let queued = gateway.enqueue_in(ledgers, request, request.caller.actor_id(), body, preconditions)?;
+        // No later request of a stream may overtake one that passes the stages again.
+        let progress = if may_repeat || must_wait {
+            let reply = gateway.await_reply(queued, request.deadline).await;
+            if may_repeat
+                && let Write::Transfers(payments) = &self.write
+                && needs_approval(&reply)
+            {
+                gateway
+                    .record_hits_before_approval(request, payments, is_refund)
+                    .await?;
+            }
+            match reply {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) if may_repeat => return Ok(None),
+                reply => Progress::Done(reply?),
+            }
+        } else {
+            Progress::Queued(queued)
+        };
+        Ok(Some(PendingWrite {
+            progress,
+            deadline: request.deadline,
+            metadata,
+            restriction,
+            monitored_texts,
+        }))
+    }
+}

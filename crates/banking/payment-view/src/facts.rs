@@ -3,7 +3,7 @@
 use crate::ancestry::Pairing;
 use crate::party::text;
 use crate::{Ancestry, Fields, Member, Party, Role, Source, StatedPayment};
-use ledger::TransferId;
+use ledger::{TransferFlags, TransferId};
 use node::TransferView;
 use serde_json::{Map, Value};
 
@@ -42,14 +42,23 @@ impl Ancestry {
         let mut sources = self.sources(member, metadata.is_some());
         sources.retain(|source| !is_withheld && is_same_payment(source));
         let (mut fields, mut inherited_metadata) = (Fields::parse(metadata.unwrap_or_default()), Map::new());
+        // No control judges a void, so it shows the parties of its hold.
+        let is_void = member
+            .transfer
+            .flags
+            .contains(TransferFlags::VOID_PENDING_TRANSFER);
         for source in &sources {
+            if is_void && source.view.row.transfer.id == member.transfer.pending_id {
+                fields.0.retain(|key, _| Role::of_key(key).is_none());
+                inherited_metadata.retain(|key, _| Role::of_key(key).is_none());
+            }
             let Fields(inherited) = fields.inherited_from(offered_fields(source));
             inherited_metadata.extend(inherited.clone());
             fields.0.extend(inherited);
         }
         let pairing = self.pairing(&member);
         let party = |role: Role| match fields.party(role) {
-            stated if pairing != Pairing::Stated && !stated.is_named() => stated,
+            stated if pairing != Pairing::Stated => stated,
             stated => stated.completed_by(&holders[role as usize]),
         };
         PaymentFacts {

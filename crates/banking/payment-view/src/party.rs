@@ -75,11 +75,6 @@ impl Party {
         }
     }
 
-    /// Whether the text says anything about who this is.
-    pub(crate) fn is_named(&self) -> bool {
-        self.name.is_some() || self.account_number.is_some() || self.bank.is_some()
-    }
-
     /// The account's holder completes a stated party, unless the text may mean somebody else.
     pub(crate) fn completed_by(self, holder: &Self) -> Self {
         let is_holder = match (&self.account_number, &self.name) {

@@ -9,12 +9,12 @@ use serde_json::{Map, Value};
 
 /// The elements of an address, and their keys in the metadata.
 #[rustfmt::skip]
-const PARTS: [(&str, &str); 20] = [
+const PARTS: [(&str, &str); 22] = [
     ("AdrTp", "type"), ("Cd", "type"), ("Id", "type"), ("CareOf", "care_of"), ("Dept", "department"),
     ("SubDept", "sub_department"), ("StrtNm", "street"), ("BldgNb", "house"), ("BldgNm", "building"), ("Flr", "floor"),
     ("UnitNb", "unit"), ("PstBx", "post_box"), ("Room", "room"), ("PstCd", "post_code"), ("TwnNm", "town"),
     ("TwnLctnNm", "town_location"), ("DstrctNm", "district"), ("CtrySubDvsn", "region"), ("Ctry", "country"),
-    ("AdrLine", "lines"),
+    ("AdrLine", "lines"), ("Issr", "type_issuer"), ("SchmeNm", "type_scheme"),
 ];
 /// The elements that can name a party.
 const NAMING_PARTS: [&str; 6] = ["AdrLine", "CareOf", "Dept", "SubDept", "StrtNm", "BldgNm"];

@@ -77,6 +77,7 @@ impl Protection {
             && self.confirmed_cases.is_empty()
             && self.controls.privacy().holds().len() == 0
             && self.controls.compliance().freezes().len() == 0
+            && self.controls.compliance().customer_freezes().len() == 0
     }
 
     pub(crate) fn cases_under_key(&self, account: AccountId) -> BTreeSet<u64> {
@@ -86,10 +87,14 @@ impl Protection {
     fn first_reason(&self, account: &Account, counts_cases: bool) -> Option<Obstacle> {
         let id = account.id.0;
         let case_in = |cases: &BTreeMap<u128, u64>| cases.get(&id).copied().filter(|_| counts_cases);
+        let compliance = self.controls.compliance();
+        // The account's shard may not have reported it yet.
+        let is_frozen =
+            compliance.freeze(id).is_some() || compliance.lacks_customer_freeze(id, account.user_data_128);
         let hold = self.controls.privacy().hold_on(id, account.user_data_128);
         hold.map(|name| Obstacle::LegalHold(name.to_owned()))
             .or_else(|| case_in(&self.open_cases).map(Obstacle::OpenCase))
-            .or_else(|| self.controls.compliance().freeze(id).map(|_| Obstacle::Frozen))
+            .or_else(|| is_frozen.then_some(Obstacle::Frozen))
             .or_else(|| case_in(&self.confirmed_cases).map(Obstacle::ConfirmedCase))
     }
 

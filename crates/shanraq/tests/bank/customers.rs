@@ -92,6 +92,7 @@ fn a_confirmed_holder_is_frozen_with_all_accounts_until_two_people_clear_the_hit
         bank.environment.approve(&proposal);
     }
     assert!(can_pay(bank, savings) && can_pay(bank, later[0]));
+    bank.erase_customer();
     bank.check_audit_exports();
 }
 

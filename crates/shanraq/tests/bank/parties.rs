@@ -13,6 +13,13 @@ fn post_of(bank: &mut Bank, hold: Payment) -> Value {
     })
 }
 
+fn transaction(id: u128, postings: &[(u128, &str, u64)], metadata: &Value) -> Value {
+    let postings = postings.iter().map(|(account, side, amount)| {
+        json!({ "account_id": account.to_string(), "ledger": 1, "side": side, "amount": amount.to_string() })
+    });
+    json!({ "id": id.to_string(), "code": 1, "postings": Vec::from_iter(postings), "metadata": metadata })
+}
+
 pub(super) fn as_approver(bank: &Bank, proposal: &str) -> Value {
     bank.environment.approvers[0].get(&format!("/v1/proposals/{proposal}"))
 }
@@ -70,7 +77,36 @@ fn a_follow_up_that_names_another_party_is_a_new_payment() {
     let mut post = post_of(bank, hold);
     post["metadata"] = json!({ "creditor_account": "de89 3704 0044 0532 0130 00", "description": "shipped" });
     assert_eq!(send(&bank.admin, &post)["result"], "created");
+    void["flags"] = json!(["void_pending_transfer"]);
+    void["id"] = bank.id_beside(hold.id).to_string().into();
+    assert_eq!(send(&bank.admin, &void)["result"], "created");
+    assert_eq!(
+        bank.get(&format!("/v1/transfers/{}", text(&void["id"])))["creditor"],
+        Value::Null
+    );
+    a_small_first_leg_cannot_rename_a_large_transaction(bank);
     only_refunds_to_others_are_monitored(bank);
+}
+
+fn a_small_first_leg_cannot_rename_a_large_transaction(bank: &mut Bank) {
+    let (id, large) = (bank.id_beside(1), bank.model.approval_limit + 1);
+    let postings = [
+        (1, "debit", large + 1),
+        (2, "credit", 1),
+        (bank.own_accounts()[2], "credit", large),
+    ];
+    let mut held = transaction(id, &postings, &supplier());
+    held["pending"] = true.into();
+    bank.change("POST", "/v1/transactions", &held);
+    let legs = &bank.get(&format!("/v1/transactions/{id}"))["transfers"];
+    for fee in ["1", "0"] {
+        let amounts = json!([{ "transfer_id": legs[0]["id"], "amount": fee }, { "transfer_id": legs[1]["id"], "amount": large.to_string() }]);
+        let capture =
+            json!({ "id": bank.id_beside(1).to_string(), "transfers": amounts, "metadata": other_payee() });
+        bank.propose("POST", &format!("/v1/transactions/{id}/capture"), &capture);
+    }
+    let capture = json!({ "id": bank.id_beside(1).to_string(), "metadata": supplier() });
+    bank.post(&format!("/v1/transactions/{id}/capture"), &capture);
 }
 
 fn only_refunds_to_others_are_monitored(bank: &mut Bank) {
@@ -197,13 +233,9 @@ fn a_journal_entry_shows_each_account_its_own_posting_and_no_other_customer() {
             &json!({ "name": name }),
         );
     }
-    let mut book = |postings: &[(u128, &str, u32)], metadata: Value| {
-        let posting = |(id, side, amount): &(u128, &str, u32)| json!({ "account_id": id.to_string(), "ledger": 1, "side": side, "amount": amount.to_string() });
-        let (id, postings) = (bank.id_beside(1), Vec::from_iter(postings.iter().map(posting)));
-        bank.post(
-            "/v1/transactions",
-            &json!({ "id": id.to_string(), "code": 1, "postings": postings, "metadata": metadata }),
-        );
+    let mut book = |postings: &[(u128, &str, u64)], metadata: Value| {
+        let id = bank.id_beside(1);
+        bank.post("/v1/transactions", &transaction(id, postings, &metadata));
         id
     };
     let entry = book(

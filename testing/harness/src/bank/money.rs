@@ -5,7 +5,7 @@ use crate::wait::{eventually, wait_for};
 use rand::RngExt;
 use serde_json::{Value, json};
 
-const MAPPING: &str = "overdraft = ['KZ719980000000009001']\n[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\ntime_zone = 'UTC'\n\
+pub const MAPPING: &str = "overdraft = ['KZ719980000000009001']\n[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\ntime_zone = 'UTC'\n\
     [[currency]]\ncode = 'EUR'\n\
                        [[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n[[clearing]]\naccount = 'CORRESPONDENT'\ncode = 1100\n";
 

@@ -231,12 +231,14 @@ impl Detector {
         })
     }
 
-    /// A retry repeats its id, and counts once. A request that was denied before it was read has no id.
+    /// A retry repeats its ids, and counts once. A request that was denied before it was read has none.
     fn denied_payments(&mut self, user: &Actor, record: &Record<'_>) -> Option<Action> {
         if record.outcome != PERMISSION_DENIED || !PAYMENTS.contains(&record.operation) {
             return None;
         }
-        let id = record.ids(SubjectKind::Transfer).next();
+        let id = record
+            .ids(SubjectKind::Transfer)
+            .reduce(|all, id| all.rotate_left(1) ^ id);
         let requests = (0..record.count)
             .take(DENIED_PAYMENTS)
             .map(|number| id.unwrap_or(u128::from(record.time) << 32 | u128::from(number)));

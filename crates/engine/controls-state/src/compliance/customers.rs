@@ -125,9 +125,10 @@ impl Controls {
     }
 
     /// Freezes accounts, each given with its owner. It skips those whose customer has been unfrozen since they were found.
+    ///
+    /// [`Compliance::revision`] stays, because commands name it, and the verifier does not repeat this step.
     pub fn freeze_with_customers(&mut self, now: TimestampNs, accounts: &[(u128, u128)]) {
         self.revision += 1;
-        self.compliance.revision += 1;
         for &(account, owner) in accounts {
             if self.compliance.lacks_customer_freeze(account, owner) {
                 self.compliance

@@ -14,7 +14,7 @@ use node::TransferRecord;
 use payment_view::{Ancestry, Fields, Role};
 use std::time::Instant;
 
-/// A post or a refund of a request.
+/// A post, a refund, or a void whose text other transfers can inherit.
 pub(super) struct Successor {
     pub index: usize,
     pub original: TransferId,
@@ -22,11 +22,15 @@ pub(super) struct Successor {
     text_index: Option<usize>,
 }
 
-/// The posts of a request, or all of its transfers if they are refunds.
+/// The successors among the transfers of a request.
 pub(super) fn successors(payments: &Payments, is_refund: bool) -> Vec<Successor> {
     let (mut found, mut first_leg) = (Vec::new(), 0);
     for (index, transfer) in payments.events.iter().enumerate() {
-        if is_refund || transfer.flags.contains(TransferFlags::POST_PENDING_TRANSFER) {
+        let leads_chain = index == first_leg && transfer.flags.contains(TransferFlags::LINKED);
+        if is_refund
+            || transfer.flags.contains(TransferFlags::POST_PENDING_TRANSFER)
+            || leads_chain && is_void(transfer)
+        {
             found.push(Successor {
                 index,
                 original: if is_refund {
@@ -44,6 +48,10 @@ pub(super) fn successors(payments: &Payments, is_refund: bool) -> Vec<Successor>
         }
     }
     found
+}
+
+fn is_void(transfer: &Transfer) -> bool {
+    transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER)
 }
 
 fn json_at(payments: &Payments, index: Option<usize>) -> &[u8] {
@@ -79,6 +87,24 @@ impl Successor {
             false => changes_party(&stated, &to_json(&stated), original),
         }
     }
+}
+
+/// A transaction's text describes all of its legs, so a change in one makes the whole of it a new payment.
+fn retain_changed(
+    successors: &mut Vec<Successor>,
+    originals: &HashMap<TransferId, Fields>,
+    payments: &Payments,
+    holds: &Holds,
+) {
+    let (mut changed_texts, no_text) = (HashSet::default(), Fields::default());
+    for it in successors.iter() {
+        if !changed_texts.contains(&it.text_index)
+            && it.changes_party_of(originals.get(&it.original).unwrap_or(&no_text), payments, holds)
+        {
+            changed_texts.insert(it.text_index);
+        }
+    }
+    successors.retain(|it| changed_texts.contains(&it.text_index) && !is_void(&payments.events[it.index]));
 }
 
 fn mark(metadata: &mut Vec<EventMetadata>, index: u32, effect: &Transfer) {
@@ -129,14 +155,8 @@ impl Gateway {
                 .entry(hold.id)
                 .or_insert_with(|| Fields::parse(json_at(payments, Some(index))));
         }
-        named.retain(|it| {
-            (is_refund || holds.resolved_by(&payments.events[it.index]).is_some())
-                && it.changes_party_of(
-                    originals.get(&it.original).unwrap_or(&Fields::default()),
-                    payments,
-                    &holds,
-                )
-        });
+        named.retain(|it| is_refund || holds.resolved_by(&payments.events[it.index]).is_some());
+        retain_changed(&mut named, &originals, payments, &holds);
         if !has_rules {
             // A retry must get its result under the rules that booked it.
             let ids: Vec<TransferId> = named.iter().map(|it| payments.events[it.index].id).collect();

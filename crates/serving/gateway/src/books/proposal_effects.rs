@@ -8,7 +8,7 @@ use crate::action::APPROVE_PROPOSAL;
 use crate::{AuthError, Gateway, HasAccounts, Request, VisibleProposal};
 use boxed_async::boxed;
 use compliance::Evidence;
-use controls::compliance::{ComplianceCase, ComplianceSetting, Freeze};
+use controls::compliance::{Compliance, ComplianceCase, ComplianceSetting, Freeze, exempt_accounts};
 use controls::contract::{ChangeKind, PersonalData};
 use controls::{Content, Difference, Operation, ProposalStatus, Setting};
 use data_encoding::BASE64;
@@ -42,6 +42,17 @@ fn causes(freeze: Option<&Freeze>) -> Vec<String> {
     order
         .into_iter()
         .chain(cases.map(|case| format!("by the sanctions hit of case {case}")))
+        .collect()
+}
+
+/// Names the accounts that would leave their customer's freeze. `is_released` gets an account and its owner.
+fn releases(compliance: &Compliance, is_released: impl Fn(u128, u128) -> bool) -> Vec<String> {
+    let frozen = compliance
+        .freezes()
+        .filter_map(|(id, it)| Some((*id, it.customer?)));
+    let released = frozen.filter(|(id, owner)| is_released(*id, *owner));
+    released
+        .map(|(id, owner)| format!("account {id} leaves the freeze of customer {owner}"))
         .collect()
 }
 
@@ -134,6 +145,19 @@ impl Gateway {
                 difference.before = self.decrypt_lines(&difference.before)?;
                 difference.after = self.decrypt_lines(&difference.after)?;
             }
+            (Content::Setting(Setting::Compliance(ComplianceSetting::Monitoring(Some(rules)))), _)
+                if is_pending
+                    && takes_part
+                    && self.write_result_filter(request.caller).shows_all_totals() =>
+            {
+                let exempt = exempt_accounts(rules).unwrap_or_default();
+                let lines = releases(self.node.controls().compliance(), |id, _| exempt.contains(&id));
+                differences.extend((!lines.is_empty()).then(|| Difference {
+                    item: "freezes of customers".to_owned(),
+                    before: String::new(),
+                    after: lines.join("\n"),
+                }));
+            }
             (Content::Setting(Setting::Compliance(setting)), Some(difference))
                 if is_pending && takes_part =>
             {
@@ -179,28 +203,17 @@ impl Gateway {
         if !self.write_result_filter(request.caller).shows_all_totals() {
             return Ok(());
         }
-        let with_customers = compliance
-            .freezes()
-            .filter_map(|(id, it)| Some((*id, it.customer?)));
-        let released = |(id, owner)| format!("account {id} leaves the freeze of customer {owner}");
         match setting {
             ComplianceSetting::Unfreeze { account, .. } => {
                 append(before, causes(compliance.freeze(*account)))
             }
             ComplianceSetting::UnfreezeCustomer { owner, .. } => {
                 append(before, causes(compliance.customer_freeze(*owner)));
-                append(after, with_customers.filter(|(_, it)| it == owner).map(released));
+                append(after, releases(compliance, |_, customer| customer == *owner));
             }
             ComplianceSetting::ClearHit { case, .. } => {
                 let frozen = compliance.customers_frozen_by(*case).into_iter();
                 append(before, frozen.map(|owner| format!("it freezes customer {owner}")));
-            }
-            ComplianceSetting::Monitoring(Some(rules)) => {
-                let exempt = controls::compliance::exempt_accounts(rules).unwrap_or_default();
-                append(
-                    after,
-                    with_customers.filter(|(id, _)| exempt.contains(id)).map(released),
-                );
             }
             ComplianceSetting::RemoveList(source) => {
                 let lists = &compliance.screening().lists;

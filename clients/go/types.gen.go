@@ -933,8 +933,14 @@ type Party struct {
 	// Bank The BIC or clearing system member id that the payment states.
 	Bank string `json:"bank,omitempty,omitzero"`
 
+	// Country The country of that address, as stated.
+	Country string `json:"country,omitempty,omitzero"`
+
 	// Name The name of the person or company.
 	Name string `json:"name,omitempty,omitzero"`
+
+	// Town The town of the address that the payment states.
+	Town string `json:"town,omitempty,omitzero"`
 }
 
 // Payment A payment with everything that has happened to it, as far as you may read its transfers.
@@ -1442,6 +1448,9 @@ type StoredTransfer struct {
 
 	// PendingID The hold that this transfer posted or voided, or 0 for none.
 	PendingID Uint128 `json:"pending_id"`
+
+	// Pooled True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states.
+	Pooled bool `json:"pooled,omitempty,omitzero"`
 
 	// Raw The JSON as it was received, including fields that this library does not know.
 	Raw json.RawMessage `json:"-"`

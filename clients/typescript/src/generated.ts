@@ -424,6 +424,8 @@ export interface components {
       inherited_metadata?: Metadata;
       /** @description True if what it inherits is missing, because another shard could not be reached. */
       incomplete?: boolean;
+      /** @description True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states. */
+      pooled?: boolean;
     };
     /** @description A page of transfers. */
     TransferPage: {
@@ -1229,6 +1231,10 @@ export interface components {
       account_number?: string;
       /** @description The BIC or clearing system member id that the payment states. */
       bank?: string;
+      /** @description The town of the address that the payment states. */
+      town?: string;
+      /** @description The country of that address, as stated. */
+      country?: string;
     };
   };
   responses: never;

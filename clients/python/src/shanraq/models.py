@@ -1174,6 +1174,14 @@ class Party(ResponseModel):
     """
     The BIC or clearing system member id that the payment states.
     """
+    town: str | None = None
+    """
+    The town of the address that the payment states.
+    """
+    country: str | None = None
+    """
+    The country of that address, as stated.
+    """
 
 
 class StoredPosting(ResponseModel):
@@ -1318,6 +1326,10 @@ class StoredTransfer(ResponseModel):
     incomplete: bool | None = None
     """
     True if what it inherits is missing, because another shard could not be reached.
+    """
+    pooled: bool | None = None
+    """
+    True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states.
     """
 
 

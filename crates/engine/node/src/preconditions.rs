@@ -39,12 +39,17 @@ pub struct Screened {
     pub findings: Vec<controls::compliance::Finding>,
 }
 
-/// The transfer for which the text of the first of these is screened. A void moves no money, but the transfers that are
-/// linked to it can inherit its text.
+/// The transfer for which the text of the one at `index` is screened. A void moves no money, but if it begins a chain,
+/// the other legs can inherit its text.
 #[must_use]
-pub fn first_to_pay(transfers: &[Transfer]) -> Option<&Transfer> {
+pub fn first_to_pay(transfers: &[Transfer], index: usize) -> Option<&Transfer> {
     let linked_void = TransferFlags::LINKED | TransferFlags::VOID_PENDING_TRANSFER;
-    let first = transfers.iter().find(|it| !it.flags.contains(linked_void));
+    let is_later_leg = transfers[..index]
+        .last()
+        .is_some_and(|it| it.flags.contains(TransferFlags::LINKED));
+    let first = transfers[index..]
+        .iter()
+        .find(|it| is_later_leg || !it.flags.contains(linked_void));
     first.filter(|it| !it.flags.contains(TransferFlags::VOID_PENDING_TRANSFER))
 }
 

@@ -121,3 +121,22 @@ fn the_snapshot_format_depends_on_the_rules_version() {
     let restored = State::restore_with_hash_seed(&bytes, 9).expect("the snapshot is valid");
     assert_eq!(restored.rules_version(), 1);
 }
+
+#[test]
+fn owners_are_customers_only_in_a_ledger_that_begins_under_those_rules() {
+    for (first_version, expected) in [(ledger::PARTIES_SINCE - 1, false), (ledger::PARTIES_SINCE, true)] {
+        let mut state = State::default();
+        state.activate_rules(first_version);
+        state
+            .apply(
+                &ledger::NoArchive,
+                TimestampNs(1),
+                &Command::BeginEpoch,
+                &mut Outcome::default(),
+            )
+            .unwrap();
+        state.activate_rules(RULES_VERSION);
+        let restored = controls::Controls::decode(&state.controls().encode()).unwrap();
+        assert_eq!(restored.compliance().owners_are_customers(), expected);
+    }
+}

@@ -29,7 +29,7 @@ const RESCREEN_WAIT: Duration = Duration::from_secs(2);
 pub(crate) fn payment_subjects(transfers: &Events<Transfer>, texts: &[StatedText]) -> Vec<Subject> {
     let with_text = transfers.metadata.iter().filter(|at| at.has_text());
     let subjects = with_text.filter_map(|at| {
-        let transfer = *node::first_to_pay(&transfers.events[at.index as usize..])?;
+        let transfer = *node::first_to_pay(&transfers.events, at.index as usize)?;
         Some(Subject {
             target: Target::Payment(transfer.id.0),
             transfer: Some(transfer),

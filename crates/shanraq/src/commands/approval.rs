@@ -2,6 +2,7 @@
 
 use crate::output::{self, format_time, print_line};
 use anyhow::{Context, Result, bail, ensure};
+use api_types::accounts::AccountPage;
 use api_types::approvals::{
     ApprovalRulesInForce, ApproveProposal, ChangeSubject, NewAmountRule, ProposalList, ProposeChange,
     RejectProposal, StoredProposal,
@@ -14,6 +15,7 @@ use remote::grpc::{Descriptions, RemoteArgs};
 use remote::ledger_lookup::LedgerArg;
 use remote::response::Response;
 use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap};
 use std::io::IsTerminal;
 
 const RULES: &str = "/v1/approval-rules";
@@ -141,6 +143,7 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
             let hash = match hash {
                 Some(hash) => hash.trim().into(),
                 None => confirm(
+                    &client,
                     &read_proposal(&client, *id)?.body,
                     &descriptions().unwrap_or_default(),
                 )?,
@@ -163,7 +166,7 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
     };
     match json {
         true => output::print(std::slice::from_ref(&proposal.json), true)?,
-        false => print_proposal(&proposal, &descriptions().unwrap_or_default()),
+        false => print_proposal(&client, &proposal, &descriptions().unwrap_or_default()),
     }
     Ok(!matches!(args.action, Action::Approve { .. }) || proposal.refused.is_empty())
 }
@@ -231,7 +234,11 @@ fn read_proposal(client: &AdminClient, id: u64) -> Result<Response<StoredProposa
 }
 
 /// Shows the proposal, and returns its hash if the user agrees.
-fn confirm(proposal: &StoredProposal, descriptions: &Descriptions) -> Result<ShortText> {
+fn confirm(
+    client: &AdminClient,
+    proposal: &StoredProposal,
+    descriptions: &Descriptions,
+) -> Result<ShortText> {
     if let Some(obstacle) = &proposal.obstacle {
         bail!("{obstacle}");
     }
@@ -239,7 +246,7 @@ fn confirm(proposal: &StoredProposal, descriptions: &Descriptions) -> Result<Sho
         std::io::stdin().is_terminal(),
         "--hash: is required without a terminal; `shanraq approval show` prints it"
     );
-    print_proposal(proposal, descriptions);
+    print_proposal(client, proposal, descriptions);
     ensure!(
         crate::terminal::prompt_line("Type yes to approve")? == "yes",
         "the proposal was not approved"
@@ -269,7 +276,28 @@ fn summary(proposal: &StoredProposal, descriptions: &Descriptions) -> String {
     )
 }
 
-fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
+/// The names of the proposal's accounts, as far as the user may read them.
+fn account_names(client: &AdminClient, proposal: &StoredProposal) -> Result<HashMap<u128, String>> {
+    let ids: BTreeSet<u128> = proposal
+        .transfers
+        .iter()
+        .flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0])
+        .collect();
+    let ids: Vec<Decimal> = ids.into_iter().filter(|id| *id != 0).map(Decimal).collect();
+    let mut names = HashMap::new();
+    for ids in ids.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
+        let page = client.query_as::<AccountPage>("/v1/accounts/lookup", &json!({ "ids": ids }))?;
+        names.extend(
+            page.body
+                .accounts
+                .into_iter()
+                .filter_map(|it| Some((it.id.0, it.name?))),
+        );
+    }
+    Ok(names)
+}
+
+fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions: &Descriptions) {
     print_line(&summary(proposal, descriptions));
     print_line(&format!("expires {}", format_time(proposal.expires)));
     print_line(&format!("reason {}", proposal.reason));
@@ -287,6 +315,11 @@ fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
         print_line(&format!("@@ {}", change.item));
         print_difference(&change.before, &change.after);
     }
+    let names = account_names(client, proposal).unwrap_or_default();
+    let account = |id: Decimal| match names.get(&id.0) {
+        Some(name) => format!("{id} ({name:?})"),
+        None => id.to_string(),
+    };
     for transfer in &proposal.transfers {
         let mut details = transfer.flags.clone();
         details.extend(transfer.pending_id.map(|id| format!("of hold {id}")));
@@ -298,8 +331,8 @@ fn print_proposal(proposal: &StoredProposal, descriptions: &Descriptions) {
             "transfer {}: {} from {} to {}  {}",
             transfer.id,
             amount_text(transfer.amount, transfer.ledger, descriptions),
-            transfer.debit_account_id,
-            transfer.credit_account_id,
+            account(transfer.debit_account_id),
+            account(transfer.credit_account_id),
             details.join(" ")
         ));
     }

@@ -20,6 +20,12 @@ fn transaction(id: u128, postings: &[(u128, &str, u64)], metadata: &Value) -> Va
     json!({ "id": id.to_string(), "code": 1, "postings": Vec::from_iter(postings), "metadata": metadata })
 }
 
+#[track_caller]
+fn follow_up(bank: &Bank, path: &str, body: &Value) {
+    let (status, response) = bank.admin.request_when_available("POST", path, body);
+    assert_eq!(status, 201, "{response}");
+}
+
 pub(super) fn as_approver(bank: &Bank, proposal: &str) -> Value {
     bank.environment.approvers[0].get(&format!("/v1/proposals/{proposal}"))
 }
@@ -106,7 +112,7 @@ fn a_small_first_leg_cannot_rename_a_large_transaction(bank: &mut Bank) {
         bank.propose("POST", &format!("/v1/transactions/{id}/capture"), &capture);
     }
     let capture = json!({ "id": bank.id_beside(1).to_string(), "metadata": supplier() });
-    bank.post(&format!("/v1/transactions/{id}/capture"), &capture);
+    follow_up(bank, &format!("/v1/transactions/{id}/capture"), &capture);
 }
 
 fn only_refunds_to_others_are_monitored(bank: &mut Bank) {
@@ -128,7 +134,7 @@ fn only_refunds_to_others_are_monitored(bank: &mut Bank) {
                 format!("OTHER-{number}")
             };
             let refund = json!({ "id": bank.id_beside(receipt.id).to_string(), "amount": "5", "metadata": { "creditor_account": payee } });
-            bank.post(&format!("/v1/transfers/{}/refunds", receipt.id), &refund);
+            follow_up(bank, &format!("/v1/transfers/{}/refunds", receipt.id), &refund);
         }
     }
     bank.environment.kill_and_restart();
@@ -151,7 +157,7 @@ fn only_refunds_to_others_are_monitored(bank: &mut Bank) {
 #[ignore = "slow: runs the binary"]
 fn names_numbers_and_mappings_have_a_second_person_and_a_history() {
     let bank = &mut Bank::start(2);
-    let account = bank.own_accounts()[2];
+    let [_, account] = bank.open_accounts_of(0);
     let label = format!("/v1/accounts/{account}/label");
     for name in ["Ottmar Quill", "Ottmar Reed", "Ottmar Reed"] {
         bank.admin.call("PUT", &label, &json!({ "name": name }));
@@ -261,7 +267,7 @@ fn a_journal_entry_shows_each_account_its_own_posting_and_no_other_customer() {
         supplier(),
     );
     let reversal = json!({ "id": bank.id_beside(1).to_string() });
-    bank.post(&format!("/v1/transactions/{entry}/reversal"), &reversal);
+    follow_up(bank, &format!("/v1/transactions/{entry}/reversal"), &reversal);
 
     let statement = bank.get(&format!("/v1/accounts/{credited}/statement?format=json"));
     let lines: Vec<Value> = items(&statement["entries"])
@@ -307,5 +313,67 @@ fn a_ban_on_refunds_covers_every_route_and_denied_payments_open_a_case() {
         bank.get("/v1/cases?open=true")
             .to_string()
             .contains("payments of till")
+    });
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_file_keeps_every_part_of_an_address() {
+    let bank = &mut Bank::start(1);
+    let address = "<StrtNm>Hafenweg</StrtNm><BldgNb>7</BldgNb><PstCd>20457</PstCd><TwnNm>Hamburg</TwnNm><Ctry>DE</Ctry>\
+        <AdrLine>Gate 2</AdrLine>";
+    let today = jiff::Timestamp::now().strftime("%F");
+    let file = format!(
+        r#"<Document xmlns="urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"><CstmrCdtTrfInitn>
+        <GrpHdr><MsgId>M1</MsgId><CreDtTm>{today}T00:00:00Z</CreDtTm><NbOfTxs>1</NbOfTxs><InitgPty/></GrpHdr>
+        <PmtInf><PmtInfId>B1</PmtInfId><PmtMtd>TRF</PmtMtd><ReqdExctnDt><Dt>{today}</Dt></ReqdExctnDt>
+        <Dbtr><Nm>Steppe Grain</Nm></Dbtr><DbtrAcct><Id><IBAN>KZ719980000000009001</IBAN></Id></DbtrAcct>
+        <DbtrAgt><FinInstnId><BICFI>TULPKZKA</BICFI></FinInstnId></DbtrAgt>
+        <CdtTrfTxInf><PmtId><EndToEndId>E1</EndToEndId></PmtId><Amt><InstdAmt Ccy="EUR">1.00</InstdAmt></Amt>
+        <Cdtr><Nm>Alder Supplies</Nm><PstlAdr>{address}</PstlAdr></Cdtr><CdtrAcct><Id><IBAN>{SUPPLIER_IBAN}</IBAN></Id></CdtrAcct>
+        </CdtTrfTxInf></PmtInf></CstmrCdtTrfInitn></Document>"#
+    );
+    bank.upload(&bank.write("payment.xml", &file));
+    let paid = &bank.post("/v1/transfers/query", &json!({ "ledger": 978 }))["transfers"][0];
+    let parts = json!({ "street": "Hafenweg", "house": "7", "post_code": "20457", "town": "Hamburg", "country": "DE", "lines": ["Gate 2"] });
+    assert_eq!(paid["metadata"]["creditor_postal_address"], parts);
+    assert_eq!(
+        [&paid["creditor"]["town"], &paid["creditor"]["country"]],
+        ["Hamburg", "DE"]
+    );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_list_of_transfers_counts_as_reading_their_accounts() {
+    let bank = &mut Bank::start(1);
+    let ids = 10_000..12_000_u128;
+    let accounts = ids
+        .clone()
+        .map(|id| json!({ "id": id.to_string(), "ledger": 1, "code": 1 }));
+    bank.post("/v1/accounts", &json!({ "accounts": Vec::from_iter(accounts) }));
+    let transfers = ids.step_by(2).map(|id| {
+        Payment {
+            id,
+            debit: id,
+            credit: id + 1,
+            amount: 1,
+        }
+        .json()
+    });
+    bank.post(
+        "/v1/transfers",
+        &json!({ "transfers": Vec::from_iter(transfers) }),
+    );
+    let clerk = bank.environment.add_person("clerk", "teller");
+    clerk.call(
+        "POST",
+        "/v1/transfers/query",
+        &json!({ "ledger": 1, "limit": 2_000 }),
+    );
+    eventually(|| {
+        items(&bank.get("/v1/cases?open=true")["cases"])
+            .iter()
+            .any(|it| it["kind"] == "bulk_read" && it["subject"] == "clerk")
     });
 }

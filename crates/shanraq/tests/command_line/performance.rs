@@ -105,3 +105,23 @@ fn only_committed_requests_count_towards_the_time_to_durable() {
         "{metrics}"
     );
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn real_payments_reports_the_booked_payments_of_its_second_half() {
+    let small = "bench --json --workload real-payments --transfers 320 --accounts 200 --list-names 30";
+    for variant in ["remittance", "list-update"] {
+        let report = run(&format!("{small} --variant {variant}")).json();
+        let count = |name: &str| report[name].as_u64().unwrap();
+        assert_eq!(
+            (
+                count("transfers") + count("refused_by_screening"),
+                count("errors")
+            ),
+            (160, 0),
+            "{report}"
+        );
+        assert_eq!(report["forgotten_payments"], 0.0);
+    }
+    run("bench --workload rest --list-names 1").assert_fails(1, &["--list-names", "real-payments"]);
+}

@@ -239,6 +239,11 @@ impl Detector {
         let id = record
             .ids(SubjectKind::Transfer)
             .reduce(|all, id| all.rotate_left(1) ^ id);
+        // The only id of an unread follow-up is that of its original.
+        let is_follow_up = ["capture", "refund", "reverse"]
+            .iter()
+            .any(|it| record.operation.starts_with(it));
+        let id = id.filter(|_| !is_follow_up || record.subjects.len() > 1);
         let requests = (0..record.count)
             .take(DENIED_PAYMENTS)
             .map(|number| id.unwrap_or(u128::from(record.time) << 32 | u128::from(number)));

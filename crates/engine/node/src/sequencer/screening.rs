@@ -98,7 +98,7 @@ impl<A: Archive> Sequencer<A> {
     ) -> Result<bool, NodeError> {
         for transfer in transfers.iter().flat_map(|(it, is_refund)| {
             let with_text = it.metadata.iter().filter(|at| at.has_text());
-            let with_metadata = with_text.filter_map(|at| first_to_pay(&it.events[at.index as usize..]));
+            let with_metadata = with_text.filter_map(|at| first_to_pay(&it.events, at.index as usize));
             with_metadata.chain(it.events.iter().filter(move |_| *is_refund))
         }) {
             if self.is_unused(transfer.id)? {

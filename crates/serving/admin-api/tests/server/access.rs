@@ -515,8 +515,10 @@ async fn each_role_can_call_exactly_its_rest_operations() {
                 let is_allowed = matches!(permission, "nothing" | "own_access")
                     || permissions.iter().any(|name| operation["operationId"] == *name)
                     || permissions.contains(&permission)
-                        && (operation["operationId"] != "proveTransfer"
-                            || permissions.contains(&"read_books"));
+                        && (!matches!(
+                            operation["operationId"].as_str(),
+                            Some("proveTransfer" | "getMappingHistory")
+                        ) || permissions.contains(&"read_books"));
                 assert_eq!(
                     response.status != 403,
                     is_allowed,

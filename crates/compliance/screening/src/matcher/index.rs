@@ -290,6 +290,9 @@ impl Index {
             self.add_similar_terms(segment, &mut matches);
             self.add_embedded_terms(segment, &mut matches);
         }
+        if matches.is_empty() {
+            return Vec::new();
+        }
         let mut counts = [0_u8; LINK_COUNTERS];
         for found in &matches {
             for occurrence in &found.term.occurrences {

@@ -134,6 +134,8 @@ pub(super) struct Lexicon {
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
     pub legal_forms: Vec<(Vec<&'static str>, u16)>,
+    /// For each length of a word, the positions of the legal forms that can begin with it.
+    pub legal_forms_by_length: Vec<Vec<usize>>,
 }
 
 pub(super) static LEXICON: LazyLock<Lexicon> = LazyLock::new(Lexicon::new);
@@ -172,6 +174,7 @@ impl Lexicon {
                 .map(|word| spelling(word).consonants())
                 .collect(),
             equivalents: tagged(EQUIVALENTS.split(',').zip(0..)).collect(),
+            legal_forms_by_length: by_length(&legal_forms),
             legal_forms,
         }
     }
@@ -242,4 +245,21 @@ fn tagged<T: Copy>(
     lists
         .into_iter()
         .flat_map(|(words, tag)| words.split_whitespace().map(move |word| (word, tag)))
+}
+
+/// Whether a word of a legal form is recognized despite a typing error.
+pub(super) fn allows_typo(form: &[&str], word: &str) -> bool {
+    form.len() > 1 && word.len() >= 5 || word.len() >= 7
+}
+
+fn by_length(legal_forms: &[(Vec<&str>, u16)]) -> Vec<Vec<usize>> {
+    let mut table = Vec::new();
+    for (position, (form, _)) in legal_forms.iter().enumerate() {
+        let (length, slack) = (form[0].len(), usize::from(allows_typo(form, form[0])));
+        table.resize(table.len().max(length + slack + 1), Vec::new());
+        for positions in &mut table[length - slack..=length + slack] {
+            positions.push(position);
+        }
+    }
+    table
 }

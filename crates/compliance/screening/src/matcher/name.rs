@@ -1,6 +1,6 @@
 //! Gives each word of a name a role and a weight, and lists the ways in which its words can be joined.
 
-use super::lexicon::{Class, Frequency, LEXICON, is_conjunction, is_patronymic};
+use super::lexicon::{Class, Frequency, LEXICON, allows_typo, is_conjunction, is_patronymic};
 use super::spelling::{Joining, LETTERS_MAX, Spelling, typing_error};
 use super::words::{Place, Script, Word};
 use super::{Positions, ends, positions, range};
@@ -259,15 +259,13 @@ fn join_spaced_letters(mut words: &[Word]) -> Vec<Word> {
 /// The number of words and the row of the legal form that starts at `position`.
 fn legal_form_at(words: &[Word], position: usize) -> Option<(usize, u16)> {
     let find = |rest: &[Word]| {
-        LEXICON.legal_forms.iter().find_map(|(form, row)| {
-            // Few forms have the length of the word, give or take a typing error.
-            if form[0].len().abs_diff(rest.first()?.ascii.len()) > 1 {
-                return None;
-            }
+        let candidates = LEXICON.legal_forms_by_length.get(rest.first()?.ascii.len())?;
+        candidates.iter().find_map(|&index| {
+            let (form, row) = &LEXICON.legal_forms[index];
             let is_same = |(expected, word): (&&str, &Word)| {
-                let allows_typo = form.len() > 1 && expected.len() >= 5 || expected.len() >= 7;
                 **expected == word.ascii
-                    || allows_typo && typing_error(expected.as_bytes(), word.ascii.as_bytes()).is_some()
+                    || allows_typo(form, expected)
+                        && typing_error(expected.as_bytes(), word.ascii.as_bytes()).is_some()
             };
             (form.len() <= rest.len() && form.iter().zip(rest).all(is_same)).then_some((form.len(), *row))
         })

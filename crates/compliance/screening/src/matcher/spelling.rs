@@ -1,6 +1,7 @@
 //! The distance between two spellings of a word, and the keys under which similar spellings meet in the index.
 
 use super::words::Script;
+use std::sync::LazyLock;
 
 /// A distance in hundredths of one arbitrary typing error.
 pub(super) type Distance = u16;
@@ -46,6 +47,16 @@ const SOUNDS: &[(&str, &str)] = &[
     ("w", "v"),
     ("y", "i"),
 ];
+
+static SOUNDS_BY_FIRST_BYTE: LazyLock<[Vec<(&str, &str)>; 256]> = LazyLock::new(|| {
+    std::array::from_fn(|byte| {
+        SOUNDS
+            .iter()
+            .copied()
+            .filter(|(group, _)| usize::from(group.as_bytes()[0]) == byte)
+            .collect()
+    })
+});
 
 /// Sounds that languages and romanizations exchange, with the cost of doing so.
 const SIMILAR_SOUNDS: &[(&[u8; 2], u8)] = &[
@@ -127,9 +138,9 @@ impl Spelling {
         let mut sounds = Vec::with_capacity(text.len());
         let mut rest = text.as_bytes();
         while let Some(&first) = rest.first() {
-            let group = SOUNDS
+            let group = SOUNDS_BY_FIRST_BYTE[usize::from(first)]
                 .iter()
-                .find(|(group, _)| group.as_bytes()[0] == first && rest.starts_with(group.as_bytes()));
+                .find(|(group, _)| rest.iter().take(group.len()).eq(group.as_bytes()));
             let (length, sound) = match (group, rest) {
                 // At the start of a word, "x" is the "sh" of pinyin.
                 (_, [b'x', b'i' | b'u', ..]) if sounds.is_empty() => (1, &b"S"[..]),
@@ -182,11 +193,9 @@ impl Spelling {
 
     /// The sounds that a consonantal script and its romanizations have in common.
     pub fn consonants(&self) -> Vec<u8> {
-        self.sounds
-            .iter()
-            .copied()
-            .filter(|&sound| !is_vowel(sound) && sound != b'v')
-            .collect()
+        let mut consonants = self.sounds.to_vec();
+        consonants.retain(|&sound| !is_vowel(sound) && sound != b'v');
+        consonants
     }
 
     /// The consonants, with each family of similar consonants as one symbol.

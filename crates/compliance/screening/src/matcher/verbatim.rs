@@ -118,12 +118,10 @@ fn scores(folded: &str) -> [f32; 3] {
 /// Scripts that lose much in transliteration keep their letters.
 fn fold(text: &str) -> String {
     let mut folded = String::with_capacity(text.len());
-    let visible = text.chars().filter(|&it| !is_ignored(it));
-    for character in visible.flat_map(|it| std::iter::once(it).nfkc()) {
-        if is_combining_mark(character) {
-            continue;
-        }
-        if !character.is_alphanumeric() {
+    let mut push = |character: char| {
+        if character.is_ascii_alphanumeric() {
+            folded.push(character);
+        } else if !character.is_alphanumeric() {
             if !folded.is_empty() && !folded.ends_with(' ') {
                 folded.push(' ');
             }
@@ -135,6 +133,15 @@ fn fold(text: &str) -> String {
             );
         } else {
             folded.push(character);
+        }
+    };
+    for character in text.chars().filter(|&it| !is_ignored(it)) {
+        match character.is_ascii() {
+            true => push(character),
+            false => std::iter::once(character)
+                .nfkc()
+                .filter(|&it| !is_combining_mark(it))
+                .for_each(&mut push),
         }
     }
     folded.truncate(folded.trim_end().len());

@@ -120,7 +120,8 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
 /// Inserts a space where digits or a change of case show that words run together, as in "INV7Ann SmithLeeds".
 /// Returns `None` if none do. "McLeod", "GmbH" and "SW1A" stay whole, so that few texts are searched twice.
 pub(crate) fn separate(text: &str) -> Option<String> {
-    let characters: Vec<char> = text.chars().filter(|&it| !is_ignored(it)).collect();
+    let mut characters = Vec::with_capacity(text.len());
+    characters.extend(text.chars().filter(|&it| !is_ignored(it)));
     let starts_word = |position: usize| match characters.split_at(position) {
         ([.., digit], [first, second, rest @ ..]) if digit.is_numeric() => {
             first.is_uppercase() && second.is_lowercase()
@@ -151,10 +152,11 @@ pub(crate) fn separate(text: &str) -> Option<String> {
 /// Splits at separators and around each Chinese or Korean syllable. Returns each word with its place.
 fn split(text: &str) -> Vec<(String, Place)> {
     let visible = text.chars().filter(|&character| !is_ignored(character));
-    let characters: Vec<char> = visible
-        .nfkc()
-        .filter(|&character| !is_ignored(character))
-        .collect();
+    let mut characters = Vec::with_capacity(text.len());
+    match text.is_ascii() {
+        true => characters.extend(visible),
+        false => characters.extend(visible.nfkc().filter(|&character| !is_ignored(character))),
+    }
     let mut words: Vec<(String, Place)> = Vec::new();
     let (mut next, mut is_open) = (Place::default(), false);
     for (position, &character) in characters.iter().enumerate() {

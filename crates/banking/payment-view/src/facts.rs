@@ -20,7 +20,8 @@ pub struct PaymentFacts {
     pub debtor: Party,
     pub creditor: Party,
     /// Whether the transfer's transaction debits several accounts and credits several. Its two accounts were then paired by
-    /// position, so neither holder is the other's counterparty, and only stated parties are shown.
+    /// position, so neither holder is the other's counterparty, and only stated parties are shown. This is assumed
+    /// while the transaction cannot be read.
     pub is_pooled: bool,
     /// The holders of the debited and the credited account.
     pub holders: [Party; 2],
@@ -70,7 +71,7 @@ impl Ancestry {
                 .find_map(|key| lines(fields.0.get(*key)?)),
             debtor: party(Role::Debtor),
             creditor: party(Role::Creditor),
-            is_pooled: pairing == Pairing::Pooled,
+            is_pooled: pairing != Pairing::Stated,
             holders,
             is_incomplete: self.is_unreached(&member) || pairing == Pairing::Unknown,
         }

@@ -141,6 +141,9 @@ pub struct StoredProposal {
     /// ledger retries until the proposal expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaits_booking: Option<bool>,
+    /// True while the change has not been made, if its maker must repeat the request after the approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaits_repeat: Option<bool>,
     /// The approved transfers that the ledger refused: how many had each result.
     pub refused: BTreeMap<String, u32>,
     /// The controls that refused any of the kept transfers: `limit`, or `compliance` for a freeze or a hit. Lists omit it.

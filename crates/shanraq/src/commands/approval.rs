@@ -336,6 +336,9 @@ fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions:
             details.join(" ")
         ));
     }
+    if proposal.awaits_repeat == Some(true) {
+        print_line("the change is made when its maker repeats the request after the approval");
+    }
     if proposal.awaits_booking == Some(true) {
         print_line("the transfers are not booked yet; the ledger retries until the proposal expires");
     }

@@ -242,17 +242,16 @@ fn print_case(case: &CaseDetails) {
         } else {
             "will be frozen by a confirmation"
         };
-        let mut accounts: Vec<String> = customer.account_ids.iter().map(ToString::to_string).collect();
-        accounts.extend(
-            customer
-                .incomplete
-                .then(|| "others that are not listed".to_owned()),
-        );
         print_line(&format!(
-            "customer {} {effect}, with the accounts {}",
-            customer.owner,
-            accounts.join(", ")
+            "customer {} {effect}, with all of their accounts",
+            customer.owner
         ));
+        for id in &customer.account_ids {
+            print_line(&format!("  account {id}"));
+        }
+        if customer.incomplete {
+            print_line("  the list is incomplete, because a shard is down or there are too many accounts");
+        }
     }
     case.hits.iter().for_each(print_hit);
     for observation in &case.observations {

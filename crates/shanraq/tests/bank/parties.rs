@@ -182,8 +182,9 @@ fn names_numbers_and_mappings_have_a_second_person_and_a_history() {
             text(&change["before"]).contains(before) && text(&change["after"]).contains(after),
             "{change}"
         );
-        bank.environment.approve(&proposal);
+        assert_eq!(bank.environment.approve(&proposal)["awaits_repeat"], true);
         bank.admin.call("PUT", path, &json!({ field: after }));
+        assert_eq!(as_approver(bank, &proposal)["awaits_repeat"], Value::Null);
     }
 
     bank.environment.kill_and_restart();

@@ -7,7 +7,7 @@ use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, Proposed
 use api_types::transactions::stated_accounting_time;
 use api_types::values::{Decimal, Uint64};
 use auth::VisibleProposal;
-use controls::{Content, Difference, Reason};
+use controls::{Content, Difference, ProposalStatus, Reason};
 use ledger::Transfer;
 use serde_json::Value;
 
@@ -40,6 +40,8 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         Content::Setting(_) => ("controls", None),
         Content::External { .. } => ("external", None),
     };
+    let is_open =
+        visible.status == ProposalStatus::Pending || proposal.is_payable(state.gateway.ledger_time());
     StoredProposal {
         id: Uint64(proposal.id),
         status: visible.status.name().to_owned(),
@@ -67,6 +69,7 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
             .collect(),
         transfer_count: shown.map_or(0, |it| it.transfer_count as u32),
         totals: shown.into_iter().flat_map(|it| &it.totals).map(total).collect(),
+        awaits_repeat: (proposal.request.content.needs_repeat() && is_open).then_some(true),
         awaits_booking: proposal.is_deferred.then_some(true),
         refused: shown.map(|it| it.refused.clone()).unwrap_or_default(),
         refused_by: visible.refused_by.iter().copied().map(str::to_owned).collect(),

@@ -45,6 +45,7 @@ case-metadata = Metadata
 case-evidence = Evidence
 case-export = Download the evidence
 case-cleared-hint = The case's freezes have ended. This party passes until the clearance is revoked or outranked by a confirmation. A refused payment must be submitted again.
+case-customer-incomplete = Not all of the customer's accounts can be listed now. The freeze covers them all.
 case-customer-frozen = The customer is frozen, with these accounts:
 case-customer-to-freeze = Confirming this hit freezes all accounts of the customer:
 case-confirmed-namesakes = The same name or list entry was confirmed as a true hit:

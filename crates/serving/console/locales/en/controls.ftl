@@ -58,6 +58,7 @@ proposal-status-outdated = Outdated
 proposal-hidden = You may not read this proposal's content.
 proposal-upload-again = An approval does not pay the file. After the approval, its maker must upload the same file again before the proposal expires.
 proposal-refused = The ledger refused these approved transfers:
+proposal-awaits-repeat = The approval alone changes nothing. Its maker must then submit the same change again.
 proposal-awaits-booking = The approved transfers are not booked yet. The ledger retries until the proposal expires.
 proposal-key-part = These are the last 32 characters of the new credential. Give them directly to its recipient, never to the maker. The recipient appends them to the maker's part. Only you see them, for at most 24 hours.
 proposal-decision = Decision

@@ -206,6 +206,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
         @for customer in &details.customers {
             @let effect = if customer.frozen { t!(v, "case-customer-frozen") } else { t!(v, "case-customer-to-freeze") };
             (ui::notice(Tone::Warn, html! { (effect) @for &id in &customer.account_ids { br; (directory.link_with_number(v, id)) } }))
+            @if customer.incomplete { (ui::notice(Tone::Neutral, t!(v, "case-customer-incomplete"))) }
         }
         (facts)
         @if !details.hits.is_empty() { (hits_table(v, &details.hits)) }

@@ -159,6 +159,7 @@ fn outcome(v: &Visitor, proposal: &StoredProposal) -> Markup {
         @if proposal.kind == "payment_file" && matches!(proposal.status.as_str(), "pending" | "approved") {
             (ui::notice(Tone::Neutral, t!(v, "proposal-upload-again")))
         }
+        @if proposal.awaits_repeat == Some(true) { (ui::notice(Tone::Warn, t!(v, "proposal-awaits-repeat"))) }
         @if proposal.awaits_booking == Some(true) { (ui::notice(Tone::Warn, t!(v, "proposal-awaits-booking"))) }
         @if !proposal.refused.is_empty() {
             (ui::notice(Tone::Warn, html! {

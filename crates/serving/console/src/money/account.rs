@@ -351,7 +351,8 @@ impl AccountView<'_> {
     }
 }
 
-/// Joins the transfers into which a transaction has split one posting. They are newest first, so the first has the balance.
+/// Joins the transfers into which a transaction has split one posting. They are newest first, so the first has the balance, and the
+/// last has the stated parties.
 fn postings(account: Decimal, transfers: &[StoredTransfer]) -> Vec<StoredTransfer> {
     let key = |it: &StoredTransfer| {
         Some((
@@ -362,6 +363,7 @@ fn postings(account: Decimal, transfers: &[StoredTransfer]) -> Vec<StoredTransfe
     };
     let join = |legs: &[StoredTransfer]| StoredTransfer {
         amount: Decimal(legs.iter().fold(0, |sum, it| it.amount.0.saturating_add(sum))),
+        facts: legs[legs.len() - 1].facts.clone(),
         ..legs[0].clone()
     };
     transfers

@@ -12,7 +12,7 @@ const COMMON_SURNAMES: u64 = 20_000;
 const FIRST_BUSINESS: u64 = 1 << 40;
 const FIRST_REGULAR: u64 = 1 << 41;
 const FIRST_LISTED: u64 = 1 << 42;
-const FIRST_STRANGER: u64 = 1 << 62;
+const FIRST_NEW_PARTY: u64 = 1 << 62;
 
 pub struct Population {
     pub customers: u64,
@@ -110,13 +110,13 @@ impl Population {
     pub fn payment(&self, seed: u64) -> proto::Transfer {
         let mut choices = Choices(seed);
         let customer = CLEARING_ACCOUNT + 1 + choices.below(self.customers);
-        let stranger = FIRST_STRANGER + choices.below(FIRST_STRANGER);
+        let new_party = FIRST_NEW_PARTY + choices.below(FIRST_NEW_PARTY);
         let counterparty = match choices.below(5) {
-            _ if self.has_only_new_names => stranger,
+            _ if self.has_only_new_names => new_party,
             // A uniform exponent gives Zipf's distribution.
             0..2 => FIRST_BUSINESS + (BUSINESSES as f64).powf(choices.below(1_000_000) as f64 / 1e6) as u64,
             2..4 => FIRST_REGULAR + 2 * customer + choices.below(2),
-            _ => stranger,
+            _ => new_party,
         };
         // A counterparty only pays or is only paid, because the money would otherwise move in cycles.
         let ([own, other], [debit_account_id, credit_account_id]) = match counterparty.is_multiple_of(2) {
@@ -124,7 +124,7 @@ impl Population {
             false => (["creditor", "debtor"], [CLEARING_ACCOUNT, customer]),
         };
         let own_name = self.name(if self.has_only_new_names {
-            !stranger
+            !new_party
         } else {
             customer
         });

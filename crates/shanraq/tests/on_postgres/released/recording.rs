@@ -164,15 +164,16 @@ impl Recording {
             json => json.to_string(),
         };
         let recorded = &request["answer"];
-        // A node that has just started may still load its lists, and a busy one ends a page of events early.
+        // A node that has just started may still load its lists.
         let (status, response) = wait_for(path, || {
-            let (status, response) = user.try_request(method, path, &headers, &body).unwrap();
-            let event_count = |page: &Value| page["events"].as_array().map(Vec::len);
-            let is_cut_short = response["has_more"] == true && event_count(&response) < event_count(recorded);
+            let (status, mut response) = user.try_request(method, path, &headers, &body).unwrap();
+            if let Some(events) = recorded["events"].as_array() {
+                complete_page(&user, path, &mut response, events.len());
+            }
             let is_loading = status == 503 && response["code"] != recorded["code"];
             let is_unfinished =
                 request["eventually"] == true && mismatch(&response, recorded, false).is_some();
-            (!is_loading && !is_cut_short && !is_unfinished).then_some((status, response))
+            (!is_loading && !is_unfinished).then_some((status, response))
         });
         assert_eq!(status, request["status"], "{method} {path}: {response}");
         assert_eq!(
@@ -234,6 +235,23 @@ impl Recording {
                 .run_ok(&format!("audit export --shard {shard} --to {export}"));
             self.run(&format!("audit verify {export} {}", command_line(trusted)));
         }
+    }
+}
+
+/// A busy node ends a page of events early. This follows its cursor until the page has `length` events, or no more exist.
+fn complete_page(user: &Client, path: &str, page: &mut Value, length: usize) {
+    let query = path
+        .split('&')
+        .filter(|it| !it.starts_with("cursor=") && !it.starts_with("limit="));
+    let query = Vec::from_iter(query).join("&");
+    while page["has_more"] == true && items(&page["events"]).len() < length {
+        let missing = length - items(&page["events"]).len();
+        let mut next = user.get(&format!(
+            "{query}&limit={missing}&cursor={}",
+            text(&page["cursor"])
+        ));
+        next["events"] = [items(&page["events"]), items(&next["events"])].concat().into();
+        *page = next;
     }
 }
 

@@ -19,6 +19,8 @@ pub struct Preconditions {
     pub access_revision: Option<u64>,
     /// These accounts must not exist. The hash of an account number stands for the account that has the number.
     pub missing_accounts: Vec<AccountId>,
+    /// These accounts must not be frozen.
+    pub unfrozen_accounts: Vec<AccountId>,
     /// These transfer ids must be unused.
     pub unused_transfers: Vec<TransferId>,
     /// If set, a request that needs approval becomes a proposal instead of only being refused.
@@ -67,6 +69,7 @@ impl Preconditions {
         self.access_revision.is_some()
             || self.screened.is_some()
             || !self.missing_accounts.is_empty()
+            || !self.unfrozen_accounts.is_empty()
             || !self.unused_transfers.is_empty()
     }
 
@@ -76,6 +79,13 @@ impl Preconditions {
             if ledger.is_used(history, *id)? {
                 return Ok(true);
             }
+        }
+        if self
+            .unfrozen_accounts
+            .iter()
+            .any(|id| state.controls().compliance().freeze(id.0).is_some())
+        {
+            return Ok(true);
         }
         let revision = state.access().revision();
         Ok(self.access_revision.is_some_and(|expected| expected != revision)

@@ -138,3 +138,33 @@ async fn an_assigned_number_fails_the_precondition_that_its_account_is_missing()
         assert_eq!(reply.unwrap().await.unwrap().err(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_freeze_outdates_a_request_that_relies_on_its_absence() {
+    let directory = TempDir::new().unwrap();
+    let node = open(directory.path());
+    let freeze = controls::compliance::ComplianceAction::Freeze {
+        account: 7,
+        reason: "court order".to_owned(),
+    };
+    let freeze = controls::Command::new(0, controls::Action::Compliance(freeze));
+    for body in [
+        RequestBody::ActivateRules(ledger::RULES_VERSION),
+        RequestBody::Controls(freeze.into()),
+    ] {
+        submit(&node, body, None).await.unwrap();
+    }
+    for (account, expected) in [(7, Some(SubmitError::PreconditionFailed)), (8, None)] {
+        let request = Request {
+            actor: ActorId(0),
+            body: transfers(1..2, 1),
+            deadline: None,
+        };
+        let preconditions = node::Preconditions {
+            unfrozen_accounts: vec![AccountId(account)],
+            ..Default::default()
+        };
+        let reply = node.submit_for(Share::default(), request, Some(preconditions));
+        assert_eq!(reply.unwrap().await.unwrap().err(), expected);
+    }
+}

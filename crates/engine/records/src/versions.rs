@@ -19,6 +19,17 @@ pub struct EarlierVersion<'a> {
     pub value: &'a [u8],
 }
 
+impl EarlierVersion<'_> {
+    /// The document as it was.
+    #[must_use]
+    pub fn to_document(&self) -> Document {
+        Document {
+            timestamp: self.written_at,
+            value: self.value.into(),
+        }
+    }
+}
+
 impl Records {
     /// Writing the same value again changes nothing, so an application that repeats all labels every day uses no memory.
     pub(crate) fn insert_version(&mut self, actor: ActorId, put: &PutDocument, document: Document) {
@@ -41,7 +52,8 @@ impl Records {
         self.insert_document(put.collection, put.key, document);
     }
 
-    /// The earlier versions of a label or of the mapping, newest first. Only shard 0 has them.
+    /// The earlier versions of a label or of the mapping, newest first. An added shard has only the labels that were
+    /// replaced since it joined, without their actors.
     pub fn earlier_versions(
         &self,
         collection: Collection,

@@ -276,8 +276,11 @@ impl State {
 
     fn apply_replicated_documents(&mut self, now: TimestampNs, documents: Vec<PutDocument>) {
         let actor = ActorId(0);
-        self.records
-            .apply(TimestampNs(now.0 + 1), &records::Command { actor, documents });
+        self.records.apply_under(
+            self.ledger.rules_version(),
+            TimestampNs(now.0 + 1),
+            &records::Command { actor, documents },
+        );
         self.ledger.pass(self.records.changed_at());
     }
 

@@ -255,15 +255,16 @@ impl Gateway {
         request: Request<'_>,
         body: RequestBody,
     ) -> Result<Reply, AuthError> {
-        self.submit_screened_unless_exists(request, body, None).await
+        self.submit_screened_if(request, body, Preconditions::default())
+            .await
     }
 
-    /// With an `account`, which must not exist, the caller handles [`SubmitError::PreconditionFailed`].
-    pub(crate) async fn submit_screened_unless_exists(
+    /// If the `conditions` can be outdated, the caller handles [`SubmitError::PreconditionFailed`].
+    pub(crate) async fn submit_screened_if(
         &self,
         request: Request<'_>,
         body: RequestBody,
-        account: Option<AccountId>,
+        conditions: Preconditions,
     ) -> Result<Reply, AuthError> {
         loop {
             let screened = match &body {
@@ -290,12 +291,11 @@ impl Gateway {
             };
             let preconditions = Preconditions {
                 screened,
-                missing_accounts: account.into_iter().collect(),
-                ..Preconditions::default()
+                ..conditions.clone()
             };
             let pending = self.enqueue(request, request.caller.actor_id(), body.clone(), preconditions)?;
             match self.await_reply(pending, request.deadline).await {
-                Err(AuthError::Submit(SubmitError::PreconditionFailed)) if account.is_none() => {}
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) if !conditions.can_be_outdated() => {}
                 reply => {
                     if let RequestBody::CheckPaymentFile { events, .. } = &body
                         && needs_approval(&reply)

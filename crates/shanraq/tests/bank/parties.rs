@@ -378,3 +378,32 @@ fn a_list_of_transfers_counts_as_reading_their_accounts() {
             .any(|it| it["kind"] == "bulk_read" && it["subject"] == "clerk")
     });
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_renaming_does_not_change_past_payments() {
+    let bank = &mut Bank::start(2);
+    let accounts = bank.open_accounts_of(0);
+    let names = ["Ottmar Quill", "Ottmar Reed", "Petty cash"];
+    for name in names {
+        bank.admin
+            .call("PUT", "/v1/accounts/1/label", &json!({ "name": name }));
+        for credit in accounts {
+            let payment = Payment {
+                id: bank.id_beside(1),
+                debit: 1,
+                credit,
+                amount: 1,
+            };
+            assert_eq!(send(&bank.admin, &payment.json())["result"], "created");
+        }
+    }
+    bank.environment.kill_and_restart();
+    for account in accounts {
+        let statement = bank.get(&format!("/v1/accounts/{account}/statement?format=json"));
+        let shown = items(&statement["entries"])
+            .iter()
+            .map(|it| text(&it["other_name"]));
+        assert_eq!(Vec::from_iter(shown), names);
+    }
+}

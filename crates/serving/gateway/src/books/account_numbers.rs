@@ -257,7 +257,11 @@ impl Gateway {
         self.require_rules(ACCOUNT_NUMBERS_SINCE)?;
         let (account, hash) = (entry.account, entry.hash);
         let body = RequestBody::PutDocuments(vec![entry.into_document()]);
-        self.submit_screened_unless_exists(request, body, twin).await?;
+        let conditions = node::Preconditions {
+            missing_accounts: Vec::from_iter(twin),
+            ..Default::default()
+        };
+        self.submit_screened_if(request, body, conditions).await?;
         self.stored_number_outcome(account, hash)
             .ok_or(AuthError::OutcomeUnknown)
     }

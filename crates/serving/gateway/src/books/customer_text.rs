@@ -133,7 +133,6 @@ impl Gateway {
             metadata.push(EventMetadata { index, sealed });
             texts.extend(own.map(|stated| StatedText {
                 index: index as usize,
-
                 stated,
             }));
         }

@@ -3,7 +3,7 @@
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
 use ledger::{EncryptedMetadata, PARTIES_SINCE, RECORDS_SINCE};
-use node::{Node, ReadError, Reply, RequestBody};
+use node::{Node, Preconditions, ReadError, Reply, RequestBody};
 use records::{Collection, PutDocument};
 
 /// The plaintext of a document's value or attachment.
@@ -30,6 +30,16 @@ impl Gateway {
         request: Request<'_>,
         documents: Vec<PutDocument>,
     ) -> Result<(), AuthError> {
+        self.put_documents_if(request, documents, Preconditions::default())
+            .await
+    }
+
+    pub(super) async fn put_documents_if(
+        &self,
+        request: Request<'_>,
+        documents: Vec<PutDocument>,
+        conditions: Preconditions,
+    ) -> Result<(), AuthError> {
         self.require_rules(RECORDS_SINCE)?;
         let records = self.node.records();
         let replaces_version = |it: &PutDocument| {
@@ -42,7 +52,7 @@ impl Gateway {
             self.prefer_rules(PARTIES_SINCE)?;
         }
         match self
-            .submit_screened(request, RequestBody::PutDocuments(documents))
+            .submit_screened_if(request, RequestBody::PutDocuments(documents), conditions)
             .await?
         {
             Reply::DocumentsWritten => Ok(()),

@@ -4,11 +4,11 @@
 use super::{Filtered, Page};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
-use controls::Difference;
 use controls::contract::ChangeKind;
+use controls::{Controls, Difference};
 use evidence::record::SubjectKind;
 use ledger::AccountId;
-use node::{AccountView, Node, ReadError};
+use node::{AccountView, Node, Preconditions, ReadError, SubmitError};
 use payments::AccountRef;
 use records::{Collection, Document};
 use serde::{Deserialize, Serialize};
@@ -122,20 +122,37 @@ impl Gateway {
             let json = serde_json::to_vec(label).expect("strings serialize to JSON");
             self.document(Collection::AccountLabels, id.0, &json)
         });
-        let write = self.put_documents(request, documents.collect());
-        let difference = self.protected_renaming(labels)?;
-        self.with_second_person(request, ChangeKind::AccountLabel, difference, write)
-            .await?;
-        Ok(Ok(()))
+        let documents = Vec::from_iter(documents);
+        loop {
+            let controls = self.node.controls();
+            let mut conditions = Preconditions::default();
+            let difference = self.protected_renaming(&controls, labels)?;
+            if difference.is_none() {
+                // A freeze that overtakes the request makes it need approval after all.
+                let ids = labels.iter().map(|(id, _)| *id);
+                conditions.unfrozen_accounts = ids
+                    .filter(|id| controls.compliance().freeze(id.0).is_none())
+                    .collect();
+            }
+            let write = self.put_documents_if(request, documents.clone(), conditions);
+            match self
+                .with_second_person(request, ChangeKind::AccountLabel, difference, write)
+                .await
+            {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
+                result => return result.map(Ok),
+            }
+        }
     }
 
     /// Describes the change if it renames a frozen account. The description covers the whole request, so that it tells its
     /// maker neither which account is frozen nor why.
     fn protected_renaming(
         &self,
+        controls: &Controls,
         labels: &[(AccountId, AccountLabel)],
     ) -> Result<Option<Difference>, AuthError> {
-        let (controls, records) = (self.node.controls(), self.node.records());
+        let records = self.node.records();
         let is_frozen = |id: AccountId| controls.compliance().freeze(id.0).is_some();
         if !labels.iter().any(|(id, _)| is_frozen(*id)) {
             return Ok(None);

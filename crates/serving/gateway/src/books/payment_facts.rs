@@ -2,6 +2,7 @@
 
 use super::accounts::account_ids;
 use super::read_filter::ReadFilter;
+use super::versions::FormerNames;
 use super::{AccountLabel, Filtered, Page, VisibleTransfer};
 use crate::{AuthError, Gateway, Request};
 use foldhash::HashMap;
@@ -83,9 +84,10 @@ impl Gateway {
             .await?;
         let mut holders = self.visible_holders(request, filters, rows).await?;
         request.note_revealed(rows.iter().map(|it| &it.transfer));
+        let former_names = self.former_names(holders.keys(), rows)?;
         let mut wanted = BTreeSet::new();
         for row in rows.iter_mut() {
-            let facts = self.facts_of(row, &ancestry, &holders);
+            let facts = self.facts_of(row, &ancestry, &holders, &former_names);
             for (id, party) in account_ids(&row.transfer)
                 .into_iter()
                 .zip([&facts.debtor, &facts.creditor])
@@ -107,7 +109,7 @@ impl Gateway {
                 .iter()
                 .any(|id| opened.contains_key(id))
             {
-                row.facts = Some(Box::new(self.facts_of(row, &ancestry, &holders)));
+                row.facts = Some(Box::new(self.facts_of(row, &ancestry, &holders, &former_names)));
             }
         }
         Ok(())
@@ -118,10 +120,15 @@ impl Gateway {
         row: &VisibleTransfer,
         ancestry: &Ancestry,
         holders: &HashMap<AccountId, Party>,
+        former_names: &FormerNames,
     ) -> PaymentFacts {
         let accounts = account_ids(&row.transfer);
         let is_withheld = row.withheld.is_some() || accounts.iter().any(|id| self.node.is_erased(*id));
-        let holders = accounts.map(|id| holders.get(&id).cloned().unwrap_or_default());
+        let holders = accounts.map(|id| {
+            let mut holder = holders.get(&id).cloned().unwrap_or_default();
+            holder.name = former_names.at(id, row.transfer.timestamp).or(holder.name);
+            holder
+        });
         ancestry.facts(row.as_member(), row.metadata.as_deref(), is_withheld, holders)
     }
 

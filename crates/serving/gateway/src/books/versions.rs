@@ -1,13 +1,14 @@
 //! Reads what an account was called, and which mappings were in force.
 
 use super::payment_files::MAPPING_KEY;
-use super::{AccountLabel, Filtered, decrypt};
+use super::{AccountLabel, Filtered, VisibleTransfer, decrypt};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::{AccountId, ActorId, TimestampNs};
 use node::ReadError;
 use records::{Collection, Document};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// One value of a label, a number or the mapping.
@@ -19,7 +20,38 @@ pub struct Version<T> {
     pub replaced: Option<(TimestampNs, ActorId)>,
 }
 
+/// Names that accounts no longer have, by account and the time of their replacement.
+pub(super) struct FormerNames(BTreeMap<(AccountId, TimestampNs), String>);
+
+impl FormerNames {
+    /// The account's name at that time, unless it still has that name.
+    pub fn at(&self, id: AccountId, time: TimestampNs) -> Option<String> {
+        let mut replaced_later = self.0.range((id, time)..=(id, TimestampNs(u64::MAX)));
+        replaced_later.next().map(|(_, name)| name.clone())
+    }
+}
+
 impl Gateway {
+    /// The names that the accounts have lost since the first of these transfers.
+    pub(super) fn former_names<'a>(
+        &self,
+        ids: impl Iterator<Item = &'a AccountId>,
+        rows: &[VisibleTransfer],
+    ) -> Result<FormerNames, ReadError> {
+        let since = rows.iter().map(|it| it.transfer.timestamp).min();
+        let (records, mut names) = (self.node.records(), BTreeMap::new());
+        for &id in ids {
+            let versions = records.earlier_versions(Collection::AccountLabels, id.0);
+            for version in versions.take_while(|it| Some(it.replaced_at) >= since) {
+                let name = AccountLabel::decrypt(&self.node, id, &version.to_document())?.name;
+                if !name.is_empty() {
+                    names.insert((id, version.replaced_at), name);
+                }
+            }
+        }
+        Ok(FormerNames(names))
+    }
+
     /// The labels at these positions of an account's history, newest first. An erased account has none.
     #[boxed]
     pub async fn label_versions(
@@ -92,13 +124,9 @@ impl Gateway {
     ) -> Result<Filtered<Vec<Version<T>>>, AuthError> {
         let records = self.node.records();
         let current = records.document(collection, key).map(|it| (it.clone(), None));
-        let earlier = records.earlier_versions(collection, key).map(|it| {
-            let document = Document {
-                timestamp: it.written_at,
-                value: it.value.into(),
-            };
-            (document, Some((it.replaced_at, it.replaced_by)))
-        });
+        let earlier = records
+            .earlier_versions(collection, key)
+            .map(|it| (it.to_document(), Some((it.replaced_at, it.replaced_by))));
         let mut versions = Vec::new();
         for (document, replaced) in current
             .into_iter()

@@ -208,7 +208,7 @@ codec_via! {
     |(revision, json)| controls::Command::decode(&json, &[]).map(|it| Self { revision, findings: it.findings().to_vec() })
 }
 
-// The other preconditions belong to access changes, which no call carries.
+// The other preconditions belong to access changes and documents, which no call carries.
 impl Codec for Preconditions {
     fn write(&self, out: &mut Vec<u8>) {
         (self.markers, self.import_lock_holder).write(out);

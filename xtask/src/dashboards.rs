@@ -38,5 +38,11 @@ pub fn check() -> Result<()> {
         VALIDATION_SCRIPT,
         real_services::SCRIPTS,
     ]))?;
+    // The packages that these two scripts read their data from are not installed here.
+    let generators =
+        ["screening_words", "ordinary_payments"].map(|it| format!("testing/tooling/python/{it}.py"));
+    run(tool("mypy")?
+        .args(["--strict", "--cache-dir=/dev/null", "--ignore-missing-imports"])
+        .args(generators))?;
     run(tool("python")?.arg(VALIDATION_SCRIPT).args(files))
 }

@@ -111,6 +111,7 @@ pub struct Client {
     timeout: Duration,
     freshness: Freshness,
     trace: Option<Trace>,
+    wants_review: bool,
     placement: shards::PlacementCache,
 }
 
@@ -162,6 +163,7 @@ impl Client {
             timeout: options.timeout,
             freshness: Freshness::default(),
             trace: None,
+            wants_review: false,
             placement: shards::PlacementCache::default(),
         })
     }

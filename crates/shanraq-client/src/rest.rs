@@ -39,6 +39,10 @@ pub enum RequestError {
     /// A different request has used this id or idempotency key. Look it up: a new id could pay twice.
     #[error("{}: {}", .0.code, .0.detail)]
     Conflict(Box<Problem>),
+    /// The payment waits as [`Problem::proposal`], and may be booked later. Never send it under another id. Only
+    /// [`Client::with_review`] causes this.
+    #[error("{}: {}", .0.code, .0.detail)]
+    Waiting(Box<Problem>),
 }
 
 /// The details of a rejection.
@@ -202,6 +206,16 @@ impl Failure {
 }
 
 impl Client {
+    /// Returns a client whose REST payments, such as [`Client::book`], wait if they have a sanctions hit or need approval.
+    /// Batched transfers never wait.
+    #[must_use]
+    pub fn with_review(&self) -> Self {
+        Self {
+            wants_review: true,
+            ..self.clone()
+        }
+    }
+
     /// Sends a request to any REST route, and decodes its JSON response, for example into a [`Value`]. If the future is
     /// dropped, the outcome is unknown.
     ///
@@ -227,6 +241,11 @@ impl Client {
                     Err(_) => Failure::in_doubt("the server did not respond".to_owned()),
                 };
             match failure {
+                Failure::Final(RequestError::Invalid(problem))
+                    if self.wants_review && problem.proposal.is_some() =>
+                {
+                    return Err(RequestError::Waiting(problem));
+                }
                 Failure::Final(RequestError::Invalid(problem)) if may_be_applied => {
                     return Err(RequestError::Unknown(problem.detail));
                 }
@@ -271,6 +290,9 @@ impl Client {
         // A proposal could later book a payment that was reported as not done.
         if !request.path.starts_with("/v1/webhooks") {
             builder = builder.header("shanraq-propose", "false");
+        }
+        if self.wants_review {
+            builder = builder.header(wire::REVIEW, "true");
         }
         let mut shared = tonic::Request::new(());
         if request.effect == Effect::Read {

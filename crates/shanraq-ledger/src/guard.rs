@@ -4,7 +4,7 @@
 //! A refused transfer consumes its id. Its result and its reason are both `id_already_failed`, so that no client
 //! receives a result code that it does not know. [`crate::Row::refused_by`] names the control.
 
-use crate::{AccountNumber, Amount, TimestampNs, Transfer, TransferId};
+use crate::{AccountId, AccountNumber, Amount, Balances, TimestampNs, Transfer, TransferId};
 
 /// The kind of control that refused a transfer. The numbers are part of the wire and disk formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +69,13 @@ pub trait Guard {
     /// The control that refuses the transfer. The guard must then be unchanged.
     fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control>;
 
+    /// What a new debit must leave of an account's posted credits, beyond its posted and pending debits. A debit that leaves
+    /// less is refused by [`Control::Compliance`]. 0 refuses nothing.
+    #[inline]
+    fn frozen_amount(&self, _account: AccountId) -> Amount {
+        Amount(0)
+    }
+
     /// Reports that a post or a void has resolved a hold, and how much it posted. A rollback must undo this too.
     #[inline]
     fn hold_resolved(&mut self, _hold: TransferId, _posted: Amount) {}
@@ -78,6 +85,20 @@ pub trait Guard {
 
     /// Forgets the transfers that were admitted since the last commit, because their linked chain failed.
     fn roll_back(&mut self);
+}
+
+impl Balances {
+    /// Whether a new debit would take some of a [`Guard::frozen_amount`].
+    #[inline]
+    #[must_use]
+    pub fn would_touch(&self, frozen: Amount, debit: Amount) -> bool {
+        let claims = [self.debits_posted, self.debits_pending, debit, frozen];
+        frozen.0 > 0
+            && claims
+                .iter()
+                .try_fold(self.credits_posted.0, |rest, it| rest.checked_sub(it.0))
+                .is_none()
+    }
 }
 
 /// The guard that admits everything.

@@ -231,6 +231,12 @@ impl Ledger {
         let amount = effective_amount(event, &from.balances, &to.balances);
         check_overflows(event, amount, timestamp, &from.balances, &to.balances)?;
         check_limits(amount, from, to)?;
+        if from
+            .balances
+            .would_touch(guard.frozen_amount(event.debit_account_id), Amount(amount))
+        {
+            return Ok(Decision::Refused(crate::Control::Compliance));
+        }
 
         let transfer = Transfer {
             amount: Amount(amount),

@@ -32,6 +32,9 @@ pub const CONSISTENCY: &str = "shanraq-consistency";
 /// gRPC metadata and HTTP header in a cluster with regions. In a request, `region` demands that the result is stored
 /// in both regions. In a response, `region` or `local` says where it is stored.
 pub const DURABILITY: &str = "shanraq-durability";
+
+/// With `true`, a payment that needs approval or has a sanctions hit waits as a proposal instead of being refused.
+pub const REVIEW: &str = "shanraq-review";
 /// The request header that names the shard whose node should serve a request.
 pub const SHARD: &str = "shanraq-shard";
 /// The value of [`SHARD`] with which `Feed` streams the blocks of all shards.

@@ -18,6 +18,7 @@ use crate::resolve::{Resolution, RowToResolve, UnusedId, resolve_ids};
 use crate::rows::PaymentRow;
 use crate::run::mark_already_stored;
 use ledger::{Amount, CreateTransferResult, TimestampNs, Transfer, TransferFlags};
+use std::collections::BTreeSet;
 
 /// A row that is about to be sent to the ledger.
 #[derive(Clone, Copy)]
@@ -93,11 +94,12 @@ impl Booking<'_> {
         submissions: &[Submission],
         ledger: &mut dyn LedgerPort,
     ) -> Result<Vec<usize>, PaymentsError> {
-        let transfers: Vec<NewTransfer> = submissions
+        let mut transfers: Vec<NewTransfer> = submissions
             .iter()
             .filter_map(|submission| self.build_transfer(*submission))
             .collect();
         check_result_count("payments", submissions.len(), transfers.len())?;
+        let submissions = self.without_waiting(submissions, &mut transfers, ledger)?;
         let (mut conflicting_rows, mut markers, mut remaining) = (Vec::new(), Vec::new(), submissions.iter());
         for request in split_requests(&transfers, |new_transfer| new_transfer.metadata.as_deref()) {
             *self.has_booked = true;
@@ -144,6 +146,31 @@ impl Booking<'_> {
             ledger.create_transfers(request)?;
         }
         Ok(conflicting_rows)
+    }
+
+    /// Removes the rows that now wait for review, together with their transfers.
+    fn without_waiting(
+        &mut self,
+        submissions: &[Submission],
+        transfers: &mut Vec<NewTransfer>,
+        ledger: &mut dyn LedgerPort,
+    ) -> Result<Vec<Submission>, PaymentsError> {
+        let mut waiting = BTreeSet::new();
+        for request in split_requests(transfers, |new_transfer| new_transfer.metadata.as_deref()) {
+            *self.has_booked = true;
+            waiting.append(&mut ledger.hold_for_review(request)?);
+        }
+        let mut remaining = Vec::with_capacity(submissions.len());
+        for (submission, NewTransfer { transfer, .. }) in submissions.iter().zip(&*transfers) {
+            if waiting.contains(&transfer.id) {
+                self.rows[submission.row].transfer_id = Some(transfer.id);
+                self.rows[submission.row].set_outcome(Outcome::Waiting);
+            } else {
+                remaining.push(*submission);
+            }
+        }
+        transfers.retain(|it| !waiting.contains(&it.transfer.id));
+        Ok(remaining)
     }
 
     fn build_transfer(&self, submission: Submission) -> Option<NewTransfer> {

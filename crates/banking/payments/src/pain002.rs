@@ -231,6 +231,7 @@ pub(crate) fn write_payment<W: Write>(
             xml.write_leaf("TxSts", "RJCT")?;
             write_reasons(xml, issues)?;
         }
+        Outcome::Waiting => xml.write_leaf("TxSts", "PDNG")?,
         Outcome::Pending => {
             xml.write_leaf("TxSts", "PDNG")?;
             write_reasons(xml, &[outcome_unknown_issue()])?;

@@ -6,6 +6,7 @@ use ledger::{
     Account, AccountId, AccountReply, Balances, Code, CreateTransferResult, DescribeLedgerResult,
     LedgerDescription, LedgerId, RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
 };
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 /// An account to create.
@@ -149,6 +150,14 @@ pub trait LedgerPort {
     /// # Errors
     /// Fails if the request fails.
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError>;
+
+    /// Makes the transfers with a hit wait for review, and returns their ids. They must not be sent. By default none waits.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn hold_for_review(&mut self, _transfers: &[NewTransfer]) -> Result<BTreeSet<TransferId>, PortError> {
+        Ok(BTreeSet::new())
+    }
 
     /// Checks for a dry run that the caller may create these transfers, whose accounts all exist. By default
     /// nothing is checked.

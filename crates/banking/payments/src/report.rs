@@ -17,6 +17,8 @@ pub enum Outcome {
     Refused(Vec<Issue>),
     /// Unknown: the import was interrupted before the ledger responded. Importing the file again resolves it.
     Pending,
+    /// The payment waits for a second person, and is booked without another import if they agree.
+    Waiting,
     /// Not booked, because it is due on this date. Importing the file again on that date pays it.
     NotDue(Date),
     /// Scheduled in the ledger for this date.
@@ -145,7 +147,7 @@ impl OutcomeCounts {
             Outcome::Settled => self.settled += 1,
             Outcome::AlreadySettled => self.already_settled += 1,
             Outcome::Refused(_) => self.refused += 1,
-            Outcome::Pending => self.pending += 1,
+            Outcome::Pending | Outcome::Waiting => self.pending += 1,
             Outcome::NotDue(_) | Outcome::Scheduled(_) | Outcome::AlreadyScheduled(_) => self.not_due += 1,
         }
     }

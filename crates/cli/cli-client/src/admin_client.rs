@@ -31,7 +31,8 @@ const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 pub struct AdminClient {
     address: Address,
     options: Options,
-    shard: Option<u8>,
+    /// A further header of every request.
+    header: Option<(&'static str, String)>,
 }
 
 impl AdminClient {
@@ -58,7 +59,7 @@ impl AdminClient {
         Self {
             address,
             options,
-            shard: None,
+            header: None,
         }
     }
 
@@ -74,13 +75,25 @@ impl AdminClient {
     /// Returns a client whose requests are about one shard, instead of shard 0.
     #[must_use]
     pub fn on_shard(self, shard: Option<u8>) -> Self {
-        Self { shard, ..self }
+        Self {
+            header: shard.map(|it| (wire::SHARD, it.to_string())),
+            ..self
+        }
+    }
+
+    /// Returns a client whose payments wait for review, if `is_wanted`.
+    #[must_use]
+    pub fn with_review(self, is_wanted: bool) -> Self {
+        Self {
+            header: is_wanted.then(|| (wire::REVIEW, "true".to_owned())),
+            ..self
+        }
     }
 
     fn send_once(&self, path: &str, request: HttpRequest<'_>) -> Result<HttpResponse, HttpError> {
-        match self.shard.map(|shard| shard.to_string()) {
-            Some(shard) => {
-                http::send_with_header(&self.address, path, request, (wire::SHARD, &shard), &self.options)
+        match &self.header {
+            Some((name, value)) => {
+                http::send_with_header(&self.address, path, request, (name, value), &self.options)
             }
             None => http::send(&self.address, path, request, &self.options),
         }

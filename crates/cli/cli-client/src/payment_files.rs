@@ -30,6 +30,14 @@ pub struct UploadOptions<'a> {
 }
 
 impl PaymentFilesClient {
+    /// See [`AdminClient::with_review`].
+    #[must_use]
+    pub fn with_review(self, is_wanted: bool) -> Self {
+        Self {
+            client: self.client.with_review(is_wanted),
+        }
+    }
+
     /// Creates an authenticated client. Does not connect yet.
     pub fn new(remote: &RemoteArgs) -> Result<Self> {
         AdminClient::new(remote).map(|client| Self { client })

@@ -245,7 +245,10 @@ impl Trail {
             .value(
                 controls
                     .proposals()
-                    .filter(|it| it.status(now) == ProposalStatus::Pending)
+                    .filter(|it| {
+                        it.status(now) == ProposalStatus::Pending
+                            && it.request.reason != controls::Reason::Review
+                    })
                     .count(),
             );
         let staged = self.describe_data_key(KeyState::Staged);

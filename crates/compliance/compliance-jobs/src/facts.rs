@@ -2,7 +2,7 @@
 
 use crate::Service;
 use crate::books::BreaksVersion;
-use controls::compliance::{Compliance, StoredList};
+use controls::compliance::{Compliance, ListSummary, StoredList};
 use controls_report::Failure;
 use controls_report::facts::{
     Facts, Integrity, Monitoring, Period, Reconciliation, SanctionsList, Screening,
@@ -77,16 +77,31 @@ impl Service {
     }
 }
 
-fn list_facts(list: &StoredList) -> SanctionsList {
+/// No publisher leaves a list unchanged for this long.
+const EDITION_AGE_MAX_NS: u64 = 180 * controls::DAY_NS;
+
+/// When a list was published, if it was too old at `now_ns` to be the current edition. Both are nanoseconds since the epoch.
+#[must_use]
+pub fn outdated_edition(list: &ListSummary, now_ns: u64) -> Option<u64> {
     let start_of_day = |text: &str| {
         let start = text.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?;
         u64::try_from(start.timestamp().as_nanosecond().max(0)).ok()
     };
-    // Importing an old file again does not make it current.
-    let published = list.summary.published.as_deref().and_then(start_of_day);
+    list.published
+        .as_deref()
+        .and_then(start_of_day)
+        .filter(|at| now_ns.saturating_sub(*at) > EDITION_AGE_MAX_NS)
+}
+
+/// When a list was last known to be current. Importing an outdated file does not make it so.
+pub(crate) fn current_at(list: &StoredList) -> u64 {
+    outdated_edition(&list.summary, list.last_check()).unwrap_or(list.last_check())
+}
+
+fn list_facts(list: &StoredList) -> SanctionsList {
     SanctionsList {
         is_custom: list.summary.source.parse().is_ok_and(screening::Source::is_own),
         entries: list.summary.entries,
-        dated_ns: published.map_or(list.imported.at, |at| at.min(list.imported.at)),
+        dated_ns: current_at(list),
     }
 }

@@ -22,6 +22,7 @@ mod stats;
 
 pub use books::StatementImport;
 pub use coverage::{Coverage, NameCount};
+pub use facts::outdated_edition;
 pub use monitoring::BookedText;
 pub use names::names_somebody_new;
 pub use periods::{ClosedLedger, ClosedLine};

@@ -2,13 +2,19 @@
 
 use crate::{ComplianceError, Service, compute};
 use boxed_async::boxed;
-use controls::compliance::{ComplianceAction, ListSummary};
+use controls::compliance::{ComplianceAction, ListSummary, StoredList};
 use ledger::TimestampNs;
 use node::{ReadError, SubmitError};
-use screening::{List, ListError, Source};
+use screening::{List, Source};
 
 /// How many removed names a proposal shows.
 const NAMES_SHOWN_MAX: usize = 100;
+
+async fn decode(encoded: Vec<u8>) -> Result<List, ComplianceError> {
+    compute(move || List::decode(&encoded))
+        .await?
+        .or(Err(ComplianceError::Unreadable("a sanctions list")))
+}
 
 impl Service {
     /// The names and identifiers that the list in force has, and that its encoded successor lacks.
@@ -25,14 +31,71 @@ impl Service {
         let Some(in_force) = controls.compliance().screening().lists.get(source) else {
             return Ok(Vec::new());
         };
-        let current = self.node.attachment(TimestampNs(in_force.imported.at)).await?;
-        let successor = encoded.to_vec();
-        let removed = compute(move || -> Result<Vec<String>, ListError> {
-            Ok(List::decode(&current)?.removed_by(&List::decode(&successor)?))
-        });
-        removed
+        let (current, successor) = (
+            self.list_in_force(in_force).await?,
+            decode(encoded.to_vec()).await?,
+        );
+        Ok(compute(move || current.removed_by(&successor)).await?)
+    }
+
+    async fn stored_list(&self, stored: &StoredList) -> Result<List, ComplianceError> {
+        decode(
+            self.node
+                .attachment(TimestampNs(stored.imported.at))
+                .await?
+                .to_vec(),
+        )
+        .await
+    }
+
+    pub(crate) async fn list_in_force(&self, stored: &StoredList) -> Result<List, ComplianceError> {
+        let ListSummary {
+            entries, retained, ..
+        } = stored.summary;
+        Ok(self
+            .stored_list(stored)
             .await?
-            .or(Err(ComplianceError::Unreadable("a sanctions list")))
+            .in_force(entries as usize, retained.is_some()))
+    }
+
+    /// Appends to an encoded edition what it would remove from the list in force, and notes that in its summary.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if a list cannot be read.
+    #[boxed]
+    pub async fn retain_removed(
+        &self,
+        summary: &mut ListSummary,
+        encoded: Vec<u8>,
+    ) -> Result<Vec<u8>, ComplianceError> {
+        let controls = self.node.controls();
+        let Some(in_force) = controls.compliance().screening().lists.get(&summary.source) else {
+            return Ok(encoded);
+        };
+        let (current, mut successor) = (self.list_in_force(in_force).await?, decode(encoded).await?);
+        let (count, encoded) = compute(move || {
+            let removed = current.entries_removed_by(&successor);
+            let count = removed.len() as u32;
+            successor.entries.extend(removed);
+            (count, successor.encode())
+        })
+        .await?;
+        summary.retained = (count > 0).then_some(count);
+        Ok(encoded)
+    }
+
+    /// The names and identifiers that are in force although the list's edition has removed them.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if the list cannot be read.
+    #[boxed]
+    pub async fn retained_names(&self, source: &str) -> Result<Vec<String>, ComplianceError> {
+        let controls = self.node.controls();
+        let Some(stored) = controls.compliance().screening().lists.get(source) else {
+            return Ok(Vec::new());
+        };
+        let (whole, own_count) = (self.stored_list(stored).await?, stored.summary.entries as usize);
+        Ok(compute(move || whole.removed_by(&whole.clone().in_force(own_count, false))).await?)
     }
 
     /// Describes what importing this list would remove from one of the bank's own lists, if anything.

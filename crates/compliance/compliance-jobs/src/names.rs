@@ -74,6 +74,23 @@ impl Name {
         }
     }
 
+    /// What the text is if it can reveal a country. That depends on its keys, even where they make it a name.
+    pub(crate) fn kind_of_location(&self) -> Option<TextKind> {
+        if !self.is_name() {
+            return Some(self.kind);
+        }
+        let kind = self
+            .field
+            .split('.')
+            .fold(None, |parent, key| kinds::of(&fold(key), parent));
+        // A bank's name can have the shape of a BIC, apart from its case.
+        kind.filter(|it| {
+            *it != TextKind::Identifier
+                || !self.text.contains(char::is_lowercase)
+                || self.text.contains(char::is_numeric)
+        })
+    }
+
     /// False for an identifier or an address.
     pub(crate) fn is_name(&self) -> bool {
         self.kind == TextKind::Name
@@ -137,7 +154,7 @@ pub fn names_somebody_new(stated: &[u8], known: &[u8]) -> bool {
     let [stated, known] = [stated, known].map(|json| find(json, &BTreeSet::new()));
     let is_known = |name: &Name| {
         let mut candidates = known.iter().flatten().filter(|it| it.field == name.field);
-        candidates.any(|it| Fields::is_same_text(&it.text, &name.text))
+        name.kind == TextKind::Place || candidates.any(|it| Fields::is_same_text(&it.text, &name.text))
     };
     stated.is_none_or(|names| !names.iter().all(is_known))
 }

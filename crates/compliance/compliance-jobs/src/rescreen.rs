@@ -84,7 +84,13 @@ impl Service {
                 let texts = ancestry
                     .lineage(hold)
                     .into_iter()
-                    .filter_map(|it| it.metadata.clone());
+                    .flat_map(|it| {
+                        [
+                            it.metadata.clone(),
+                            screener.reference_as_json(it.reference.as_deref()),
+                        ]
+                    })
+                    .flatten();
                 items.extend(texts.map(|json| waiting(hold.row.transfer, json)));
             }
             self.rescreen(screener, items).await?;
@@ -128,10 +134,13 @@ impl Service {
                 Some(shard) => self.node.schedule_of_shard(shard, query).await?,
                 None => self.node.scheduled_transfers(query).await?,
             };
-            let items = page
-                .items
-                .into_iter()
-                .filter_map(|it| Some(waiting(it.transfer, it.metadata?)));
+            let items = page.items.into_iter().flat_map(|it| {
+                let texts = [it.metadata, screener.reference_as_json(it.reference.as_deref())];
+                texts
+                    .into_iter()
+                    .flatten()
+                    .map(move |json| waiting(it.transfer, json))
+            });
             self.rescreen(screener, items.collect()).await?;
             after = page.next_cursor;
             if after.is_none() {

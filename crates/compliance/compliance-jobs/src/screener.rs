@@ -1,14 +1,17 @@
 //! Screens metadata against the lists in force, and turns the hits into findings.
 
+mod births;
+mod countries;
 mod own_numbers;
 mod run;
 mod scope;
+mod search;
 
 use crate::{ComplianceError, Service, compute, names};
 use aws_lc_rs::digest::{SHA256, digest};
 use boxed_async::boxed;
 use controls::compliance::{ListSummary, Screening, Target};
-use ledger::{EncryptedMetadata, TimestampNs, Transfer};
+use ledger::{EncryptedMetadata, Transfer};
 use node::Screened;
 use payment_view::StatedPayment;
 use screening::{Hit, Index, List, Lookup, TextKind};
@@ -26,6 +29,8 @@ pub struct Screener {
     threshold: f32,
     extra_fields: BTreeSet<String>,
     salt: String,
+    country_rules: countries::CountryRules,
+    dismisses_by_birth_date: bool,
     lists: Vec<ListSummary>,
 }
 
@@ -37,6 +42,8 @@ pub struct Subject {
     pub transfer: Option<Transfer>,
     /// The metadata.
     pub text: SubjectText,
+    /// The stored text, if it includes a reference.
+    pub with_reference: Option<EncryptedMetadata>,
 }
 
 /// The metadata of a [`Subject`].
@@ -71,6 +78,7 @@ pub fn summarize_list(list: &List, encoded: &[u8]) -> ListSummary {
         entries: list.entries.len() as u32,
         names: list.entries.iter().map(|entry| entry.names.len() as u32).sum(),
         sha256: storage::hex(digest(&SHA256, encoded).as_ref()),
+        retained: None,
     }
 }
 
@@ -105,18 +113,15 @@ impl Service {
         if !screening.is_on() {
             return Ok(None);
         }
-        let mut encoded = Vec::new();
-        for list in screening.lists.values() {
-            encoded.push(self.node.attachment(TimestampNs(list.imported.at)).await?);
+        let mut lists = Vec::new();
+        for stored in screening.lists.values() {
+            lists.push(Arc::new(self.list_in_force(stored).await?));
         }
-        let prepared = compute(move || {
-            let lists = encoded.iter().map(|bytes| List::decode(bytes).map(Arc::new));
-            let index = Index::new(lists.collect::<Result<Vec<_>, _>>().ok()?);
-            Some((Lookup::new(&index), index))
-        });
-        let (lookup, index) = prepared
-            .await?
-            .ok_or(ComplianceError::Unreadable("a sanctions list"))?;
+        let (lookup, index) = compute(move || {
+            let index = Index::new(lists);
+            (Lookup::new(&index), index)
+        })
+        .await?;
         let percent = screening.settings.threshold_percent;
         Ok(Some(Screener {
             revision: screening.revision,
@@ -127,9 +132,11 @@ impl Service {
                 .settings
                 .fields
                 .iter()
-                .map(|field| names::fold(field))
+                .flat_map(|field| [field, field.trim_start_matches("metadata.")].map(names::fold))
                 .collect(),
             salt: screening.salt.clone(),
+            country_rules: countries::CountryRules::new(&screening.settings.countries),
+            dismisses_by_birth_date: screening.settings.dismisses_by_birth_date,
             lists: screening
                 .lists
                 .values()
@@ -165,6 +172,11 @@ impl Service {
                         search.screen(target, transfer, &json.unwrap_or_default())
                     }
                 };
+                if let Some(stored) = subject.with_reference.filter(|_| searcher.screens_references()) {
+                    let json =
+                        searcher.reference_as_json(node.decrypt_text(&stored).ok()?.reference.as_deref());
+                    search.screen(target, transfer, &json.unwrap_or_default());
+                }
                 if has_name {
                     named.push(subject.target);
                 }
@@ -187,6 +199,20 @@ impl Screener {
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    fn screens_references(&self) -> bool {
+        self.extra_fields.contains("reference")
+    }
+
+    /// A transfer's reference in the form of metadata, if references are screened.
+    pub(crate) fn reference_as_json(&self, reference: Option<&str>) -> Option<Vec<u8>> {
+        let reference = reference.filter(|_| self.screens_references())?;
+        Some(
+            serde_json::json!({ "reference": reference })
+                .to_string()
+                .into_bytes(),
+        )
     }
 
     /// The hits of one text, best first, each with its salted hash.

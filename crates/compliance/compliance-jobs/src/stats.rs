@@ -43,12 +43,12 @@ impl Service {
         };
         let mut imports = out.gauge(
             "shanraq_screening_list_age_seconds",
-            "The time since each list was imported.",
+            "The time since each list was last known to be current.",
         );
         for (source, list) in &compliance.screening().lists {
             imports.labelled(
                 &[("source", source)],
-                seconds(now.saturating_sub(list.imported.at)),
+                seconds(now.saturating_sub(crate::facts::current_at(list))),
             );
         }
         out.gauge(
@@ -59,6 +59,22 @@ impl Service {
             metrics.cannot_screen.load(Relaxed) || compliance.screening().is_rescreen_due(),
         ));
         self.write_coverage_metrics(out);
+        let reviews = || controls.open_reviews(ledger::TimestampNs(now));
+        out.gauge(
+            "shanraq_open_reviews",
+            "The requests that wait for the decision on a hit.",
+        )
+        .value(reviews().count());
+        out.gauge(
+            "shanraq_oldest_review_seconds",
+            "How long the oldest of them has waited.",
+        )
+        .value(
+            reviews()
+                .map(|it| seconds(now.saturating_sub(it.created_at)))
+                .max()
+                .unwrap_or(0),
+        );
         out.gauge(
             "shanraq_compliance_open_cases",
             "The compliance cases that are open or escalated.",

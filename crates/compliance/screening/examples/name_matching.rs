@@ -200,6 +200,14 @@ fn field_forms(entry: &Entry, row: usize) -> Vec<(&'static str, String)> {
         forms.push(("joint account", format!("{given} {partner} {family}")));
         if let [first, _] = family.split(' ').collect::<Vec<_>>()[..] {
             forms.push(("first surname", format!("{given} {first}")));
+            forms.push((
+                "first surname and address",
+                with_address(&format!("{given} {first}"), row),
+            ));
+            forms.push((
+                "first surname and attached unknown town",
+                format!("{given} {first}{unknown_town}").to_uppercase(),
+            ));
             forms.push(("first surname and town", format!("{given} {first}{town}")));
         }
     }

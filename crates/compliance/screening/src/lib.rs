@@ -16,7 +16,9 @@
 
 #![deny(missing_docs)]
 
+mod birth;
 mod canonical;
+mod countries;
 mod error;
 mod identifier;
 mod input;
@@ -25,9 +27,12 @@ mod lookup;
 mod matcher;
 mod offline;
 mod readers;
+mod retention;
 mod source;
 
+pub use birth::BirthDate;
 pub use canonical::normalize;
+pub use countries::{Places, canonical_place};
 pub use error::{ListError, OfflineError};
 pub use list::{Details, Entry, EntryKind, List, ListedName};
 pub use lookup::{Lookup, TextKind};

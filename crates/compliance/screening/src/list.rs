@@ -42,6 +42,13 @@ pub struct ListedName {
     pub is_weak: bool,
 }
 
+impl ListedName {
+    pub(crate) fn describe(&self, kind: EntryKind) -> String {
+        let strength = if self.is_weak { ", weak" } else { "" };
+        format!("{:?} ({kind:?}{strength})", self.text)
+    }
+}
+
 /// One designated party.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -127,12 +134,11 @@ impl List {
     }
 
     /// A name that becomes a weak alias, or that of another kind of party, matches less than before.
-    fn screened_values(&self) -> BTreeSet<String> {
+    pub(crate) fn screened_values(&self) -> BTreeSet<String> {
         let mut values = BTreeSet::new();
         for entry in &self.entries {
             for name in &entry.names {
-                let strength = if name.is_weak { ", weak" } else { "" };
-                values.insert(format!("{:?} ({:?}{strength})", name.text, entry.kind));
+                values.insert(name.describe(entry.kind));
             }
             values.extend(entry.details.identifiers.iter().cloned());
         }

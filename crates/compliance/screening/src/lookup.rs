@@ -21,6 +21,8 @@ pub enum TextKind {
     Identifier,
     /// It may contain the name of a person or an organization among the names of places.
     Address,
+    /// A town, a region or a country, which only country rules read.
+    Place,
 }
 
 /// The positions of a list in an [`Index`], and of an entry in that list.
@@ -68,7 +70,7 @@ impl Lookup {
     pub fn search(&self, index: &Index, kind: TextKind, text: &str, threshold: f32) -> Vec<Hit> {
         let mut hits = self.identifier_hits(index, text);
         match kind {
-            TextKind::Identifier => {}
+            TextKind::Identifier | TextKind::Place => {}
             TextKind::Name => hits.extend(index.search(text, threshold)),
             TextKind::Address => hits.extend(self.address_hits(index, text, threshold)),
         }

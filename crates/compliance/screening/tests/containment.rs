@@ -33,6 +33,15 @@ fn surround(name: &str, random: &mut Random) -> String {
     text.to_uppercase()
 }
 
+/// Like [`surround`], but what touches the name cannot make a known word of it, as "M" does of "Ali".
+fn surround_at_boundaries(name: &str, random: &mut Random) -> String {
+    let [before, after] = [(); 2].map(|()| {
+        let word = random.word();
+        random.pick(&[" ", "7", &word]).to_owned()
+    });
+    surround(&format!("{before}{name}{after}"), random)
+}
+
 #[test]
 fn no_surrounding_text_lowers_the_score_of_a_distinctive_name() {
     for seed in 0..400 {
@@ -51,7 +60,7 @@ fn no_surrounding_text_lowers_the_score_of_a_distinctive_name() {
         let name = random.pick(&names);
         let index = index(name, random.pick(&["individual", "entity", "vessel", "aircraft"]));
         for _ in 0..10 {
-            let text = surround(name, &mut random);
+            let text = surround_at_boundaries(name, &mut random);
             assert_eq!(index.search(&text, 1.0).len(), 1, "seed {seed}: {name} in {text}");
         }
     }
@@ -63,7 +72,7 @@ fn no_surrounding_text_hides_a_person_in_an_address() {
     let lookup = Lookup::new(&index);
     for seed in 0..300 {
         let mut random = Random(seed);
-        let text = surround(random.pick(&["Pak Ri Un", "Ri Un Pak"]), &mut random);
+        let text = surround_at_boundaries(random.pick(&["Pak Ri Un", "Ri Un Pak"]), &mut random);
         let hits = lookup.search(&index, TextKind::Address, &text, DEFAULT_THRESHOLD);
         assert_eq!(hits.len(), 1, "seed {seed}: {text}");
     }

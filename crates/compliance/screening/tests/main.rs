@@ -1,6 +1,7 @@
 //! Tests of the list readers, the matcher and the offline functions. Every name in them is invented.
 
 mod containment;
+mod details;
 mod fuzz;
 mod lists;
 mod matching;

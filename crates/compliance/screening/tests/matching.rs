@@ -235,16 +235,17 @@ fn a_span_matches_unless_it_is_a_fragment_of_another_name() {
 #[test]
 fn a_second_given_name_is_not_taken_for_a_surname() {
     for (list, query, is_hit) in [
-        ("name\nEvaristo Luis Bellozo", "Evaristo Luis Montalvo", false),
-        ("name\nEvaristo Orlo Bellozo", "Evaristo Orlo Montalvo", true),
+        ("name\nEvaristo Luis Bellozo", "Evaristo Luis Tinwick", false),
+        ("name\nEvaristo Orlo Bellozo", "Evaristo Orlo Tinwick", true),
+        ("name\nEvaristo Orlo Bellozo", "Evaristo Orlo Montalvo", false),
         (
             "name\nEvaristo Orlo Bellozo\nOrlo Vantrek\nOrlo Brumhalt",
-            "Evaristo Orlo Montalvo",
+            "Evaristo Orlo Tinwick",
             false,
         ),
         (
             "name,surname\nEvaristo Orlo,Bellozo",
-            "Evaristo Orlo Montalvo",
+            "Evaristo Orlo Tinwick",
             false,
         ),
         (
@@ -404,6 +405,46 @@ fn no_amount_of_padding_hides_a_name() {
         for words in 0..85 {
             let padded = format!("{}, {name}, {}", "lorem ".repeat(words), "ipsum ".repeat(25));
             assert!(score(&padded) >= alone, "{name} after {words} words");
+        }
+    }
+}
+
+#[test]
+fn everyday_words_hit_only_as_the_whole_listed_name() {
+    for (ordinary, listed) in [
+        ("Maria Schäfer", "Chafer"),
+        ("Weber Media GmbH", "Media-Invest OOO"),
+        ("Butler Capital S.A.", "Capital S.A.L."),
+        (
+            "Nordic Import Export S.A.",
+            "Quellmar Machinery Import/Export Corporation",
+        ),
+        ("12 Main Street", "Main Street 1095 Pty Ltd"),
+        ("Avenida Jorge Quintanar, 77", "QUINTANAR BELLOZO, Jorge"),
+    ] {
+        assert_verdicts(false, &[(ordinary, listed)]);
+        assert_verdicts(true, &[(&format!("Weber {listed} Leeds"), listed)]);
+    }
+}
+
+#[test]
+fn a_missing_surname_and_further_text_together_hide_nobody() {
+    for listed in [
+        "Evaristo QUINTANAR ECHAVARRI",
+        "QUINTANAR ECHAVARRI, Evaristo",
+        "Evaristo Quintanar Echavarri",
+    ] {
+        for text in [
+            " Calle Real 12 Toledo",
+            " Hauptstrasse 5",
+            " Church Lane 4",
+            " consulting fee",
+            "TINWICK",
+        ] {
+            assert_verdicts(
+                true,
+                &[(&format!("Evaristo Quintanar{text}").to_uppercase(), listed)],
+            );
         }
     }
 }

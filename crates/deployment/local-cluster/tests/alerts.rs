@@ -214,6 +214,8 @@ const CASES: &[Case] = &[
     case("IntegrityCheckIsBehind", 62, &["shanraq_integrity_lag_seconds{host=\"h1\"} 90000+15x260"], &["shanraq_integrity_lag_seconds{host=\"h1\"} 0+15x260"]),
     case("TablesDiffer", 1, &["shanraq_projection_differs{host=\"h1\"} 1+0x20", "shanraq_projection_differs{host=\"h2\"} 0+0x20"], &["shanraq_projection_differs{host=\"h1\"} 0+0x20"]),
     case("ScreeningIsBlocked", 12, &["shanraq_screening_blocked{host=\"h1\"} 1+0x60", "shanraq_screening_blocked{host=\"h2\"} 1+0x60"], &["shanraq_screening_blocked{host=\"h1\"} 1+0x30 0+0x30"]),
+    case("ReviewIsOverdue", 1, &["shanraq_oldest_review_seconds{host=\"h1\"} 90000+15x20"], &["shanraq_oldest_review_seconds{host=\"h1\"} 0+15x20"]),
+    case("ManyCasesAreOpen", 1, &["shanraq_compliance_open_cases{host=\"h1\"} 50000+0x20"], &["shanraq_compliance_open_cases{host=\"h1\"} 49999+0x20"]),
     case("SanctionsListIsOld", 1, &["shanraq_screening_list_age_seconds{host=\"h1\", source=\"un\"} 2600000+15x20"], &["shanraq_screening_list_age_seconds{host=\"h1\", source=\"un\"} 0+15x20", "shanraq_screening_list_age_seconds{host=\"h1\", source=\"custom\"} 2600000+15x20"]),
     case("TransactionMonitoringIsIncomplete", 12, &["shanraq_aml_forgotten_payments_total{host=\"h1\"} 0+1x60"], &["shanraq_aml_forgotten_payments_total{host=\"h1\"} 9+0x60"]),
     case("TransactionMonitoringIsIncomplete", 12, &["shanraq_aml_truncated_searches_total{host=\"h1\"} 0+1x60"], &["shanraq_aml_truncated_searches_total{host=\"h1\"} 9+0x60"]),

@@ -1,6 +1,6 @@
 //! Applies commands that have passed [`Controls::refusal`].
 
-use crate::compliance::{ComplianceAction, Stamp, customer_freeze_item, freeze_item};
+use crate::compliance::{ComplianceAction, Stamp, customer_freeze_item, freeze_item, removal_item};
 use crate::content::ExternalValue;
 use crate::privacy::PrivacyAction;
 use crate::refusal::is_approver;
@@ -124,6 +124,10 @@ impl Controls {
             Action::Audit(batch) => self.audit.record_batch(now, batch),
             Action::AuditIntents(action) => self.apply_intent_action(*action),
             Action::Notarize { .. } => {}
+            Action::EndReview {
+                proposal,
+                is_released,
+            } => self.end_review(now, *proposal, *is_released),
             Action::UseApproval { proposal } => self.use_approval(*proposal, now),
             Action::Recovery(action) => self.apply_recovery(access, now, actor, action),
             Action::Compliance(action) => {
@@ -149,10 +153,15 @@ impl Controls {
         }
     }
 
-    /// An approver must not end a freeze whose newest cause the maker did not know.
+    /// An approver must not end a freeze whose newest cause the maker did not know, nor remove the names of another edition.
     pub(crate) fn outdate_unfreezing(&mut self, now: TimestampNs, action: &ComplianceAction) {
         match action {
-            ComplianceAction::Freeze { account, .. } => self.outdate_proposals(now, &freeze_item(*account)),
+            ComplianceAction::ImportList { list, .. } => {
+                self.outdate_proposals(now, &removal_item(&list.source))
+            }
+            ComplianceAction::Freeze { account, .. } | ComplianceAction::FreezePartly { account, .. } => {
+                self.outdate_proposals(now, &freeze_item(*account))
+            }
             ComplianceAction::FreezeCustomer { owner, .. } => {
                 self.outdate_proposals(now, &customer_freeze_item(*owner))
             }

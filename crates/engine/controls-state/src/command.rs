@@ -121,6 +121,13 @@ pub enum Action {
     },
     /// A step of recovery from lost history.
     Recovery(RecoveryAction),
+    /// Ends a review.
+    EndReview {
+        /// The proposal's number.
+        proposal: u64,
+        /// Whether its transfers are sent next. Otherwise a hit was confirmed, or the review has expired or is outdated.
+        is_released: bool,
+    },
 }
 
 /// A way to change access without a second person.
@@ -159,6 +166,7 @@ impl Command {
         match &self.action {
             Action::Exempt { .. }
             | Action::Executed { .. }
+            | Action::EndReview { .. }
             | Action::Observe { .. }
             | Action::OpenCase { .. }
             | Action::Suspend { .. }
@@ -182,6 +190,9 @@ impl Command {
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {
                 ledger::PARTIES_SINCE
             }
+            Action::EndReview { .. } => crate::REVIEWS_SINCE,
+            Action::Propose(new) if !new.wait.is_disclosed() => crate::REVIEWS_SINCE,
+            Action::Compliance(action) if action.needs_review_rules() => crate::REVIEWS_SINCE,
             Action::Recovery(RecoveryAction::Carry(restriction)) => restriction.first_rules_version(),
             Action::Compliance(ComplianceAction::MappingTimeZone(_)) => crate::TIME_ZONE_SINCE,
             Action::Compliance(

@@ -145,6 +145,7 @@ impl Setting {
             Self::Compliance(ComplianceSetting::ClearHit { .. } | ComplianceSetting::ReopenHit { .. }) => {
                 crate::compliance::DECISIONS_SINCE
             }
+            Self::Compliance(setting) if setting.needs_review_rules() => crate::REVIEWS_SINCE,
             Self::Compliance(ComplianceSetting::Chart(_)) => crate::compliance::CHART_SINCE,
             Self::Compliance(
                 ComplianceSetting::UnfreezeCustomer { .. } | ComplianceSetting::OwnersAreCustomers(_),

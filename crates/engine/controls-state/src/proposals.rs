@@ -2,6 +2,7 @@
 
 use crate::content::{APPROVAL_ITEM, POLICIES_ITEM, user_item};
 use crate::content::{Operation, Setting};
+use crate::reviews::{HISTORY_ITEM, REVIEW_LIFETIME_NS, WaitKind};
 use crate::{Content, Controls, DAY_NS, Difference, Reason};
 use access::{Access, Change};
 use ledger::{ActorId, TimestampNs};
@@ -30,6 +31,9 @@ pub struct NewProposal {
     pub api_key: Option<String>,
     /// For a credential of another person: the encrypted half of its secret, which only the approver receives.
     pub approver_part: Option<String>,
+    /// What it waits for.
+    #[serde(default, skip_serializing_if = "WaitKind::is_disclosed")]
+    pub wait: WaitKind,
 }
 
 /// A stored proposal.
@@ -57,6 +61,9 @@ pub struct Proposal {
     /// payments of an approved file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deferred: bool,
+    /// Whether [`crate::Action::EndReview`] was applied to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_ended: bool,
     /// When an approved payment file was stopped before it expired.
     stopped_at: Option<u64>,
     /// The size of the encoded content.
@@ -120,7 +127,12 @@ impl Proposal {
             .as_ref()
             .filter(|it| it.status == ProposalStatus::Approved);
         let starts_at = approval.map_or(self.created_at, |it| it.at);
-        self.stopped_at.unwrap_or(starts_at.saturating_add(LIFETIME_NS))
+        let lifetime = if self.is_review() && approval.is_none() {
+            REVIEW_LIFETIME_NS
+        } else {
+            LIFETIME_NS
+        };
+        self.stopped_at.unwrap_or(starts_at.saturating_add(lifetime))
     }
 
     /// The decision, if an approver rejected the proposal.
@@ -244,7 +256,12 @@ impl Controls {
         self.sweep_proposals(now);
         let differences = request.content.differences(self, access);
         let mut dependencies: BTreeSet<String> = differences.iter().map(|it| it.item.clone()).collect();
-        dependencies.extend([POLICIES_ITEM, APPROVAL_ITEM].map(str::to_owned));
+        let own_item = if request.wait == WaitKind::Review {
+            HISTORY_ITEM
+        } else {
+            APPROVAL_ITEM
+        };
+        dependencies.extend([POLICIES_ITEM, own_item].map(str::to_owned));
         dependencies.extend(access.actor(ActorId(maker.into())).map(|it| user_item(&it.name)));
         dependencies.extend(request.api_key.as_deref().map(key_item));
         if let Content::Access(changes) = &request.content {
@@ -270,6 +287,7 @@ impl Controls {
             totals,
             decision: None,
             is_deferred: false,
+            is_ended: false,
             stopped_at: None,
             refused: BTreeMap::new(),
             bytes: request.content.encode().len(),
@@ -327,7 +345,7 @@ impl Controls {
         let finished: Vec<Arc<Proposal>> = self
             .proposals()
             .rev()
-            .filter(|it| !it.is_open(now))
+            .filter(|it| !it.is_open(now) && !it.awaits_end())
             .cloned()
             .collect();
         for (age, proposal) in finished.iter().enumerate() {

@@ -43,6 +43,8 @@ pub enum Reason {
     DailyTotal,
     /// The request changes access, keys or settings.
     ProtectedChange,
+    /// Only a hit stops the request, or the reason is not disclosed.
+    Review,
 }
 
 /// A journaled command, as far as approval is concerned.
@@ -479,6 +481,7 @@ impl fmt::Display for Reason {
         formatter.write_str(match self {
             Self::Amount => "the amount is above the ledger's approval limit",
             Self::DailyTotal => "the maker's total for the day would be above the ledger's approval limit",
+            Self::Review => "the bank's controls require it",
             Self::ProtectedChange => "changes to access, keys and settings are protected",
         })
     }

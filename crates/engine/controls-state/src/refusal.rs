@@ -50,6 +50,7 @@ pub enum Refusal {
     OwnCase,
     Duplicate,
     NoReplay,
+    AwaitsReview,
     DestructionSuspended(u64),
     Compliance(ComplianceRefusal),
     Privacy(PrivacyRefusal),
@@ -114,7 +115,8 @@ impl Controls {
                 }
             }
             Action::Reject { proposal: id, .. } => {
-                let payable = self.proposal(*id).filter(|it| it.is_payable(now));
+                // Nothing can stop the booking of a released review.
+                let payable = self.proposal(*id).filter(|it| it.is_payable(now) && !it.is_ended);
                 match payable
                     .map_or_else(|| self.require_pending(*id, now), |it| Ok(&**it))?
                     .maker
@@ -124,6 +126,10 @@ impl Controls {
                     false => self.require_approver(access, actor).map(drop),
                 }
             }
+            Action::EndReview {
+                proposal,
+                is_released,
+            } => self.check_review_end(now, *proposal, *is_released),
             Action::Executed { proposal, .. } => {
                 let proposal = self.proposal(*proposal).filter(|it| it.is_deferred);
                 require(proposal.is_some(), Refusal::Duplicate)
@@ -252,7 +258,8 @@ impl Controls {
         maker: u64,
         new: &NewProposal,
     ) -> Result<(), Refusal> {
-        require(self.approval.is_some(), Refusal::ApprovalIsOff)?;
+        let is_review = new.wait == crate::WaitKind::Review;
+        require(self.approval.is_some() || is_review, Refusal::ApprovalIsOff)?;
         if let Content::Access(changes) = &new.content {
             let is_reset = |name: &str| {
                 changes.contains(&Change::ResetCredentials {
@@ -272,10 +279,18 @@ impl Controls {
         }
         let bytes = new.content.encode().len();
         require(bytes <= PROPOSAL_BYTES_MAX, Refusal::TooLarge)?;
-        let open = || self.proposals().filter(|it| it.is_open(now));
-        let has_room = open().count() < OPEN_PROPOSALS_MAX
-            && open().filter(|it| it.maker == maker).count() < OPEN_PROPOSALS_PER_MAKER_MAX
-            && open().map(|it| it.bytes).sum::<usize>() + bytes <= OPEN_BYTES_MAX;
+        let open = || {
+            self.proposals()
+                .filter(|it| it.is_open(now) && it.is_review() == is_review)
+        };
+        let is_below_cap = match is_review {
+            true => open().count() < crate::reviews::OPEN_REVIEWS_MAX,
+            false => {
+                open().count() < OPEN_PROPOSALS_MAX
+                    && open().filter(|it| it.maker == maker).count() < OPEN_PROPOSALS_PER_MAKER_MAX
+            }
+        };
+        let has_room = is_below_cap && open().map(|it| it.bytes).sum::<usize>() + bytes <= OPEN_BYTES_MAX;
         require(has_room, Refusal::TooMany)
     }
 
@@ -294,7 +309,8 @@ impl Controls {
     pub fn check_may_approve(&self, access: &Access, actor: u64, proposal: &Proposal) -> Result<(), Refusal> {
         require(proposal.maker != actor, Refusal::OwnProposal)?;
         self.require_approver(access, actor)?;
-        require(!self.holds_key_of(actor, proposal.maker), Refusal::HoldsMakersKey)
+        require(!self.holds_key_of(actor, proposal.maker), Refusal::HoldsMakersKey)?;
+        require(!self.awaits_officer(proposal), Refusal::AwaitsReview)
     }
 
     /// Whether `holder` was shown an API key of `owner`, or of somebody who was.
@@ -416,6 +432,7 @@ impl fmt::Display for Refusal {
             Self::CaseIsClosed => "the case is already closed",
             Self::OwnCase => "the case is about you, so another person must close it",
             Self::Duplicate => "this was already recorded",
+            Self::AwaitsReview => "the payment waits for a compliance officer's decision",
             Self::NoReplay => "you have begun no replay of this list; run `shanraq transfer replay` again",
             Self::DestructionSuspended(case) => {
                 return write!(formatter, "a legal hold was left out, so no key is destroyed until an approver closes case {case}");

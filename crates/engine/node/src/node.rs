@@ -4,6 +4,7 @@ mod account_numbers;
 #[cfg(test)]
 mod bounds_tests;
 mod customer_text;
+mod deferred_transfers;
 mod feed;
 mod holds;
 mod inventory;

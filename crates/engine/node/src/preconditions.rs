@@ -60,6 +60,7 @@ pub fn first_to_pay(transfers: &[Transfer], index: usize) -> Option<&Transfer> {
 pub struct Proposer {
     pub api_key: Option<String>,
     pub approver_part: Option<String>,
+    pub wait: controls::WaitKind,
 }
 
 impl Preconditions {
@@ -71,6 +72,13 @@ impl Preconditions {
             || !self.missing_accounts.is_empty()
             || !self.unfrozen_accounts.is_empty()
             || !self.unused_transfers.is_empty()
+    }
+
+    /// Whether shard 0 is to store the request as a review, instead of any shard applying it.
+    pub(crate) fn begins_review(&self) -> bool {
+        self.proposer
+            .as_ref()
+            .is_some_and(|it| it.wait == controls::WaitKind::Review)
     }
 
     pub(crate) fn are_outdated<A: Archive>(&self, state: &State, history: &A) -> Result<bool, ArchiveFault> {

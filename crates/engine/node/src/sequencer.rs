@@ -229,7 +229,14 @@ impl<A: Archive> Sequencer<A> {
             reply,
             place: Place::default(),
         };
-        self.apply_command(now, instant, write)
+        match write
+            .preconditions
+            .as_deref()
+            .is_some_and(Preconditions::begins_review)
+        {
+            true => self.begin_review(now, write),
+            false => self.apply_command(now, instant, write),
+        }
     }
 
     fn apply_command(

@@ -7,8 +7,8 @@
 use crate::Chain;
 use crate::message::Leg;
 use ledger::{
-    AccountId, AccountNumber, ActorId, Archive, ArchiveFault, Candidate, Control, Guard, Ledger, LedgerId,
-    Outcome, TimestampNs, Transfer,
+    AccountId, AccountNumber, ActorId, Amount, Archive, ArchiveFault, Candidate, Control, Guard, Ledger,
+    LedgerId, Outcome, TimestampNs, Transfer,
 };
 
 /// The parts of a transfer for which this shard is responsible.
@@ -27,7 +27,7 @@ pub struct Scope {
 pub struct Restrictions {
     /// Only voids and expiries may reach it.
     pub is_frozen: bool,
-    /// Its debits count against a limit.
+    /// Its debits count against a limit, or are frozen.
     pub has_limit: bool,
 }
 crate::codec::struct_codec! { Restrictions { is_frozen, has_limit } }
@@ -48,6 +48,11 @@ pub trait Controls {
 
     /// Makes [`Controls::admit`] refuse nothing for the rest of this step, whose chain was first booked at this time.
     fn admit_as_replayed(&mut self, _first_booked_at: TimestampNs) {}
+
+    /// See [`Guard::frozen_amount`].
+    fn frozen_amount(&self, _account: AccountId) -> Amount {
+        Amount(0)
+    }
 
     /// See [`Guard::commit`].
     fn commit(&mut self);
@@ -113,6 +118,14 @@ pub(crate) struct CoordinatorGuard<'a> {
 }
 
 impl Guard for CoordinatorGuard<'_> {
+    fn frozen_amount(&self, account: AccountId) -> Amount {
+        if (self.owns)(account) {
+            self.controls.frozen_amount(account)
+        } else {
+            Amount(0)
+        }
+    }
+
     fn closed_before(&self) -> TimestampNs {
         self.controls.closed_before()
     }
@@ -146,6 +159,14 @@ pub(crate) struct ParticipantGuard<'a> {
 }
 
 impl Guard for ParticipantGuard<'_> {
+    fn frozen_amount(&self, account: AccountId) -> Amount {
+        if (self.owns)(account) {
+            self.controls.frozen_amount(account)
+        } else {
+            Amount(0)
+        }
+    }
+
     fn closed_before(&self) -> TimestampNs {
         self.controls.closed_before()
     }

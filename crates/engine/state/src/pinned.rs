@@ -1,7 +1,7 @@
 //! Decides which ledger commands may book on the accounts that this shard has pinned on others.
 
 use crate::{Command, State};
-use controls::compliance::{Compliance, LimitSubject};
+use controls::compliance::{Compliance, Freeze, LimitSubject};
 use ledger::{
     AccountId, Archive, ArchiveFault, CommandBody, CreateTransferResult, Events, LedgerId, TimestampNs,
     Transfer, TransferId,
@@ -9,11 +9,13 @@ use ledger::{
 use shards::{AttemptId, Coverage, PINS_SINCE, PinView, Restrictions, Shards};
 
 pub(crate) fn restrictions(compliance: &Compliance, account: AccountId, ledger: LedgerId) -> Restrictions {
+    let freeze = compliance.freeze(account.0);
     Restrictions {
-        is_frozen: compliance.freeze(account.0).is_some(),
-        has_limit: compliance
-            .limit_for(ledger.0, LimitSubject::Account(account.0))
-            .is_some(),
+        is_frozen: freeze.is_some_and(Freeze::is_total),
+        has_limit: freeze.is_some_and(|it| !it.partial.is_empty())
+            || compliance
+                .limit_for(ledger.0, LimitSubject::Account(account.0))
+                .is_some(),
     }
 }
 

@@ -54,6 +54,10 @@ impl shards::Controls for ShardControls<'_> {
         )
     }
 
+    fn frozen_amount(&self, account: AccountId) -> ledger::Amount {
+        self.usage.frozen_amount(self.compliance, account)
+    }
+
     fn admit_as_replayed(&mut self, first_booked_at: TimestampNs) {
         self.usage.set_replayed(Some(first_booked_at));
     }
@@ -256,6 +260,12 @@ impl State {
                 credit: credit.unwrap_or(AccountNumber::NONE),
                 now,
             };
+            if candidate.stage == Stage::Immediate
+                && sides.debit
+                && self.touches_frozen_amount(&chain[..index as usize], transfer)
+            {
+                return Some((index, Control::Compliance));
+            }
             let admitted = self
                 .usage
                 .admit(self.controls.compliance(), actor, candidate, sides);
@@ -263,6 +273,24 @@ impl State {
         });
         self.usage.roll_back();
         refusal
+    }
+
+    /// Whether a transfer would take some of a frozen amount, after the `earlier` ones of its chain.
+    fn touches_frozen_amount(&self, earlier: &[Transfer], transfer: &Transfer) -> bool {
+        let id = transfer.debit_account_id;
+        let frozen = ledger::Amount(self.controls.compliance().frozen_amount(id.0));
+        let Some((_, account)) = self.ledger.account(id).filter(|_| frozen.0 > 0) else {
+            return false;
+        };
+        let mut balances = account.balances;
+        for leg in earlier {
+            if leg.debit_account_id == id {
+                balances.debits_posted.0 = balances.debits_posted.0.saturating_add(leg.amount.0);
+            } else if leg.credit_account_id == id && !leg.flags.contains(TransferFlags::PENDING) {
+                balances.credits_posted.0 = balances.credits_posted.0.saturating_add(leg.amount.0);
+            }
+        }
+        balances.would_touch(frozen, transfer.amount)
     }
 
     /// Takes the entry that must follow a step that decided a chain. The step's own outcome holds the chain's rows.

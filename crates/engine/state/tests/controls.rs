@@ -146,6 +146,7 @@ fn state_with_approval() -> State {
 
 fn propose(state: &mut State, now: u64, command: &Command) {
     let proposal = NewProposal {
+        wait: controls::WaitKind::Approval,
         content: command.guarded().to_content(state.access()).unwrap(),
         hash: "hash".to_owned(),
         reason: Reason::Amount,

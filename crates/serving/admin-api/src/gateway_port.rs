@@ -18,6 +18,7 @@ use payments::{
     BalanceReading, EntryPage, EntryRow, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount,
     NewTransfer, PaymentsError, PortError, StatementPort, StoredTransfer,
 };
+use std::collections::BTreeSet;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -210,6 +211,17 @@ impl GatewayPort {
         })
     }
 
+    fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<auth::Payments, PortError> {
+        let metadata = indexed(transfers.iter().map(|new| &new.metadata));
+        let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
+        self.require_may_book(UPLOAD, &transfers)?;
+        let events = self
+            .state
+            .gateway
+            .build_transfers(transfers, metadata, Vec::new());
+        events.map_err(|error| self.fail(error.into()))
+    }
+
     /// Applies the policies of an operation to transfers, without booking them.
     fn require_may_book(&mut self, operation: &str, transfers: &[Transfer]) -> Result<(), PortError> {
         self.call(operation, &transfers.to_vec(), |step, transfers| async move {
@@ -287,14 +299,7 @@ impl LedgerPort for GatewayPort {
     }
 
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
-        let metadata = indexed(transfers.iter().map(|new| &new.metadata));
-        let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
-        self.require_may_book(UPLOAD, &transfers)?;
-        let events = self
-            .state
-            .gateway
-            .build_transfers(transfers, metadata, Vec::new());
-        let events = events.map_err(|error| self.fail(error.into()))?;
+        let events = self.authorized_payments(transfers)?;
         let holder = self.locks.as_ref().filter(|it| it.has_keys).map(|it| it.holder);
         let input = (events, self.key.clone());
         let replies = self.call("createTransfers", &input, |step, (events, key)| async move {
@@ -307,6 +312,20 @@ impl LedgerPort for GatewayPort {
         self.may_have_booked |=
             replies.is_ok() || self.last_error.as_ref().is_some_and(ApiError::is_outcome_unknown);
         replies
+    }
+
+    fn hold_for_review(&mut self, transfers: &[NewTransfer]) -> Result<BTreeSet<TransferId>, PortError> {
+        if !self.call.caller.wants_review {
+            return Ok(BTreeSet::new());
+        }
+        let payments = self.authorized_payments(transfers)?;
+        let waiting = self.call("createTransfers", &payments, |step, payments| async move {
+            step.gateway.hold_file_payments(step.request(), payments).await
+        });
+        self.may_have_booked |= waiting
+            .as_ref()
+            .map_or_else(|error| !error.is_denied, |ids| !ids.is_empty());
+        waiting
     }
 
     fn record_planned(&mut self, transfers: &[NewTransfer]) {

@@ -102,7 +102,7 @@ pub struct StoredProposal {
     pub status: String,
     /// `transfers`, `payment_file`, `access`, `controls` or `external`.
     pub kind: String,
-    /// `amount`, `daily_total` or `protected_change`.
+    /// `amount`, `daily_total`, `protected_change` or `review`. A maker who sent `Shanraq-Review: true` always sees `review`.
     pub reason: String,
     /// The name of the user who made the request.
     pub maker: String,

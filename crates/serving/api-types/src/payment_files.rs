@@ -57,6 +57,9 @@ pub struct PaymentCounts {
     pub refused: u32,
     /// The upload stopped before their outcome was known. Uploading the file again resolves them.
     pub unknown: u32,
+    /// They wait for a second person. Only an upload with the header `Shanraq-Review: true` has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<u32>,
 }
 
 /// One payment of a file. A receipt has no text from the file, so there the parties and the amount come from
@@ -174,6 +177,7 @@ named_enum! {
         NotDue = "not_due",
         Refused = "refused",
         Unknown = "unknown",
+        Waiting = "waiting",
     }
 }
 

@@ -116,6 +116,7 @@ impl Visitor {
     /// Sends any request. A status of 400 or above becomes a [`Problem`].
     pub(crate) async fn raw(&self, request: Builder, body: impl Into<Body>) -> Result<Response, Problem> {
         let request = request
+            .header("shanraq-review", "true")
             .body(body.into())
             .map_err(|_| Problem::from_status(StatusCode::BAD_REQUEST))?;
         let Ok(response) = self.api.clone().oneshot(request).await;

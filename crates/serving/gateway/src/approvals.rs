@@ -8,7 +8,7 @@ use access::ActorKind;
 use controls::contract::{Approval, ChangeKind};
 use controls::{
     Action, Content, Controls, ExternalSubject, NewProposal, Proposal, ProposalStatus, Reason, Refusal,
-    Setting,
+    Setting, WaitKind,
 };
 use data_encoding::BASE64;
 use http::HeaderMap;
@@ -19,8 +19,6 @@ use node::{Proposer, Reply, RequestBody, SystemClock};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-const PROPOSE_HEADER: &str = "Shanraq-Propose";
-
 /// A transfer, the JSON text of its metadata, and its reference.
 type TransferWithText = (Transfer, Option<Vec<u8>>, Option<String>);
 
@@ -30,6 +28,8 @@ pub struct VisibleProposal {
     pub status: ProposalStatus,
     /// Whether the caller may read the proposal's transfers or changes.
     pub shows_content: bool,
+    /// Whether the caller may learn why it waits, and who decided.
+    pub shows_reason: bool,
     /// Why the caller could not approve it, even with a fresh second factor.
     pub obstacle: Option<String>,
     /// The end of a new credential. Only its approver sees it.
@@ -40,15 +40,26 @@ pub struct VisibleProposal {
     pub effects: Vec<controls::Difference>,
 }
 
-pub(crate) fn wants_proposal(headers: &HeaderMap) -> Result<Option<bool>, AuthError> {
-    match headers.get("shanraq-propose").map(|value| value.as_bytes()) {
+pub(crate) fn header_flag(headers: &HeaderMap, name: &'static str) -> Result<Option<bool>, AuthError> {
+    match headers.get(name).map(|value| value.as_bytes()) {
         None => Ok(None),
         Some(b"false") => Ok(Some(false)),
         Some(b"true") => Ok(Some(true)),
         Some(_) => Err(AuthError::InvalidHeader {
-            name: PROPOSE_HEADER,
+            name,
             detail: "must be true or false",
         }),
+    }
+}
+
+pub(crate) fn proposer_of(caller: &Caller, wait: WaitKind) -> Proposer {
+    Proposer {
+        api_key: caller
+            .key()
+            .filter(|key| key.session.is_none())
+            .map(|key| key.id.clone()),
+        approver_part: None,
+        wait,
     }
 }
 
@@ -61,13 +72,8 @@ impl Gateway {
     /// otherwise take the refusal as final and might pay again in another way.
     pub(crate) fn proposer(&self, caller: &Caller) -> Option<Proposer> {
         let is_person = caller.actor()?.kind == ActorKind::Person;
-        (caller.wants_proposal.unwrap_or(is_person) && self.node.is_approval_enabled()).then(|| Proposer {
-            api_key: caller
-                .key()
-                .filter(|key| key.session.is_none())
-                .map(|key| key.id.clone()),
-            approver_part: None,
-        })
+        (caller.wants_proposal.unwrap_or(is_person) && self.node.is_approval_enabled())
+            .then(|| proposer_of(caller, WaitKind::Approval))
     }
 
     pub(crate) fn encrypt_approver_part(&self, part: &str) -> String {
@@ -252,6 +258,7 @@ impl Gateway {
                     .proposer(request.caller)
                     .and_then(|proposer| proposer.api_key),
                 approver_part: None,
+                wait: WaitKind::Approval,
             };
             self.act(request, Action::Propose(Box::new(proposal))).await?;
         }
@@ -346,6 +353,8 @@ impl Gateway {
         let approver_part = self.node.decrypt_metadata(encrypted.map(Into::into))?;
         Ok(VisibleProposal {
             approver_part: approver_part.and_then(|bytes| String::from_utf8(bytes).ok()),
+            shows_reason: proposal.request.wait.is_disclosed()
+                || self.admit(caller, &GET_APPROVAL_RULES).is_ok(),
             proposal,
             status,
             shows_content,

@@ -1,9 +1,8 @@
 //! With shards, books the approved transfers whose approval was interrupted before it had done so.
 
-use crate::compliance_work::payment_subjects;
 use crate::{AuthError, Gateway};
-use controls::Content;
-use ledger::{ActorId, Transfer};
+use controls::{Content, Reason};
+use ledger::ActorId;
 use node::Screened;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -32,20 +31,21 @@ impl Gateway {
         let approved_before = now.0.saturating_sub(RETRY_INTERVAL.as_nanos() as u64);
         let due = controls.proposals().filter(|it| {
             it.is_deferred
+                && it.request.reason != Reason::Review
                 && it.is_payable(now)
                 && it.decision.as_ref().is_some_and(|it| it.at < approved_before)
         });
         due.map(|it| it.id).collect()
     }
 
-    async fn book_proposal(&self, id: u64) -> Result<(), AuthError> {
+    pub(crate) async fn book_proposal(&self, id: u64) -> Result<(), AuthError> {
         self.node.wait_for_other_shards().await;
         let screened = self.screen_proposal(id).await?;
         Ok(self.node.book_approved(id, screened).await?)
     }
 
     /// Each attempt is screened, because the lists may have changed since the approval.
-    async fn screen_proposal(&self, id: u64) -> Result<Option<Screened>, AuthError> {
+    pub(crate) async fn screen_proposal(&self, id: u64) -> Result<Option<Screened>, AuthError> {
         let controls = self.node.controls();
         let Some(proposal) = controls.proposal(id) else {
             return Ok(None);
@@ -55,18 +55,9 @@ impl Gateway {
             _ => return Ok(None),
         };
         let deadline = Instant::now() + SCREENING_TIMEOUT;
-        let mut subjects = payment_subjects(events, &[]);
-        let mut payments: Vec<&mut Transfer> = subjects
-            .iter_mut()
-            .filter_map(|it| it.transfer.as_mut())
-            .collect();
-        self.inherit_accounts(deadline, &mut payments).await?;
-        if is_refund {
-            subjects.extend(
-                self.await_read(deadline, self.refund_subjects(&events.events))
-                    .await?,
-            );
-        }
+        let subjects = self
+            .subjects_of_transfers(deadline, events, &[], is_refund)
+            .await?;
         let access = self.node.access();
         let maker = access.actor(ActorId(proposal.maker.into()));
         let sender = maker.map(|it| it.name.clone()).unwrap_or_default();

@@ -104,10 +104,14 @@ impl Gateway {
             | Action::Compliance(ComplianceAction::RevokeClearance { case: id, .. })
             | Action::Compliance(ComplianceAction::UpdateCase { case: id, .. }) => vec![(*id).into()],
             Action::Compliance(
-                ComplianceAction::Freeze { account, .. } | ComplianceAction::Reconcile { account, .. },
+                ComplianceAction::Freeze { account, .. }
+                | ComplianceAction::FreezePartly { account, .. }
+                | ComplianceAction::Reconcile { account, .. },
             )
             | Action::Set(Setting::Compliance(
-                ComplianceSetting::Unfreeze { account, .. } | ComplianceSetting::ResetReconciliation(account),
+                ComplianceSetting::Unfreeze { account, .. }
+                | ComplianceSetting::NarrowFreeze { account, .. }
+                | ComplianceSetting::ResetReconciliation(account),
             )) => vec![*account],
             Action::Compliance(ComplianceAction::FreezeCustomer { owner, .. })
             | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { owner, .. })) => {

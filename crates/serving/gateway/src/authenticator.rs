@@ -109,7 +109,8 @@ impl Gateway {
             None if is_member => Caller::new(Identity::Member, network),
             _ => Caller::new(self.identify(&access, certificate, headers).await?, network),
         };
-        caller.wants_proposal = crate::approvals::wants_proposal(headers)?;
+        caller.wants_proposal = crate::approvals::header_flag(headers, "Shanraq-Propose")?;
+        caller.wants_review = crate::approvals::header_flag(headers, "Shanraq-Review")? == Some(true);
         caller.durability = self.durability_notes(headers)?;
         if access.requires_authentication() && listener == ListenerKind::Api {
             self.abuse.check_credentials(&caller, headers)?;

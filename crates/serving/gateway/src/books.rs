@@ -31,6 +31,7 @@ mod refunds;
 mod results;
 mod retried_chains;
 mod retried_metadata;
+mod reviews;
 mod schedule;
 mod search;
 mod stated_texts;

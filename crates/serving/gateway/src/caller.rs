@@ -20,6 +20,8 @@ pub struct Caller {
     pub is_forwarded: bool,
     /// Whether the client asked that a request which needs approval becomes a proposal. `None` if it did not say.
     pub wants_proposal: Option<bool>,
+    /// Whether the client asked that a payment with a hit, or one that needs approval, waits.
+    pub wants_review: bool,
     /// What the request's audit record will say. `None` while the audit trail is off.
     pub audit_notes: Option<Arc<crate::AuditNotes>>,
     /// The durability that the request asked for and got. `None` without regions.
@@ -80,6 +82,7 @@ impl Caller {
             client_ip,
             is_forwarded: false,
             wants_proposal: None,
+            wants_review: false,
             audit_notes: None,
             durability: None,
         }

@@ -12,6 +12,7 @@ use controls::compliance::{
 use controls::contract::{ChangeKind, PersonalData};
 use controls::{Refusal, Setting};
 use evidence::record::SubjectKind;
+use ledger::envelope::Envelope;
 use ledger::{Account, AccountId, Events, Height, Transfer, TransferFlags, TransferId};
 use node::{Preconditions, ReadError, Reply, RequestBody, Screened, SubmitError};
 use payment_view::Ancestry;
@@ -33,6 +34,9 @@ pub(crate) fn payment_subjects(transfers: &Events<Transfer>, texts: &[StatedText
         Some(Subject {
             target: Target::Payment(transfer.id.0),
             transfer: Some(transfer),
+            with_reference: Envelope::parse(&at.sealed)
+                .reference_hash
+                .map(|_| at.sealed.clone()),
             text: match text_at(texts, at.index as usize) {
                 Some(stated) => SubjectText::Stated(stated.clone()),
                 None => SubjectText::Stored(at.sealed.clone()),
@@ -46,6 +50,7 @@ pub(crate) fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Sub
     Subject {
         target: Target::Holder(account),
         transfer: None,
+        with_reference: None,
         text: SubjectText::Stored(metadata.clone()),
     }
 }
@@ -102,6 +107,7 @@ impl Gateway {
                     subjects.push(Subject {
                         target: Target::Payment(refund.id.0),
                         transfer: Some(*refund),
+                        with_reference: None,
                         text: SubjectText::Stored(
                             self.node
                                 .encrypt_metadata(view.metadata.as_deref().unwrap_or(b"{}")),
@@ -117,7 +123,7 @@ impl Gateway {
         Ok(subjects)
     }
 
-    async fn screen_transfers(
+    pub(crate) async fn screen_transfers(
         &self,
         request: Request<'_>,
         transfers: &Events<Transfer>,
@@ -138,22 +144,37 @@ impl Gateway {
             )
             .await;
         }
+        let subjects = self
+            .subjects_of_transfers(request.deadline, transfers, texts, is_refund)
+            .await?;
+        self.screen_and_list_named(request, subjects).await
+    }
+
+    /// Everything that is screened for these transfers.
+    pub(crate) async fn subjects_of_transfers(
+        &self,
+        deadline: Instant,
+        transfers: &Events<Transfer>,
+        texts: &[StatedText],
+        is_refund: bool,
+    ) -> Result<Vec<Subject>, AuthError> {
         let mut subjects = payment_subjects(transfers, texts);
-        if self.node.is_screening_on() {
-            // The evidence of a hit belongs to the accounts, which a post need not name.
-            let mut payments: Vec<&mut Transfer> = subjects
-                .iter_mut()
-                .filter_map(|it| it.transfer.as_mut())
-                .collect();
-            self.inherit_accounts(request.deadline, &mut payments).await?;
+        if !self.node.is_screening_on() {
+            return Ok(subjects);
         }
-        if is_refund && self.node.is_screening_on() {
+        // The evidence of a hit belongs to the accounts, which a post need not name.
+        let mut payments: Vec<&mut Transfer> = subjects
+            .iter_mut()
+            .filter_map(|it| it.transfer.as_mut())
+            .collect();
+        self.inherit_accounts(deadline, &mut payments).await?;
+        if is_refund {
             subjects.extend(
-                self.await_read(request.deadline, self.refund_subjects(&transfers.events))
+                self.await_read(deadline, self.refund_subjects(&transfers.events))
                     .await?,
             );
         }
-        self.screen_and_list_named(request, subjects).await
+        Ok(subjects)
     }
 
     pub(crate) async fn screen(
@@ -319,9 +340,10 @@ impl Gateway {
     }
 
     /// Starts the node's compliance and data protection work.
-    pub fn start_compliance_tasks(&self, tasks: &mut service::tasks::AsyncTasks) {
+    pub fn start_compliance_tasks(self: &Arc<Self>, tasks: &mut service::tasks::AsyncTasks) {
         self.compliance.start_tasks(tasks);
         self.privacy.start_tasks(tasks);
+        self.start_review_task(tasks);
     }
 
     /// The compliance service, for an operation that shows nothing of the books.
@@ -344,7 +366,9 @@ impl Gateway {
         attachment: Vec<u8>,
     ) -> Result<Height, AuthError> {
         let removal = match &action {
-            ComplianceAction::ImportList { list, .. } if self.node.is_approval_enabled() => {
+            ComplianceAction::ImportList { list, .. }
+                if self.node.is_approval_enabled() && list.retained.is_none() =>
+            {
                 self.compliance
                     .names_removed_from_own_list(list, &attachment)
                     .await?

@@ -31,6 +31,7 @@ mod outbound;
 mod privacy_work;
 mod probed;
 mod replay;
+mod review_task;
 mod revocations;
 mod sanctions_lists;
 mod sharding;

@@ -79,6 +79,7 @@ fn replayed_subjects(chain: &Events<Transfer>) -> Vec<Subject> {
     if let Some(text) = chain.metadata.first().filter(|it| it.index == 0 && it.has_text()) {
         let other_legs = chain.events[1..].iter().copied().filter(is_waiting);
         subjects.extend(other_legs.map(|leg| Subject {
+            with_reference: None,
             target: Target::WaitingPayment(leg.id.0),
             transfer: Some(leg),
             text: compliance::SubjectText::Stored(text.sealed.clone()),

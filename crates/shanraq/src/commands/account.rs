@@ -1,10 +1,10 @@
 //! `shanraq account`: creates and queries accounts on a running node.
 
+use super::freeze::{FreezeArgs, UnfreezeArgs};
 use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result, bail};
 use api_types::account_numbers::{AccountNumberSet, SetAccountNumber, TwinList};
-use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::versions::NameHistory;
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
@@ -47,10 +47,10 @@ enum Action {
         #[arg(long = "flag")]
         flags: Vec<String>,
     },
-    /// Refuse all transfers from and to an account. Holds can still be voided.
+    /// Refuse all transfers of an account or its debits, or freeze an amount. Holds can still be voided.
     Freeze(FreezeArgs),
     /// End a freeze. One that an open case causes ends when the case is cleared.
-    Unfreeze(FreezeArgs),
+    Unfreeze(UnfreezeArgs),
     /// List the frozen accounts.
     Frozen,
     /// Set an account's name, its aliases or both.
@@ -158,36 +158,16 @@ enum Action {
     },
 }
 
-#[derive(Debug, Args)]
-struct FreezeArgs {
-    /// Account id or IBAN.
-    /// Digits alone are always an id; write :2 for the account number 2.
-    id: AccountArg,
-    /// Why. It stays in the journal, so leave out personal data.
-    #[arg(long)]
-    reason: String,
-}
-
 /// Runs the command. Returns false if the ledger rejected the request or an account was not found.
 pub fn run(args: &AccountArgs) -> Result<bool> {
     let json = args.remote.json;
     let connect = || args.remote.connect();
     let books = || BooksClient::new(&args.remote);
     let id_of = |account: &AccountArg| account.id(&args.remote, args.currency.as_deref());
-    let change_freeze = |verb: &str, FreezeArgs { id, reason }: &FreezeArgs| {
-        let path = format!("/v1/accounts/{}/{verb}", id_of(id)?);
-        let reason = reason.as_str().into();
-        let client = AdminClient::new(&args.remote)?;
-        let freeze = client.post_as::<AccountFreeze>(&path, &ChangeFreeze { reason })?;
-        output::print_with_times(&json!([freeze.json]), &["since"], json).map(|()| true)
-    };
     match &args.action {
-        Action::Freeze(freeze) => change_freeze("freeze", freeze),
-        Action::Unfreeze(freeze) => change_freeze("unfreeze", freeze),
-        Action::Frozen => {
-            let freezes = AdminClient::new(&args.remote)?.get_all::<FreezeList>("/v1/freezes")?;
-            output::print_with_times(&freezes.json_items().into(), &["since"], json).map(|()| true)
-        }
+        Action::Freeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
+        Action::Unfreeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
+        Action::Frozen => super::freeze::list(&args.remote).map(|()| true),
         Action::Describe { id, name, aliases } => {
             let mut aliases = aliases.clone();
             aliases

@@ -57,9 +57,7 @@ struct FreezeArgs {
 pub fn run(args: &CustomerArgs) -> Result<()> {
     let client = AdminClient::new(&args.remote)?;
     let change_freeze = |verb: &str, FreezeArgs { owner, reason }: &FreezeArgs| {
-        let body = ChangeFreeze {
-            reason: reason.as_str().into(),
-        };
+        let body = ChangeFreeze::total(reason.as_str().into());
         client.post_as::<Customer>(&format!("/v1/customers/{owner}/{verb}"), &body)
     };
     let set = |enabled| client.put_as::<CustomerSettings>(SETTINGS_PATH, &CustomerSettings { enabled });

@@ -36,6 +36,7 @@ pub mod drill;
 pub mod etcd_connection;
 pub mod export;
 pub mod fence;
+mod freeze;
 pub mod health;
 pub mod import;
 pub mod incident;

@@ -41,13 +41,16 @@ enum PaymentFileCommand {
     MappingHistory,
     /// Print the outcome that every payment would have, without changing anything.
     Plan(FileArgs),
-    /// Pay a file. Uploading it again pays nothing twice. Exits with 2 if any payment was refused.
+    /// Pay a file. Uploading it again pays nothing twice. Exits with 2 if any payment was refused or waits.
     Upload {
         #[command(flatten)]
         file: FileArgs,
         /// Write the status report (pain.002) to this directory.
         #[arg(long)]
         reports: Option<PathBuf>,
+        /// Let a payment with a sanctions hit wait for review, instead of refusing it.
+        #[arg(long)]
+        review: bool,
     },
     /// List the receipts of uploads, newest first.
     List {
@@ -99,7 +102,7 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
     };
     let report = |outcome: Response<PaymentFileOutcome>| {
         print(&outcome.json, &|| print_outcome(&outcome));
-        outcome.counts.refused == 0
+        outcome.counts.refused == 0 && outcome.counts.waiting.is_none()
     };
     match &args.command {
         PaymentFileCommand::Mapping { file: None } => {
@@ -118,8 +121,12 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
             });
         }
         PaymentFileCommand::Plan(file) => return client.plan(&file.file, &file.options(false)).map(report),
-        PaymentFileCommand::Upload { file, reports } => {
-            return upload(&client, file, reports.as_deref()).map(report);
+        PaymentFileCommand::Upload {
+            file,
+            reports,
+            review,
+        } => {
+            return upload(&client.with_review(*review), file, reports.as_deref()).map(report);
         }
         PaymentFileCommand::List { limit } => {
             let list = client.receipts(*limit)?;
@@ -170,6 +177,7 @@ fn format_counts(counts: &PaymentCounts) -> String {
         (counts.not_due, "not due"),
         (counts.refused, "refused"),
         (counts.unknown, "unknown"),
+        (counts.waiting.unwrap_or(0), "waiting"),
     ];
     let counts = counts.iter().filter(|(count, _)| *count != 0);
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
@@ -185,7 +193,13 @@ fn print_outcome(outcome: &PaymentFileOutcome) {
     }
     let payments = || outcome.payments.iter();
     payments()
-        .filter(|it| outcome.receipt_id.is_none() || it.outcome == FilePaymentOutcome::Refused)
+        .filter(|it| {
+            outcome.receipt_id.is_none()
+                || matches!(
+                    it.outcome,
+                    FilePaymentOutcome::Refused | FilePaymentOutcome::Waiting
+                )
+        })
         .for_each(print_payment);
     for note in &outcome.notes {
         println!("note: {}", escape_for_terminal(note));

@@ -38,17 +38,8 @@ enum Action {
     Import(ImportArgs),
     /// Show the lists in force and the settings.
     Status,
-    /// Change the threshold or the screened fields.
-    #[command(group = ArgGroup::new("setting").required(true).multiple(true))]
-    Set {
-        /// The lowest score of a hit, from 0.6 to 1.
-        #[arg(long, group = "setting", value_parser = parse_threshold)]
-        threshold: Option<f32>,
-        /// A further metadata key or dotted path to screen. May be repeated, and replaces all earlier ones. An empty
-        /// value only removes them.
-        #[arg(long = "field", group = "setting")]
-        fields: Option<Vec<String>>,
-    },
+    /// Change the threshold, the screened fields, the country rules or the use of dates of birth.
+    Set(SetArgs),
     /// Remove a list. Without any list, screening is off.
     Remove {
         /// The list's name, as `status` shows it.
@@ -84,6 +75,49 @@ enum Action {
 }
 
 #[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+struct SetArgs {
+    /// The lowest score of a hit, from 0.6 to 1.
+    #[arg(long, value_parser = parse_threshold)]
+    threshold: Option<f32>,
+    /// A further metadata key or dotted path to screen, or `reference`. May be repeated, and replaces all earlier ones. An empty
+    /// value only removes them.
+    #[arg(long = "field")]
+    fields: Option<Vec<String>>,
+    /// Refuse the payments that involve these countries or territories, as in IR,KP,Crimea. Replaces the earlier ones.
+    #[arg(long, value_name = "PLACES", value_delimiter = ',')]
+    refuse_countries: Option<Vec<String>>,
+    /// Treat the payments that involve these as hits that an officer can clear. Replaces the earlier ones.
+    #[arg(long, value_name = "PLACES", value_delimiter = ',')]
+    review_countries: Option<Vec<String>>,
+    /// Whether the `date_of_birth` in an account's metadata can dismiss a hit on its holder.
+    #[arg(long, value_name = "BOOL")]
+    dismiss_by_birth_date: Option<bool>,
+}
+
+impl SetArgs {
+    fn to_request(&self) -> SetScreening {
+        let texts = |given: &Option<Vec<String>>| {
+            given.as_ref().map(|texts| {
+                texts
+                    .iter()
+                    .filter(|it| !it.is_empty())
+                    .cloned()
+                    .map(ShortText)
+                    .collect::<Vec<_>>()
+            })
+        };
+        SetScreening {
+            threshold_percent: self.threshold.map(|it| (it * 100.0).round() as u32),
+            fields: texts(&self.fields).map(values::List),
+            refused_countries: texts(&self.refuse_countries).map(values::List),
+            reviewed_countries: texts(&self.review_countries).map(values::List),
+            dismiss_by_birth_date: self.dismiss_by_birth_date,
+        }
+    }
+}
+
+#[derive(Debug, Args)]
 struct ImportArgs {
     /// Files as OFAC, the UN, the EU or the UK publish them, the US Consolidated Screening List, your own CSV file, or a
     /// directory of them. Give OFAC's sdn.csv and alt.csv together.
@@ -116,16 +150,9 @@ pub fn run(args: &ScreeningArgs) -> Result<bool> {
     let status = match &args.action {
         Action::Status => client()?.get_as(PATH)?,
         Action::Import(args) => import(&client()?, args)?,
-        Action::Set { threshold, fields } => {
-            let body = SetScreening {
-                threshold_percent: threshold.map(|it| (it * 100.0).round() as u32),
-                fields: fields.as_ref().map(|fields| {
-                    let given = fields.iter().filter(|field| !field.is_empty());
-                    values::List(given.cloned().map(ShortText).collect())
-                }),
-            };
+        Action::Set(settings) => {
             let client = client()?;
-            wait_for_rescreen(&client, client.put_as(PATH, &body)?)?
+            wait_for_rescreen(&client, client.put_as(PATH, &settings.to_request())?)?
         }
         Action::Remove { source } => match remove(&client()?, *source)? {
             Some(status) => status,
@@ -242,6 +269,9 @@ fn print_removed(import: &ListImport) {
     }
     if import.removed.len() < import.removed_count as usize {
         eprintln!("  (only the first {} are shown)", import.removed.len());
+    }
+    if let Some(id) = import.proposal {
+        eprintln!("the removal waits as proposal {id}");
     }
 }
 
@@ -387,14 +417,29 @@ fn print_status(status: &Response<ScreeningStatus>, json: bool) {
         .fields
         .iter()
         .for_each(|field| print_line(&format!("field {field}")));
+    for (rule, places) in [
+        ("refuse", &status.refused_countries),
+        ("review", &status.reviewed_countries),
+    ] {
+        for place in places {
+            print_line(&format!(
+                "{rule} the {} {place}",
+                if place.len() == 2 { "country" } else { "territory" }
+            ));
+        }
+    }
+    if status.dismiss_by_birth_date {
+        println!("hits dismissed by a date of birth: {}", status.dismissed_hits);
+    }
     for list in &status.lists {
         print_line(&format!(
-            "{}: {} entries with {} names, published {}, imported {}",
+            "{}: {} entries with {} names, published {}, imported {}, checked {}",
             list.edition.source,
             list.edition.entries,
             list.edition.names,
             list.edition.published.as_deref().unwrap_or("on an unknown date"),
             format_time(list.imported),
+            format_time(list.checked.unwrap_or(list.imported)),
         ));
     }
 }

@@ -12,6 +12,8 @@ mod parties;
 mod planted;
 mod pruning;
 mod recovery;
+mod reviews;
+mod screening;
 mod uploads;
 mod views;
 

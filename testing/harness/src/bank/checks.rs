@@ -97,7 +97,7 @@ impl Bank {
         }
         let frozen: BTreeSet<_> = items(&self.get("/v1/freezes")["freezes"])
             .iter()
-            .filter(|it| it["customer"].is_null())
+            .filter(|it| it["customer"].is_null() && it["frozen"] == true)
             .map(|it| number(&it["account_id"]))
             .collect();
         assert_eq!(frozen, self.model.frozen, "a lifted freeze is back");

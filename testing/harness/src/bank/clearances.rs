@@ -41,7 +41,8 @@ impl Bank {
         assert!(
             items(&list["clearances"])
                 .iter()
-                .all(|it| it["revoked"].is_string()),
+                .all(|it| it["revoked"].is_string()
+                    || self.model.releasing_cases.iter().any(|case| it["id"] == *case)),
             "a revoked clearance is back: {list}"
         );
     }

@@ -94,6 +94,8 @@ pub struct Model {
     /// What an approver last saw of each payment to a named party, by the id of the transfer that moved its money.
     pub approved_payees: BTreeMap<u128, super::parties::Payout>,
     pub listed_names: Vec<String>,
+    /// The cleared cases of reviews.
+    pub releasing_cases: Vec<String>,
     pub confirmed_cases: Vec<u128>,
     pub revoked: Vec<Client>,
     pub approval_limit: u64,
@@ -101,6 +103,11 @@ pub struct Model {
     pub limited: Vec<u128>,
     pub forbidden_codes: Vec<u16>,
     pub rejected: Vec<Payment>,
+    pub in_review: Vec<super::reviews::Review>,
+    /// The reviews that were confirmed, withdrawn or outdated.
+    pub ended_reviews: Vec<super::reviews::Review>,
+    /// Accounts whose whole balance of 10 is frozen.
+    pub garnished: Vec<u128>,
     pub erased: Vec<NamedCustomer>,
     pub held: Vec<NamedCustomer>,
     pub webhook_secret: Option<String>,

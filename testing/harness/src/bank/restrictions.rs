@@ -18,6 +18,38 @@ impl Bank {
         self.freeze_account(account);
     }
 
+    pub fn freeze_amount(&mut self) {
+        let credit = self.new_id();
+        self.create_account(credit, &[]);
+        let deposit = Payment {
+            credit,
+            ..self.own_payment(10)
+        };
+        self.book(deposit);
+        for amount in ["4", "6"] {
+            self.post(
+                &format!("/v1/accounts/{credit}/freeze"),
+                &json!({ "reason": "garnishment", "amount": amount }),
+            );
+            self.mark();
+        }
+        self.model.garnished.push(credit);
+    }
+
+    pub fn check_frozen_amounts(&mut self) {
+        for debit in self.model.garnished.clone() {
+            let payment = Payment {
+                debit,
+                ..self.own_payment(1)
+            };
+            assert_eq!(
+                send(&self.admin, &payment.json())["refused_by"],
+                "compliance",
+                "a frozen amount was paid"
+            );
+        }
+    }
+
     pub fn unfreeze(&mut self) {
         if let Some(account) = self.model.frozen.pop_first() {
             self.change(
@@ -54,7 +86,13 @@ impl Bank {
 
     pub fn confirm_hit(&mut self) {
         self.check_lists();
-        let open_case = || self.get("/v1/compliance/cases?open=true")["cases"][0]["id"].clone();
+        let open_case = || {
+            let list = self.get("/v1/compliance/cases?open=true");
+            let refused = items(&list["cases"])
+                .iter()
+                .find(|it| !text(&it["detail"]).contains("It waits"));
+            refused.map_or(Value::Null, |it| it["id"].clone())
+        };
         eventually(|| open_case().is_string());
         let case = number(&open_case());
         for step in ["escalate", "confirm"] {

@@ -4,6 +4,7 @@
 //! `before` to `after` is carried, and it never relaxes `current`.
 
 mod freezes;
+mod reviews;
 
 use super::{Governance, Tail};
 use anyhow::{Context, Result};
@@ -96,6 +97,7 @@ impl<'a> Comparison<'a> {
                 Carrier::Policies => self.policies(out),
                 Carrier::ApprovalRules => self.approval_rules(out),
                 Carrier::Rejections => self.rejections(out),
+                Carrier::Reviews => self.reviews(out),
                 Carrier::ControlCases => self.control_cases(out),
                 Carrier::Audit => self.audit(out),
                 Carrier::Lists => self.lists(out)?,
@@ -103,6 +105,7 @@ impl<'a> Comparison<'a> {
                 Carrier::ComplianceCases => self.compliance_cases(out),
                 Carrier::Freezes => {
                     self.freezes(out);
+                    self.partial_freezes(out);
                     self.customer_freezes(out);
                 }
                 Carrier::Customers => self.customer_setting(out),
@@ -206,7 +209,7 @@ impl<'a> Comparison<'a> {
 
     fn rejections(&self, out: &mut Outcome) {
         let [current, before, after] = self.controls();
-        for proposal in after.proposals() {
+        for proposal in after.proposals().filter(|it| !it.is_review()) {
             let is_known_in = |controls: &Controls| {
                 controls
                     .proposals()
@@ -352,6 +355,15 @@ impl<'a> Comparison<'a> {
             settings.threshold_percent = after.threshold_percent;
         }
         settings.fields.extend(&after.fields - &before.fields);
+        settings.dismisses_by_birth_date &= after.dismisses_by_birth_date || !before.dismisses_by_birth_date;
+        for (place, &action) in &after.countries {
+            if [before, current]
+                .iter()
+                .all(|it| it.countries.get(place) < Some(&action))
+            {
+                settings.countries.insert(place.clone(), action);
+            }
+        }
         out.undo_if(
             before != after && settings != *after,
             "relaxing the screening settings",

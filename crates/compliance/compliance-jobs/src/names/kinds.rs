@@ -1,4 +1,4 @@
-//! Recognizes the keys that hold a BIC, an account number or an address line. All keys are folded.
+//! Recognizes the keys that hold a BIC, an account number, an address line or a place. All keys are folded.
 
 use screening::TextKind;
 
@@ -54,5 +54,8 @@ pub(super) fn of(key: &str, parent: Option<TextKind>) -> Option<TextKind> {
     let is_address = ends_in(stem, ADDRESS_ENDINGS) && key != "ipaddress" && !key.ends_with("emailaddress")
         || names_place(stem)
         || parent == Some(TextKind::Address) && !REGIONS.contains(&stem);
-    is_address.then_some(TextKind::Address)
+    let is_place = ends_in(owner, REGIONS) || stem.contains("countryof") || parent == Some(TextKind::Place);
+    is_address
+        .then_some(TextKind::Address)
+        .or(is_place.then_some(TextKind::Place))
 }

@@ -1,47 +1,29 @@
 //! The screening of one batch: turns hits into findings, unless they were cleared for this party.
 
+use super::births;
 use super::own_numbers::OwnNumbers;
 use super::scope::StatedParties;
+use super::search::{Flagged, Suspect};
 use super::{Evidence, Screener};
 use crate::bank_accounts::BankAccounts;
 use crate::{encrypt, names};
-use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::{
-    AccountPair, Compliance, ComplianceCase, Confirmation, Finding, HitKey, Observation, Target,
+    AccountPair, Compliance, ComplianceCase, Confirmation, DISMISSED_HIT, Finding, HitKey, Observation,
+    Target,
 };
 use data_encoding::BASE64;
 use foldhash::HashMap;
 use ledger::Transfer;
 use node::{Node, ReadError, SystemClock};
-use payment_view::StatedPayment;
-use screening::{Hit, TextKind};
+use screening::{BirthDate, Hit, TextKind};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The kind of the cases that screening opens.
 const SANCTIONS_HIT: &str = "sanctions_hit";
-const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
-const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
 const PAYMENT_ONLY_NOTICE: &str = " A clearance frees only this payment, with the same amount and metadata: the name \
     has no outside account number, and neither account is known to be a customer's.";
-
-/// The search of a batch's texts in the lists.
-pub(crate) struct Search<'a> {
-    screener: &'a Screener,
-    /// All payments of a file have the same payer.
-    hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
-    flat_finder: names::FlatFinder,
-    pub flagged: Vec<Flagged>,
-}
-
-/// A payment or an account with hits, which may have been cleared.
-pub(crate) struct Flagged {
-    target: Target,
-    transfer: Option<Transfer>,
-    json: Vec<u8>,
-    suspects: Vec<Suspect>,
-}
 
 /// The comparison of a batch's hits with the clearances and confirmations.
 struct Run<'a> {
@@ -51,17 +33,9 @@ struct Run<'a> {
     controls: Arc<controls::Controls>,
     confirmations: OnceCell<Vec<Confirmation>>,
     bank_accounts: BankAccounts,
+    /// The dates of birth that may dismiss hits, by account.
+    birth_dates: HashMap<u128, BirthDate>,
     own_numbers: RefCell<OwnNumbers>,
-}
-
-/// A text that is a hit, unless it was cleared.
-struct Suspect {
-    field: String,
-    text: String,
-    /// Empty for text that cannot be screened.
-    hits: Vec<Hit>,
-    /// The salted hash of each hit, without a scope.
-    matches: Vec<String>,
 }
 
 /// The payment or account in which suspects were found.
@@ -75,15 +49,6 @@ struct Occurrence<'a> {
 }
 
 impl Screener {
-    pub(crate) fn start(&self) -> Search<'_> {
-        Search {
-            screener: self,
-            hits_by_name: HashMap::default(),
-            flat_finder: names::FlatFinder::default(),
-            flagged: Vec::new(),
-        }
-    }
-
     /// The findings for the hits that no clearance covers. A batch without hits reads nothing.
     pub(crate) async fn findings(
         self: &Arc<Self>,
@@ -100,6 +65,10 @@ impl Screener {
         }
         let (screener, node, controls) = (self.clone(), node.clone(), node.controls());
         let bank_accounts = BankAccounts::read(&node, controls.compliance(), ids).await;
+        let birth_dates = match self.dismisses_by_birth_date {
+            true => births::of_holders(&node, &flagged).await,
+            false => HashMap::default(),
+        };
         let findings = tokio::task::spawn_blocking(move || {
             let run = Run {
                 screener: &screener,
@@ -108,6 +77,7 @@ impl Screener {
                 controls,
                 confirmations: OnceCell::new(),
                 bank_accounts,
+                birth_dates,
                 own_numbers: RefCell::default(),
             };
             flagged
@@ -126,16 +96,6 @@ impl Screener {
         let mut sorted: Vec<&str> = hashes.iter().map(String::as_str).collect();
         sorted.sort_unstable();
         self.hash(sorted)
-    }
-
-    /// Text that cannot be screened may hold any name, so it counts as a hit until somebody has cleared it.
-    fn unscreened(&self, field: &str, text: &str, sha256: &str) -> Suspect {
-        Suspect {
-            field: field.to_owned(),
-            text: text.to_owned(),
-            hits: Vec::new(),
-            matches: vec![self.hash([sha256])],
-        }
     }
 
     /// The hits of a name, best first. Each says whether it is cleared for some party, and confirmed for none.
@@ -175,7 +135,7 @@ impl Screener {
         checked
     }
 
-    fn entry_mark(&self, hit: &Hit) -> String {
+    pub(super) fn entry_mark(&self, hit: &Hit) -> String {
         self.hash(["entry", hit.source.name(), hit.reference.as_str()])
     }
 
@@ -198,89 +158,6 @@ impl Screener {
     }
 }
 
-impl Search<'_> {
-    /// Flags the subject if a name in its JSON text is a hit. Returns whether the text has any name.
-    pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) -> bool {
-        self.screen_names(
-            target,
-            transfer,
-            json,
-            names::find(json, &self.screener.extra_fields),
-        )
-    }
-
-    /// Like [`Self::screen`], for text that was read already.
-    pub(crate) fn screen_stated(
-        &mut self,
-        target: Target,
-        transfer: Option<&Transfer>,
-        stated: &StatedPayment,
-    ) -> bool {
-        let (json, extra_fields) = (stated.json().as_bytes(), &self.screener.extra_fields);
-        let found = self
-            .flat_finder
-            .find(stated, extra_fields)
-            .or_else(|| names::find(json, extra_fields));
-        self.screen_names(target, transfer, json, found)
-    }
-
-    /// `found` is `None` if the text cannot be read.
-    fn screen_names(
-        &mut self,
-        target: Target,
-        transfer: Option<&Transfer>,
-        json: &[u8],
-        found: Option<Vec<names::Name>>,
-    ) -> bool {
-        let screener = self.screener;
-        let (mut suspects, mut has_name) = (Vec::new(), false);
-        if found.is_none() {
-            let sha256 = storage::hex(digest(&SHA256, json).as_ref());
-            suspects.push(screener.unscreened("", UNREADABLE_TEXT, &sha256));
-        }
-        let found = found.unwrap_or_default();
-        let (first_joined, joined) = (found.len(), names::join_address_lines(&found));
-        let mut hit_in_address = BTreeSet::new();
-        for (position, name) in found.into_iter().chain(joined).enumerate() {
-            has_name |= name.is_name();
-            let hits = self
-                .hits_by_name
-                .entry((name.kind, name.text.clone()))
-                .or_insert_with(|| screener.search_as(name.kind, &name.text));
-            let known = hit_in_address.len();
-            if name.kind == TextKind::Address {
-                let address = names::address_of(&name.field);
-                hit_in_address.extend(
-                    hits.iter()
-                        .map(|(hit, _)| (address.to_owned(), screener.entry_mark(hit))),
-                );
-            }
-            // Joined lines open no second case for what one of them hits alone.
-            if !hits.is_empty() && (position < first_joined || hit_in_address.len() > known) {
-                let (hits, matches): (Vec<Hit>, Vec<String>) = hits.iter().cloned().unzip();
-                suspects.push(Suspect {
-                    field: name.field,
-                    text: name.text,
-                    hits,
-                    matches,
-                });
-            }
-        }
-        if let Some(sha256) = names::omitted_text(json, &screener.extra_fields) {
-            suspects.push(screener.unscreened("whole_sha256", OMITTED_TEXT, &sha256));
-        }
-        if !suspects.is_empty() {
-            self.flagged.push(Flagged {
-                target,
-                transfer: transfer.copied(),
-                json: json.to_vec(),
-                suspects,
-            });
-        }
-        has_name
-    }
-}
-
 impl Run<'_> {
     fn findings(&self, flagged: Flagged) -> Vec<Finding> {
         let (target, transfer) = (flagged.target, flagged.transfer.as_ref());
@@ -296,14 +173,90 @@ impl Run<'_> {
         };
         let mut keys = BTreeSet::new();
         let mut findings = Vec::new();
-        for suspect in flagged.suspects {
-            let finding = self.finding(&occurrence, suspect);
-            findings.extend(finding.filter(|it| keys.insert(it.key.clone())));
+        for mut suspect in flagged.suspects {
+            if transfer.is_some() {
+                births::annotate(&mut suspect, json);
+            }
+            let dismissal = self.dismissal(&occurrence, &suspect);
+            let finding = self.finding(
+                &occurrence,
+                suspect,
+                dismissal.as_ref().map_or(&[], |it| &it.matches),
+            );
+            findings.extend(
+                dismissal
+                    .into_iter()
+                    .chain(finding)
+                    .filter(|it| keys.insert(it.key.clone())),
+            );
         }
         findings
     }
 
-    fn finding(&self, at: &Occurrence<'_>, mut suspect: Suspect) -> Option<Finding> {
+    /// The hash under which a hit on a holder is dismissed. It changes with the listed dates.
+    fn dismissed_match(&self, holder: u128, unscoped: &str, hit: &Hit) -> String {
+        self.screener.hash([
+            unscoped,
+            &holder_scope(holder),
+            "born",
+            &hit.dates_of_birth.join(";"),
+        ])
+    }
+
+    /// Records the hits that the holder's date of birth newly rules out. It overrules no officer, and no case that has frozen the account.
+    fn dismissal(&self, at: &Occurrence<'_>, suspect: &Suspect) -> Option<Finding> {
+        let (Target::Holder(holder), compliance) = (at.target, self.controls.compliance()) else {
+            return None;
+        };
+        let born = self
+            .birth_dates
+            .get(&holder)
+            .filter(|_| births::names_holder_alone(suspect))?;
+        if compliance.freeze(holder).is_some_and(|it| !it.cases.is_empty()) {
+            return None;
+        }
+        let is_decided = |hash: &String| {
+            compliance.is_cleared(hash) || compliance.revocations().any(|(_, it)| it.matches.contains(hash))
+        };
+        let ruled_out = suspect
+            .hits
+            .iter()
+            .zip(&suspect.matches)
+            .filter(|(hit, _)| born.rules_out(hit));
+        let (hits, matches): (Vec<Hit>, Vec<String>) = ruled_out
+            .map(|(hit, unscoped)| (hit.clone(), self.dismissed_match(holder, unscoped, hit)))
+            .filter(|(_, hash)| !is_decided(hash))
+            .unzip();
+        let scope = self.screener.hash_of_set(&matches);
+        let detail = format!(
+            "A hit on the holder of account {holder} was dismissed, because the account's date of birth differs from the listed ones."
+        );
+        (!hits.is_empty()).then(|| Finding {
+            kind: DISMISSED_HIT.to_owned(),
+            key: HitKey {
+                marks: vec![&scope],
+                number: None,
+                scope: Some(&scope),
+            }
+            .encode(),
+            target: at.target,
+            matches,
+            evidence: Some(self.encrypted_evidence(
+                at,
+                Suspect {
+                    hits,
+                    ..suspect.clone()
+                },
+            )),
+            observation: Observation {
+                detail,
+                ..at.observation.clone()
+            },
+        })
+    }
+
+    /// `dismissed` are the matches of a dismissal that is not recorded yet.
+    fn finding(&self, at: &Occurrence<'_>, mut suspect: Suspect, dismissed: &[String]) -> Option<Finding> {
         let (screener, compliance) = (self.screener, self.controls.compliance());
         let marks = screener.marks(&suspect);
         if compliance
@@ -318,13 +271,19 @@ impl Run<'_> {
             .map(|it| screener.hash([it.as_str()]));
         let scope = number.clone().unwrap_or_else(|| self.scope_without_number(at));
         let holder = self.named_holder(at, &suspect.field).filter(|_| number.is_none());
+        let dated_holder = self.dated_holder(at, &suspect.field, number.is_some());
         let (mut hits, mut matches) = (Vec::new(), Vec::new());
         for (index, unscoped) in suspect.matches.iter().enumerate() {
             let within = |scope: &str| screener.hash([unscoped.as_str(), scope]);
             let is_cleared = compliance.is_cleared(&within(&scope))
                 || holder.is_some_and(|id| compliance.is_cleared(&within(&holder_scope(id))))
                 || compliance.is_cleared_for(unscoped, at.accounts, holder);
-            if !is_cleared {
+            let dismissal = dated_holder
+                .zip(suspect.hits.get(index))
+                .map(|(id, hit)| self.dismissed_match(id, unscoped, hit));
+            let is_dismissed =
+                dismissal.is_some_and(|it| dismissed.contains(&it) || compliance.is_cleared(&it));
+            if !is_cleared && !is_dismissed && suspect.can_be_cleared {
                 hits.extend(suspect.hits.get(index).cloned());
                 matches.push(within(&scope));
             }
@@ -339,11 +298,15 @@ impl Run<'_> {
         // An outranked clearance gives a finding without matches, which no further clearance can suppress.
         if !matches.is_empty() {
             suspect.hits = hits;
-        } else if !self.is_confirmed(&key, at.accounts) {
+        } else if suspect.can_be_cleared && !self.is_confirmed(&key, at.accounts) {
             return None;
         }
         let mut observation = at.observation.clone();
-        if at.transfer.is_some() && number.is_none() && !self.has_customer(at.accounts) {
+        if suspect.can_be_cleared
+            && at.transfer.is_some()
+            && number.is_none()
+            && !self.has_customer(at.accounts)
+        {
             observation.detail.push_str(PAYMENT_ONLY_NOTICE);
         }
         let finding = Finding {
@@ -396,6 +359,15 @@ impl Run<'_> {
             _ => return None,
         };
         (!self.bank_accounts.contains(account)).then_some(account)
+    }
+
+    /// The account whose dismissals apply to a field.
+    fn dated_holder(&self, at: &Occurrence<'_>, field: &str, has_outside_number: bool) -> Option<u128> {
+        match at.target {
+            _ if !self.screener.dismisses_by_birth_date || has_outside_number => None,
+            Target::Holder(id) => Some(id),
+            _ => self.named_holder(at, field),
+        }
     }
 
     fn is_confirmed(&self, key: &HitKey<'_>, accounts: AccountPair) -> bool {

@@ -5,8 +5,9 @@
 
 use super::alignment::Relation;
 use super::name::{Role, Token};
-use super::places::starts_with_place;
+use super::places::{starts_with_place, starts_with_street};
 use super::score::Match;
+use super::vocabulary::Uses;
 use super::words::Script;
 use super::{Positions, ends, range, span};
 
@@ -19,11 +20,12 @@ pub(super) fn stands_alone(found: &Match<'_>) -> bool {
     let (start, end) = (paired.trailing_zeros() as usize, paired.ilog2() as usize + 1);
     let is_attached = |position: &usize| !query.is_delimited_at(*position);
     let before = (0..=start).rev().take(REACH).take_while(is_attached).count();
-    // A town ends a name as a comma does, unless it is a part of a company's name.
+    // A town or a street ends a name as a comma does, unless it is a part of a company's name.
     let mut after = (end..).take(REACH).take_while(is_attached).count();
     let following = &query.tokens[end..end + after];
     let is_corporate = |token: &Token| matches!(token.role, Role::Generic | Role::LegalForm(_));
-    if starts_with_place(following) && !following.iter().any(is_corporate) {
+    if (starts_with_place(following) || starts_with_street(following)) && !following.iter().any(is_corporate)
+    {
         after = 0;
     }
     let attached = range(start - before, end + after) & !span(paired);
@@ -124,6 +126,21 @@ fn replaces_word(found: &Match<'_>, attached: Positions) -> bool {
     if listed.is_organization {
         return query.at(neighbor).any(|token| token.role == Role::Generic);
     }
+    // Another personal name beside a part of the listed one makes it somebody else's.
+    let is_name = |it: &Token| {
+        it.role == Role::Word
+            && it.uses.has(Uses::PERSONAL_NAME)
+            && !it.uses.has(Uses::PLACE)
+            && !it.is_everyday()
+    };
+    if found.neighbors().into_iter().flatten().any(is_name) {
+        return true;
+    }
     let may_have_two = listed.family != 0 || listed.may_have_two_surnames;
-    neighbor != 0 && !(may_have_two && found.is_short_name())
+    let is_no_name = query.at(neighbor).all(|it| {
+        it.uses.has(Uses::EVERYDAY)
+            && matches!(it.role, Role::Word | Role::Generic)
+            && !it.uses.has(Uses::PERSONAL_NAME)
+    });
+    neighbor != 0 && !((may_have_two || is_no_name) && found.is_short_name())
 }

@@ -445,11 +445,11 @@ fn verbatim_names(lists: &[Arc<List>]) -> VerbatimNames<NameId> {
                     entry: (list_position, entry_position),
                     position,
                 };
-                names.add(&listed.text, id);
+                names.add(&listed.text, entry.kind, id);
                 if let (EntryKind::Individual, Some((family, given))) =
                     (entry.kind, listed.text.split_once(','))
                 {
-                    names.add(&format!("{given} {family}"), id);
+                    names.add(&format!("{given} {family}"), entry.kind, id);
                 }
             }
         }
@@ -496,7 +496,12 @@ fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
         texts.push(before.to_owned());
     }
     if text.contains('/') && text.split('/').all(|side| side.trim().len() >= 8) {
-        texts.extend(text.split('/').take(4).map(str::to_owned));
+        // The slash in "Import/Export Corporation" separates no names.
+        let is_name = |side: &&str| {
+            let tokens = tokenize(&readings(side)[0].1);
+            tokens.len() > 3 || !tokens.iter().all(Token::is_everyday)
+        };
+        texts.extend(text.split('/').take(4).filter(is_name).map(str::to_owned));
     }
     let parse = |text: &str| -> Vec<Vec<Token>> {
         let sound = readings(text)
@@ -518,12 +523,30 @@ fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
                 name.family = range(name.tokens.len().saturating_sub(family_length), name.tokens.len());
             }
         }
+        for name in parsed.iter_mut().filter(|it| it.family == 0 && !is_organization) {
+            name.family = capitalized_family(name);
+        }
         names.extend(parsed.into_iter().map(|name| Name {
             is_organization,
             ..name
         }));
     }
     names
+}
+
+/// The words in capitals at the end of a name that starts in mixed case, as in "Ana RUIZ SOTO".
+fn capitalized_family(name: &Name) -> Positions {
+    let is_capitalized = |it: &&Token| it.written.len() > 1 && it.written.chars().all(char::is_uppercase);
+    let start = name.tokens.len() - name.tokens.iter().rev().take_while(is_capitalized).count();
+    let has_given_name = name
+        .tokens
+        .first()
+        .is_some_and(|it| it.written.contains(char::is_lowercase));
+    if has_given_name {
+        range(start, name.tokens.len())
+    } else {
+        0
+    }
 }
 
 fn equivalents_of(spelling: &Spelling, joining: Joining) -> Option<u16> {

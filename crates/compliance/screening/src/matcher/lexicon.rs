@@ -3,6 +3,7 @@
 //! Words are in lower-case ASCII, and those of other scripts are written as `words` transliterates them.
 
 use super::spelling::Spelling;
+use super::vocabulary::Uses;
 use super::words::Script;
 use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;
@@ -65,27 +66,13 @@ pub(super) const ANY_LEGAL_FORM: u16 = LEGAL_FORMS.len() as u16 - 1;
 const NAME_PREFIXES: &str =
     "abu abou abo abd abdul abdel abdal abdoul abdur abdol umm din deen allah ullah mac mc";
 
-/// Names that so many people share that they identify almost nobody.
+/// Names that so many people share that they identify almost nobody. The public data has few of their Latin spellings.
 const MUSLIM_NAMES: &str = "\
     muhammad mohammed mohamed mohamad mahmud ahmad ahmed ali hasan husain husein hussein abdullah abdallah ibrahim omar \
     khalid said saeed saleh salem salim yusuf yousef mustafa rahman aziz karim hamid rashid khan shah amir reza abbas \
     ismail jamal kamal adel nasser mansur tariq faisal majid mehdi mahdi musa nur sultan osman uthman sulaiman yahya \
     amin akbar anwar bilal hamza habib jafar javad mohsen sami saad salah samir walid yasin fatima abdulrahman \
     abdelrahman abdulaziz bakr qasim rahim sharif malik gul mir jan";
-
-const COMMON_GIVEN_NAMES: &str = "\
-    john james robert michael william david richard joseph thomas charles christopher daniel paul mark george peter \
-    andrew anthony edward eric frank patrick simon stephen steven victor bernard mary maria anna ana elizabeth \
-    sarah laura jose juan luis carlos jorge pedro manuel miguel antonio francisco jesus javier fernando alberto \
-    ricardo roberto eduardo rafael mario joao paulo julio jean pierre marie michel hans alexander aleksandr sergey \
-    vladimir andrey dmitry alexey nikolai ivan igor mikhail yuri oleg elena olga natalia irina";
-
-const OTHER_COMMON_NAMES: &str = "\
-    martin smith johnson williams \
-    brown jones miller davis wilson taylor garcia rodriguez martinez hernandez lopez gonzalez perez sanchez ramirez \
-    torres flores gomez diaz silva santos costa pereira oliveira muller schmidt ivanov kumar singh sharma patel nguyen \
-    tran america american arab china chinese europe iran iranian islamic korea korean russia russian syria syrian \
-    east west north south new first star golden";
 
 /// Each group holds the forms of one name or word that spelling alone does not relate.
 const EQUIVALENTS: &str = "\
@@ -129,7 +116,6 @@ pub(super) enum Frequency {
 pub(super) struct Lexicon {
     classes: HashMap<&'static str, Class>,
     frequencies: HashMap<Vec<u8>, Frequency>,
-    given_names: HashSet<&'static str>,
     very_common_consonants: HashSet<Vec<u8>>,
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
@@ -150,11 +136,8 @@ impl Lexicon {
             (NAME_PREFIXES, Class::Prefix),
         ];
         let spelling = |word| Spelling::new(word, Script::Alphabet);
-        let frequencies = tagged([
-            (COMMON_GIVEN_NAMES, Frequency::Common),
-            (OTHER_COMMON_NAMES, Frequency::Common),
-            (MUSLIM_NAMES, Frequency::VeryCommon),
-        ]);
+        let common = Uses::COMMON_NAME.words().map(|word| (word, Frequency::Common));
+        let frequencies = common.chain(tagged([(MUSLIM_NAMES, Frequency::VeryCommon)]));
         let forms = LEGAL_FORMS
             .iter()
             .zip(0..)
@@ -168,7 +151,7 @@ impl Lexicon {
             frequencies: frequencies
                 .map(|(word, frequency)| (spelling(word).broad_sounds(), frequency))
                 .collect(),
-            given_names: COMMON_GIVEN_NAMES.split_whitespace().collect(),
+
             very_common_consonants: MUSLIM_NAMES
                 .split_whitespace()
                 .map(|word| spelling(word).consonants())
@@ -214,13 +197,13 @@ pub(super) fn is_conjunction(word: &str) -> bool {
 }
 
 pub(super) fn is_given_name(word: &str) -> bool {
-    LEXICON.given_names.contains(word)
+    Uses::of(word).has(Uses::COMMON_GIVEN_NAME)
 }
 
 /// Whether a word is spelled as a part of a Spanish or Portuguese name could be.
 pub(super) fn may_be_iberian(spelling: &Spelling) -> bool {
     let word = &*spelling.text;
-    word.ends_with(|letter| "aeoyzsnlrd".contains(letter))
+    (word.ends_with(|letter| "aeoyzsnlrd".contains(letter)) || word.ends_with("rri") || word.ends_with("gui"))
         && ![
             "k", "w", "sh", "dh", "gh", "zh", "qa", "qi", "dd", "mm", "oo", "ee", "abd",
         ]

@@ -3,6 +3,7 @@
 //! A name is split into words (`words`), which become tokens with a role and a weight (`name`). The index finds the
 //! listed tokens that are spelled like the query's (`index`, `spelling`). `alignment` pairs the tokens, and `score`
 //! charges for every difference that remains. `spans` and `boundary` choose the part of the query that is scored.
+//! `chance` rules out the matches that everyday words explain (`vocabulary`).
 //! Independently of all that, `verbatim` gives a minimum score to each listed name that the query contains.
 //!
 //! A score depends only on the two names and the entry's kind, and on the given names of the entry's own list
@@ -10,12 +11,12 @@
 
 mod alignment;
 mod boundary;
+mod chance;
 mod explanation;
 mod index;
 mod key_table;
 mod lexicon;
 mod name;
-mod ordinary;
 mod outline;
 mod places;
 mod score;
@@ -23,9 +24,11 @@ mod spans;
 mod spelling;
 mod surnames;
 mod verbatim;
+mod vocabulary;
 mod words;
 
 pub use index::Index;
+pub(crate) use verbatim::fold;
 pub(crate) use words::separate;
 
 use crate::list::{Entry, EntryKind, List, ListedName, Source};

@@ -2,6 +2,7 @@
 
 use super::lexicon::{Class, Frequency, LEXICON, allows_typo, is_conjunction, is_patronymic};
 use super::spelling::{Joining, LETTERS_MAX, Spelling, typing_error};
+use super::vocabulary::Uses;
 use super::words::{Place, Script, Word};
 use super::{Positions, ends, positions, range};
 
@@ -34,12 +35,18 @@ pub(super) struct Token {
     pub written: Box<str>,
     pub spelling: Spelling,
     pub role: Role,
+    pub uses: Uses,
     /// How much a match of this token says about identity. An uncommon word has about 1.
     pub weight: f32,
     pub place: Place,
 }
 
 impl Token {
+    /// Whether this is a legal form, a trade or another word that many unrelated texts have.
+    pub fn is_everyday(&self) -> bool {
+        self.role != Role::Word && self.role != Role::Number || self.uses.has(Uses::EVERYDAY)
+    }
+
     pub fn is_conjunction(&self) -> bool {
         self.spelling.script == Script::Alphabet && is_conjunction(&self.spelling.text)
     }
@@ -179,7 +186,13 @@ pub(super) fn tokenize(words: &[Word]) -> Vec<Token> {
         };
         let word = concatenate(&words[position..position + length], " ");
         let spelling = Spelling::new(&word.ascii, word.script);
+        let uses = if word.script == Script::Alphabet {
+            Uses::of(&word.ascii)
+        } else {
+            Uses::default()
+        };
         tokens.push(Token {
+            uses,
             written: word.written.into(),
             weight: weight_of(&spelling, role),
             spelling,
@@ -317,6 +330,9 @@ fn weight_of(spelling: &Spelling, role: Role) -> f32 {
             (Frequency::VeryCommon, _) => 0.45,
             (_, ..=3) => 0.5,
             (Frequency::Common, _) => 0.6,
+            _ if Uses::of(&spelling.text).has(Uses::COMMON_WORD) && spelling.script == Script::Alphabet => {
+                0.7
+            }
             (_, 4) => 0.7,
             (_, 5..=6) => 1.0,
             _ => 1.2,

@@ -1,13 +1,15 @@
-//! Recognizes well-known places. Only a list can tell "Christina Hamburg" from "Christina Cardenas".
+//! Recognizes streets and well-known places. Only a list can tell "Christina Hamburg" from "Christina Cardenas".
 
 use super::name::Token;
+use super::vocabulary::Uses;
 use super::words::{Place, Script, Word};
 use std::sync::LazyLock;
 
 /// The fewest letters of a word that may consist of a name and a place. "Halima" does not end in Lima.
 const COMPOUND_LETTERS_MIN: usize = 7;
 
-/// Large cities, ports and flag states, without their spaces.
+/// Large cities, ports and flag states, without their spaces. Unlike the vocabulary's places, they count even inside a word, or if
+/// they are also personal names.
 const PLACES: &str = "\
     abidjan abudhabi abuja accra addisababa aden aktau aleppo alexandria algeciras algiers alicante almaty amman \
     amsterdam ankara antwerp aqaba ashgabat astana astrakhan asuncion athens auckland baghdad bahamas baku bamako \
@@ -29,6 +31,16 @@ const PLACES: &str = "\
     tangier tanzania tartus tashkent tbilisi tehran telaviv thessaloniki tianjin tijuana tirana togo tokyo toronto \
     trieste tripoli tunis turkey uae valletta valparaiso vancouver varna venezuela veracruz vienna vilnius \
     vladivostok warsaw wonsan yangon yemen yerevan yokohama zagreb zurich";
+
+#[rustfmt::skip]
+const STREET_PREFIXES: &[&str] = &[
+    "alameda", "av", "avda", "avenida", "avenue", "boulevard", "calle", "callejon", "camino", "carrera", "carretera", "chemin", "corso",
+    "jalan", "pasadizo", "pasaje", "paseo", "piazza", "plaza", "praca", "prospekt", "rambla", "rua", "rue", "strada", "travessa", "ulica", "ulitsa", "viale",
+];
+#[rustfmt::skip]
+const STREET_SUFFIXES: &[&str] = &[
+    "allee", "caddesi", "drive", "gasse", "gatan", "laan", "lane", "platz", "road", "sokak", "square", "str", "straat", "strasse", "street", "weg",
+];
 
 /// The places, grouped by [`group_of`].
 static GROUPS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
@@ -59,8 +71,33 @@ pub(super) fn is_place<'a>(first: &str, next: &(impl Iterator<Item = &'a str> + 
 
 /// Whether the first of the tokens name a place.
 pub(super) fn starts_with_place(tokens: &[Token]) -> bool {
+    if tokens
+        .first()
+        .is_some_and(|it| it.uses.has(Uses::PLACE) && !it.uses.has(Uses::PERSONAL_NAME) && !it.is_everyday())
+    {
+        return true;
+    }
     let mut words = tokens.iter().map(|token| &*token.spelling.text);
     words.next().is_some_and(|first| is_place(first, &words))
+}
+
+pub(super) fn precedes_street_name(token: &Token) -> bool {
+    STREET_PREFIXES.contains(&&*token.spelling.text)
+}
+
+pub(super) fn follows_street_name(token: &Token) -> bool {
+    STREET_SUFFIXES.contains(&&*token.spelling.text)
+}
+
+/// Whether the first of the tokens name a street.
+pub(super) fn starts_with_street(tokens: &[Token]) -> bool {
+    let is_compound = |it: &Token| {
+        !it.uses.has(Uses::PERSONAL_NAME) && STREET_SUFFIXES.iter().any(|end| it.spelling.text.ends_with(end))
+    };
+    tokens
+        .first()
+        .is_some_and(|it| precedes_street_name(it) || is_compound(it))
+        || tokens.get(1).is_some_and(follows_street_name)
 }
 
 /// Splits each word that ends in a place, as "KIMHAMBURG" does. Returns `None` if none does.

@@ -6,6 +6,7 @@
 use super::alignment::{Alignment, Pair, Relation};
 use super::lexicon::{is_lineage_particle, is_patronymic};
 use super::name::{Name, Role, Token};
+use super::vocabulary::Uses;
 use super::words::Script;
 use super::{Positions, ends, positions, span};
 
@@ -104,6 +105,9 @@ impl Match<'_> {
 
     /// Whether the names differ by whole words, and what they share cannot identify anybody.
     pub fn is_too_partial(&self) -> bool {
+        if self.is_by_chance() {
+            return true;
+        }
         if self.cut_off.is_none()
             && matches!(self.alignment.pairs[..], [pair] if pair.relation == Relation::Truncated)
         {
@@ -114,7 +118,8 @@ impl Match<'_> {
         if self.alignment.pairs.iter().any(is_embedded)
             && (self.alignment.listed.count_ones() < 2
                 || self.missing() & ends(self.listed.required) != 0
-                    && (self.listed.family == 0 || !self.is_short_name()))
+                    && (self.listed.family == 0 && !self.listed.may_have_two_surnames
+                        || !self.is_short_name()))
         {
             return true;
         }
@@ -228,6 +233,14 @@ impl Match<'_> {
             }
             Relation::Truncated if self.cut_off.is_some() => 0.0,
             Relation::Truncated => 0.15,
+            // Text that is attached to a short name must not add up with the missing words.
+            Relation::TextAfter | Relation::TextBefore
+                if self.missing() != 0
+                    && !self.is_organization()
+                    && !self.query.at(pair.query).any(|it| it.uses.has(Uses::ANY)) =>
+            {
+                0.01
+            }
             Relation::TextAfter | Relation::TextBefore => 0.1,
             Relation::Equivalent => 0.06,
             Relation::Initial if self.is_organization() => 0.15,

@@ -1,10 +1,13 @@
 //! Finds the listed names that a text contains letter for letter.
 //!
-//! This is a substring search, which never interprets the surrounding words, so they cannot hide a name. The score
-//! depends only on the listed name and on how many of its ends touch other letters.
+//! This is a substring search, so no surrounding word can hide a distinctive name. The surroundings matter only for a short
+//! name, which may lie inside another word, and for a ship that is named like a person or a thing.
 
-use super::ordinary::is_ordinary;
+use super::lexicon::{Frequency, LEXICON};
+use super::spelling::Spelling;
+use super::vocabulary::Uses;
 use super::words::{Script, is_ignored, script_of};
+use crate::EntryKind;
 use any_ascii::any_ascii_char;
 use std::collections::HashMap;
 use unicode_normalization::UnicodeNormalization;
@@ -17,6 +20,14 @@ const AMBIGUOUS_ATTACHED: f32 = 0.71;
 /// The fewest letters that rule out chance, by the number of attached ends.
 const ONE_WORD_LETTERS_MIN: [usize; 3] = [5, 6, 7];
 const SEVERAL_WORDS_LETTERS_MIN: [usize; 3] = [3, 5, 6];
+/// Fewer letters that are attached to a short name are no text of their own, but make it another word.
+const ATTACHED_LETTERS_MIN: usize = 3;
+const SHORT_BYTES_MAX: usize = 6;
+/// A name of this length is not there by chance, even if one of its ends lies inside a known word.
+const LONG_BYTES_MIN: usize = 14;
+const SHIP_WORDS: [&str; 11] = [
+    "aircraft", "bunker", "charter", "freight", "imo", "mt", "mv", "ship", "tanker", "vessel", "voyage",
+];
 /// How many letters a Chinese or Korean syllable counts as.
 const SYLLABLE_LETTERS: usize = 2;
 /// A name is stored under the longest of these prefixes that it has.
@@ -26,7 +37,52 @@ struct Pattern<T> {
     folded: Box<str>,
     /// By the number of attached ends.
     scores: [f32; 3],
+    /// Whether it is a ship or an aircraft whose name is one known word.
+    is_namesake: bool,
     id: T,
+}
+
+impl<T> Pattern<T> {
+    /// The highest score that the surroundings of an occurrence allow.
+    fn score_at(&self, text: &str, start: usize) -> f32 {
+        let (before, after) = (&text[..start], &text[start + self.folded.len()..]);
+        let is_letter = |it: char| it.is_ascii_alphabetic();
+        let (first, end) = (
+            before.trim_end_matches(is_letter).len(),
+            text.len() - after.trim_start_matches(is_letter).len(),
+        );
+        let words = &text[first..end];
+        let sides = [
+            (start - first, words.split(' ').next()),
+            (end + after.len() - text.len(), words.rsplit(' ').next()),
+        ];
+        let cuts_word = |(attached, word): (usize, Option<&str>)| {
+            attached > 0
+                && (word.is_some_and(|it| Uses::of(it).has(Uses::ANY))
+                    || attached < ATTACHED_LETTERS_MIN && self.folded.len() <= SHORT_BYTES_MAX)
+        };
+        if self.folded.len() < LONG_BYTES_MIN && sides.into_iter().any(cuts_word) {
+            return AMBIGUOUS_ATTACHED;
+        }
+        let neighbors = [
+            text[..first].split_whitespace().next_back(),
+            text[end..].split_whitespace().next(),
+        ];
+        // Any unknown word may be the surname that follows a given name.
+        let is_given_name = only_word(&self.folded).is_some_and(|it| Uses::of(it).has(Uses::GIVEN_NAME));
+        let continues_name = |word: &str| {
+            let is_known =
+                Uses::of(word).has(Uses::ANY) || LEXICON.legal_forms.iter().any(|(form, _)| *form == [word]);
+            (is_known || is_given_name && word.chars().all(char::is_alphabetic))
+                && !Uses::of(word).has(Uses::LARGE_PLACE)
+                && !SHIP_WORDS.contains(&word)
+        };
+        if self.is_namesake && neighbors.into_iter().flatten().any(continues_name) {
+            AMBIGUOUS
+        } else {
+            1.0
+        }
+    }
 }
 
 /// One occurrence of a listed name.
@@ -54,29 +110,31 @@ impl<T> Contained<T> {
 pub(super) struct VerbatimNames<T>(HashMap<u64, Vec<Pattern<T>>>);
 
 impl<T: Copy> VerbatimNames<T> {
-    pub fn add(&mut self, name: &str, id: T) {
+    pub fn add(&mut self, name: &str, kind: EntryKind, id: T) {
         let folded = fold(name);
         let Some(prefix) = prefixes(folded.as_bytes()).next() else {
             return;
         };
         self.0.entry(prefix).or_default().push(Pattern {
             scores: scores(&folded),
+            is_namesake: matches!(kind, EntryKind::Vessel | EntryKind::Aircraft)
+                && only_word(&folded).is_some_and(|it| Uses::of(it).has(Uses::ANY)),
             folded: folded.into(),
             id,
         });
     }
 
     pub fn find(&self, text: &str) -> Vec<Contained<T>> {
-        let (text, mut found) = (fold(text).into_bytes(), Vec::new());
+        let (text, mut found) = (fold(text), Vec::new());
         let is_letter = |byte: Option<&u8>| usize::from(byte.is_some_and(|it| *it != b' '));
         for start in 0..text.len() {
-            let (before, rest) = text.split_at(start);
+            let (before, rest) = text.as_bytes().split_at(start);
             for pattern in prefixes(rest).filter_map(|it| self.0.get(&it)).flatten() {
                 if let Some(after) = rest.strip_prefix(pattern.folded.as_bytes()) {
                     let attached_ends = is_letter(before.last()) + is_letter(after.first());
                     found.push(Contained {
                         id: pattern.id,
-                        score: pattern.scores[attached_ends],
+                        score: pattern.scores[attached_ends].min(pattern.score_at(&text, start)),
                         is_attached: attached_ends > 0,
                     });
                 }
@@ -91,15 +149,28 @@ fn prefixes(text: &[u8]) -> impl Iterator<Item = u64> {
     prefixes.map(|bytes| bytes.iter().fold(0, |key, byte| key << 8 | u64::from(*byte)))
 }
 
+/// A name's only word of more than two letters. "Anna S" is as much a part of "Anna Schmidt" as "Anna" is.
+fn only_word(folded: &str) -> Option<&str> {
+    let mut words = folded.split(' ').filter(|word| word.len() > 2);
+    words.next().filter(|_| words.next().is_none())
+}
+
+/// Whether a folded word is a number, or a common name, place or everyday word.
+fn is_ordinary(word: &str) -> bool {
+    word.is_ascii()
+        && (Uses::of(word).has(Uses::COMMON)
+            || word.bytes().all(|it| it.is_ascii_digit())
+            || LEXICON.class(word).is_some()
+            || LEXICON.frequency(&Spelling::new(word, Script::Alphabet)) == Frequency::VeryCommon)
+}
+
 fn scores(folded: &str) -> [f32; 3] {
     let letters_of = |character| match script_of(character) {
         Script::Han | Script::Hangul => SYLLABLE_LETTERS,
         Script::Alphabet | Script::Consonantal => usize::from(character != ' '),
     };
     let letters: usize = folded.chars().map(letters_of).sum();
-    // "Anna S" is as much a part of "Anna Schmidt" as "Anna" is.
-    let long_words: Vec<&str> = folded.split(' ').filter(|word| word.len() > 2).collect();
-    let is_ordinary = matches!(long_words[..], [word] if is_ordinary(word));
+    let is_ordinary = only_word(folded).is_some_and(is_ordinary);
     std::array::from_fn(|attached_ends| {
         let is_certain = if folded.contains(' ') {
             letters >= SEVERAL_WORDS_LETTERS_MIN[attached_ends] && (attached_ends == 0 || !is_ordinary)
@@ -116,7 +187,7 @@ fn scores(folded: &str) -> [f32; 3] {
 
 /// Lower-case words with one space between them. Each character is folded alone, so containment is preserved.
 /// Scripts that lose much in transliteration keep their letters.
-fn fold(text: &str) -> String {
+pub(crate) fn fold(text: &str) -> String {
     let mut folded = String::with_capacity(text.len());
     let mut push = |character: char| {
         if character.is_ascii_alphanumeric() {

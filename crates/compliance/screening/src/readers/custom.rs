@@ -205,7 +205,17 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
             row.require_width(header.width())?;
         }
         let name = name_column
-            .map(|column| table.name_in(&row, column))
+            .map(|column| match layout.source {
+                // The publisher's names have line breaks. In a list that a person wrote, one reveals a stray quotation mark.
+                Source::UsCsl
+                    if row.cell(column).contains('\n')
+                        && row.cell(column).matches(',').count() < header.width() / 2 =>
+                {
+                    row.require_width(header.width())
+                        .map(|()| row.cell(column).split_whitespace().collect::<Vec<_>>().join(" "))
+                }
+                _ => table.name_in(&row, column),
+            })
             .transpose()?;
         layout
             .add_row(&mut list, &row, &name.unwrap_or_default())

@@ -46,6 +46,12 @@ pub(super) fn read_csv(
             header.damaged("the header lacks one of Name 1 to Name 6, or Group Type or Designation Type")
         );
     }
+    if header.column(&["uniqueid"]).is_none() {
+        warnings.push(
+            "OFSI's consolidated list closed on 28 January 2026; import the UK Sanctions List instead"
+                .to_owned(),
+        );
+    }
     // A row that is cut inside its last column has the right width, but would have the wrong reference.
     if reference == Some(header.width() - 1) && !ends_in_line_break {
         return Err(ListError::Damaged(

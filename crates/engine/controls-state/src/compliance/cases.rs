@@ -10,13 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Further observations of a case are counted, and remain only in the journal.
 const OBSERVATIONS_MAX: usize = 100;
 
+/// The kind of a finding whose case is cleared as it opens.
+pub const DISMISSED_HIT: &str = "dismissed_hit";
+
 /// Something that screening or monitoring found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finding {
     /// `sanctions_hit`, or the name of a monitoring rule.
     pub kind: String,
-    /// Findings with the same key belong to the same case, as long as it is open.
+    /// Findings with the same key belong to the same case, as long as it is open. One with an empty key gets no case.
     pub key: String,
     /// What the finding stops.
     pub target: Target,
@@ -28,13 +31,27 @@ pub struct Finding {
     pub observation: Observation,
 }
 
+impl Finding {
+    /// Whether the finding needs a person's decision.
+    #[must_use]
+    pub fn opens_case(&self) -> bool {
+        !self.key.is_empty() && self.kind != DISMISSED_HIT
+    }
+
+    /// Whether clearing its case would let the same payment through.
+    #[must_use]
+    pub fn can_be_cleared(&self) -> bool {
+        !self.matches.is_empty()
+    }
+}
+
 /// What a finding stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
     /// The next ledger command's transfer with this id is refused.
     Payment(u128),
-    /// The hold or scheduled transfer with this id cannot be posted or applied.
+    /// The hold or scheduled transfer with this id cannot be posted or applied, or the review of this transfer waits.
     WaitingPayment(u128),
     /// The account with this id is frozen.
     Holder(u128),
@@ -325,8 +342,8 @@ impl Compliance {
     }
 
     pub(super) fn record(&mut self, now: u64, mut last_case_id: u64, findings: &[Finding]) {
-        for finding in findings {
-            if !self.is_new(finding) {
+        for (index, finding) in (0..).zip(findings) {
+            if finding.key.is_empty() || !self.is_new(finding) {
                 continue;
             }
             let latest = self.cases.by_key.get(&finding.key).copied();
@@ -342,7 +359,30 @@ impl Compliance {
                 }
             };
             self.add_to_case(now, id, finding);
+            if !finding.opens_case() {
+                self.dismiss(id, now.saturating_sub(index));
+            }
         }
+    }
+
+    /// Clears a case in the system's name. Closed cases are stored by their time, so each needs its own.
+    fn dismiss(&mut self, id: u64, mut at: u64) {
+        *self.screening.dismissed_hits.get_or_insert(0) += 1;
+        while self.cases.closed.contains_key(&at) {
+            at -= 1;
+        }
+        self.update_case(
+            id,
+            CaseEvent {
+                stamp: Stamp { by: 0, at },
+                step: CaseStep::Clear,
+                note: None,
+            },
+        );
+    }
+
+    pub(crate) fn blocking_cases(&self, transfer: u128) -> impl Iterator<Item = u64> {
+        self.blocked.get(&transfer).into_iter().flatten().copied()
     }
 
     /// Every stored case with its freezes and blocks, by number.

@@ -72,6 +72,17 @@ pub enum ComplianceAction {
     },
     /// Tells all shards the zone of the payment mapping. It moves no limit's day.
     MappingTimeZone(Option<String>),
+    /// Notes that the list from this source has no new edition.
+    CheckList(String),
+    /// Adds an order that lets credits through.
+    FreezePartly {
+        /// The account's id.
+        account: u128,
+        /// Why.
+        reason: String,
+        /// See [`super::PartialFreeze::amount`].
+        amount: Option<u128>,
+    },
     /// Freezes all accounts of a customer, including those that are opened later.
     FreezeCustomer {
         /// The accounts' owner.
@@ -146,9 +157,34 @@ pub enum ComplianceSetting {
     },
     /// Sets whether the accounts of one owner are one customer. It ends no freeze.
     OwnersAreCustomers(bool),
+    /// Lifts or reduces one order.
+    NarrowFreeze {
+        /// The account's id.
+        account: u128,
+        /// The time of the order.
+        order: u64,
+        /// The amount that stays frozen.
+        amount: u128,
+        /// Why.
+        reason: String,
+    },
+    /// Ends the screening of the names that the edition in force has removed.
+    DropRetained {
+        /// The list's publisher.
+        source: String,
+        /// The hash of the edition.
+        sha256: String,
+    },
 }
 
 impl ComplianceSetting {
+    pub(crate) fn needs_review_rules(&self) -> bool {
+        match self {
+            Self::Screening(it) => it.dismisses_by_birth_date || !it.countries.is_empty(),
+            other => matches!(other, Self::NarrowFreeze { .. } | Self::DropRetained { .. }),
+        }
+    }
+
     pub(crate) fn uses_time_zone(&self) -> bool {
         match self {
             Self::Limit { caps, calendar, .. } => {
@@ -160,6 +196,13 @@ impl ComplianceSetting {
 }
 
 impl ComplianceAction {
+    pub(crate) fn needs_review_rules(&self) -> bool {
+        match self {
+            Self::ImportList { list, .. } => list.retained.is_some(),
+            other => matches!(other, Self::CheckList(_) | Self::FreezePartly { .. }),
+        }
+    }
+
     pub(crate) fn is_from_system(&self) -> bool {
         matches!(
             self,

@@ -6,7 +6,7 @@
 
 use super::charges::{Charge, ChargeKey};
 use super::limits::Owner;
-use super::{Caps, Compliance, Counter, Counters, Day, Finding, LimitSubject, Target};
+use super::{Caps, Compliance, Counter, Counters, Day, Finding, Freeze, LimitSubject, Target};
 use ledger::{
     AccountId, AccountNumber, ActorId, Amount, Candidate, Control, Guard, Row, RowKind, Stage, TimestampNs,
     Transfer, TransferFlags as Flags, TransferId,
@@ -40,6 +40,7 @@ pub struct Usage {
 #[derive(Debug, Default)]
 struct AccountCache {
     account_revision: u64,
+    has_frozen_amounts: bool,
     /// By account number.
     rules: Vec<Option<AccountRule>>,
     /// The distinct caps, and the index of each.
@@ -51,6 +52,7 @@ struct AccountCache {
 enum AccountRule {
     Free,
     Frozen,
+    DebitsFrozen,
     /// An index into [`AccountCache::caps`].
     Limited(u32),
 }
@@ -125,6 +127,16 @@ impl Usage {
     /// Until it is called with `None`, guards refuse nothing, and count transfers as of the time given.
     pub fn set_replayed(&mut self, first_booked_at: Option<TimestampNs>) {
         self.first_booked_at = first_booked_at;
+    }
+
+    /// See [`Guard::frozen_amount`]. No freeze stops a replay.
+    #[must_use]
+    pub fn frozen_amount(&self, compliance: &Compliance, account: AccountId) -> Amount {
+        Amount(if self.first_booked_at.is_some() {
+            0
+        } else {
+            compliance.frozen_amount(account.0)
+        })
     }
 
     /// The guard for one command of `actor`, or `None` if no control could refuse anything.
@@ -277,6 +289,7 @@ impl Usage {
         if self.cache.account_revision != compliance.account_revision {
             self.cache = AccountCache {
                 account_revision: compliance.account_revision,
+                has_frozen_amounts: compliance.freezes.values().any(|it| it.amount() > 0),
                 ..AccountCache::default()
             };
         }
@@ -316,7 +329,8 @@ impl AccountCache {
         id: AccountId,
     ) -> AccountRule {
         let rule = match compliance.limit_for(ledger, LimitSubject::Account(id.0)) {
-            _ if compliance.freeze(id.0).is_some() => AccountRule::Frozen,
+            _ if compliance.freeze(id.0).is_some_and(Freeze::is_total) => AccountRule::Frozen,
+            _ if compliance.freeze(id.0).is_some_and(Freeze::stops_debits) => AccountRule::DebitsFrozen,
             None => AccountRule::Free,
             Some((_, caps)) => AccountRule::Limited(*self.caps_indexes.entry(*caps).or_insert_with(|| {
                 self.caps.push(*caps);
@@ -436,7 +450,7 @@ impl<'a> CommandGuard<'a> {
         }
         match rule(candidate.debit, transfer.debit_account_id) {
             AccountRule::Free => Ok(None),
-            AccountRule::Frozen => Err(Control::Compliance),
+            AccountRule::Frozen | AccountRule::DebitsFrozen => Err(Control::Compliance),
             AccountRule::Limited(index) => Ok(Some(index)),
         }
     }
@@ -487,6 +501,14 @@ impl Guard for CommandGuard<'_> {
             self.store(counted, candidate);
         }
         Ok(())
+    }
+
+    #[inline]
+    fn frozen_amount(&self, account: AccountId) -> Amount {
+        match self.usage.cache.has_frozen_amounts {
+            true => self.usage.frozen_amount(self.compliance, account),
+            false => Amount(0),
+        }
     }
 
     fn hold_resolved(&mut self, hold: TransferId, posted: Amount) {

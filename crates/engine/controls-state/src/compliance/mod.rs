@@ -17,6 +17,7 @@ mod customers;
 mod decisions;
 mod guard;
 mod limits;
+mod partial_freezes;
 mod refusal;
 mod settings;
 
@@ -24,15 +25,18 @@ pub use bank_accounts::exempt_accounts;
 pub use calendar::{Calendar, Day};
 pub use case_table::CaseOutline;
 pub(crate) use case_table::merge;
-pub use cases::{CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, Finding, Observation, Target};
+pub use cases::{
+    CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, DISMISSED_HIT, Finding, Observation, Target,
+};
 pub use chart::{CHART_SINCE, ChartEntry};
 pub use command::{ComplianceAction, ComplianceSetting};
 pub(crate) use customers::customer_freeze_item;
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};
 pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
+pub use partial_freezes::PartialFreeze;
 pub use refusal::ComplianceRefusal;
-pub(crate) use settings::freeze_item;
+pub(crate) use settings::{freeze_item, removal_item};
 
 use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
@@ -53,7 +57,7 @@ pub struct Compliance {
     /// By account id.
     #[serde(with = "pairs")]
     freezes: Map<u128, Freeze>,
-    /// The cases that block a hold or a scheduled transfer, by its id.
+    /// The cases that block a hold, a scheduled transfer or a transfer in review, by its id.
     #[serde(with = "pairs")]
     blocked: Map<u128, BTreeSet<u64>>,
     cases: cases::Cases,
@@ -89,6 +93,9 @@ pub struct Screening {
     pub settings: ScreeningSettings,
     /// Random text that is hashed with each name. The first import chooses it.
     pub salt: String,
+    /// The number of [`DISMISSED_HIT`] cases so far, if there were any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dismissed_hits: Option<u32>,
 }
 
 /// How names are screened.
@@ -99,6 +106,22 @@ pub struct ScreeningSettings {
     pub threshold_percent: Option<u8>,
     /// Metadata fields that are screened in addition to the built-in ones.
     pub fields: BTreeSet<String>,
+    /// The rules for payments, by a country's ISO 3166 code or a territory's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub countries: BTreeMap<String, CountryAction>,
+    /// Whether the date of birth in an account's metadata can dismiss a hit on its holder.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dismisses_by_birth_date: bool,
+}
+
+/// What becomes of a payment that involves a country. A later variant is stricter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CountryAction {
+    /// It is a hit that an officer can clear.
+    Review,
+    /// It is refused, whatever an officer decides.
+    Refuse,
 }
 
 /// What the state knows of a sanctions list. Its entries are in the journal.
@@ -115,6 +138,10 @@ pub struct ListSummary {
     pub names: u32,
     /// SHA-256 of the encoded list, in hexadecimal.
     pub sha256: String,
+    /// Set while the names that this edition has removed stay in force: the number of the entries that hold them, which follow the
+    /// edition's own in the journal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained: Option<u32>,
 }
 
 /// A list in force.
@@ -124,6 +151,17 @@ pub struct StoredList {
     pub summary: ListSummary,
     /// Who imported it and when. The journal entry at that time holds the list.
     pub imported: Stamp,
+    /// When the same edition was last imported again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked_at: Option<u64>,
+}
+
+impl StoredList {
+    /// When somebody last looked for a new edition, in nanoseconds since the epoch.
+    #[must_use]
+    pub fn last_check(&self) -> u64 {
+        self.checked_at.unwrap_or(self.imported.at)
+    }
 }
 
 /// Who did something, and when.
@@ -147,6 +185,9 @@ pub struct Freeze {
     /// The frozen customer to whom the account belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub customer: Option<u128>,
+    /// The orders that let credits through.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partial: Vec<PartialFreeze>,
 }
 
 impl Freeze {
@@ -158,13 +199,14 @@ impl Freeze {
     }
 
     fn has_cause(&self) -> bool {
-        self.order.is_some() || !self.cases.is_empty() || self.customer.is_some()
+        self.is_total() || !self.partial.is_empty()
     }
 
     /// Removes the causes that concern this account or customer alone.
     fn lift(&mut self) {
         self.order = None;
         self.cases.clear();
+        self.partial.clear();
     }
 }
 
@@ -280,6 +322,7 @@ impl Compliance {
                 let stored = StoredList {
                     summary: list.clone(),
                     imported: stamp,
+                    checked_at: None,
                 };
                 self.screening.lists.insert(list.source.clone(), stored);
                 self.screening.revision += 1;
@@ -313,6 +356,23 @@ impl Compliance {
                     freeze.order = Some((stamp, reason.clone()))
                 });
             }
+            ComplianceAction::FreezePartly {
+                account,
+                reason,
+                amount,
+            } => {
+                let order = PartialFreeze {
+                    ordered: stamp,
+                    reason: reason.clone(),
+                    amount: *amount,
+                };
+                self.edit_freeze(now, *account, |freeze| freeze.partial.push(order));
+            }
+            ComplianceAction::CheckList(source) => {
+                if let Some(list) = self.screening.lists.get_mut(source) {
+                    list.checked_at = Some(now);
+                }
+            }
             ComplianceAction::FreezeCustomer { owner, reason } => {
                 self.edit_customer_freeze(now, *owner, |freeze| freeze.order = Some((stamp, reason.clone())));
             }
@@ -330,7 +390,7 @@ impl Compliance {
     /// Begins or ends the freeze of hit holders on an added shard, for the time until shard 0 has opened their cases.
     pub(crate) fn freeze_until_recorded(&mut self, now: u64, findings: &[Finding], is_waiting: bool) {
         const NO_CASE_YET: u64 = 0;
-        for finding in findings {
+        for finding in findings.iter().filter(|it| it.opens_case()) {
             if let Target::Holder(account) = finding.target {
                 self.edit_freeze(now, account, |freeze| {
                     freeze.cases.remove(&NO_CASE_YET);

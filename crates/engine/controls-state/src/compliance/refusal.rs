@@ -6,7 +6,7 @@ use super::{
 };
 use std::fmt;
 
-/// Every snapshot holds the open cases. Beyond this many, a request with a hit is refused without a case.
+/// Every snapshot holds the open cases. Beyond this many, a payment with a hit is refused without a case.
 const OPEN_CASES_MAX: usize = 100_000;
 /// Monitoring stops earlier, so that its alerts never crowd out sanctions hits.
 const OPEN_CASES_MAX_FOR_MONITORING: usize = 50_000;
@@ -38,6 +38,10 @@ pub enum ComplianceRefusal {
     Outdated,
     FrozenWithCustomer,
     OwnersAreNotCustomers,
+    TooManyOrders,
+    NoSuchOrder,
+    NotNarrower,
+    CountryRulesNeedList,
 }
 
 use ComplianceRefusal as Refusal;
@@ -81,7 +85,9 @@ impl Compliance {
                 *sequence == self.next_reconciliation_sequence(*account),
                 Refusal::Outdated,
             ),
+            ComplianceAction::FreezePartly { account, .. } => self.check_partial_freeze(*account),
             ComplianceAction::FinishRescreen { .. }
+            | ComplianceAction::CheckList(_)
             | ComplianceAction::Freeze { .. }
             | ComplianceAction::FreezeCustomer { .. }
             | ComplianceAction::MappingTimeZone(_) => Ok(()),
@@ -116,7 +122,8 @@ impl Compliance {
             true => OPEN_CASES_MAX_FOR_MONITORING,
             false => OPEN_CASES_MAX,
         };
-        findings.is_empty() || self.open_case_count() + findings.len() <= limit
+        let count = findings.iter().filter(|it| it.opens_case()).count();
+        count == 0 || self.open_case_count() + count <= limit
     }
 
     /// How many more cases monitoring may open.
@@ -155,8 +162,26 @@ impl Compliance {
     pub(crate) fn check_setting(&self, now: u64, setting: &ComplianceSetting) -> Result<(), Refusal> {
         match setting {
             ComplianceSetting::RemoveList(source) => {
-                require(self.screening.lists.contains_key(source), Refusal::NoSuchList)
+                require(self.screening.lists.contains_key(source), Refusal::NoSuchList)?;
+                require(
+                    self.screening.lists.len() > 1 || self.screening.settings.countries.is_empty(),
+                    Refusal::CountryRulesNeedList,
+                )
             }
+            ComplianceSetting::Screening(settings) => require(
+                self.screening.is_on() || settings.countries.is_empty(),
+                Refusal::CountryRulesNeedList,
+            ),
+            ComplianceSetting::DropRetained { source, sha256 } => {
+                let list = self.screening.lists.get(source).ok_or(Refusal::NoSuchList)?;
+                require(list.summary.sha256 == *sha256, Refusal::Outdated)
+            }
+            ComplianceSetting::NarrowFreeze {
+                account,
+                order,
+                amount,
+                ..
+            } => self.check_narrowing(*account, *order, *amount),
             ComplianceSetting::Limit {
                 ledger,
                 subject,
@@ -185,8 +210,7 @@ impl Compliance {
                 require(*cutoff <= now, Refusal::CutoffInFuture)?;
                 require(*cutoff > self.closed_before(), Refusal::CutoffIsClosed)
             }
-            ComplianceSetting::Screening(_)
-            | ComplianceSetting::Limit { .. }
+            ComplianceSetting::Limit { .. }
             | ComplianceSetting::Monitoring(_)
             | ComplianceSetting::TimeZone(_)
             | ComplianceSetting::Chart(_)
@@ -209,6 +233,10 @@ impl fmt::Display for ComplianceRefusal {
                  force first"
             }
             Self::NoSuchList => "no list from this source is in force",
+            Self::CountryRulesNeedList => "country rules need a sanctions list in force; import a list, or remove the rules",
+            Self::TooManyOrders => "an account has at most 100 partial freezes",
+            Self::NoSuchOrder => "order: the account has no such freeze; see `shanraq account frozen`",
+            Self::NotNarrower => "amount: must be less than the order freezes; add an order to freeze more",
             Self::NoSuchLimit => "there is no such limit",
             Self::NoSuchCase => "there is no such case",
             Self::CaseIsClosed => "the case is already closed",

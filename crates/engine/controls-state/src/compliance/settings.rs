@@ -1,14 +1,18 @@
 //! Applies the changes that may need a second person, and describes them for the approver.
 
 use super::{
-    CaseEvent, CaseStep, Compliance, ComplianceSetting, Freeze, LimitSubject, Period, ScreeningSettings,
-    Stamp, chart, customer_freeze_item,
+    CaseEvent, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject, Period,
+    ScreeningSettings, Stamp, chart, customer_freeze_item,
 };
 use access::Access;
 use ledger::ActorId;
 
 pub(crate) fn freeze_item(account: u128) -> String {
     format!("freeze of account {account}")
+}
+
+pub(crate) fn removal_item(source: &str) -> String {
+    format!("names that the sanctions list {source} has removed")
 }
 
 impl ComplianceSetting {
@@ -19,7 +23,8 @@ impl ComplianceSetting {
             Self::RemoveList(source) => format!("sanctions list {source}"),
             Self::Limit { ledger, subject, .. } => format!("limit of {subject} in ledger {ledger}"),
             Self::ClearHit { case, .. } | Self::ReopenHit { case, .. } => format!("sanctions case {case}"),
-            Self::Unfreeze { account, .. } => freeze_item(*account),
+            Self::DropRetained { source, .. } => removal_item(source),
+            Self::Unfreeze { account, .. } | Self::NarrowFreeze { account, .. } => freeze_item(*account),
             Self::UnfreezeCustomer { owner, .. } => customer_freeze_item(*owner),
             Self::OwnersAreCustomers(_) => "meaning of an account's owner".to_owned(),
             Self::TimeZone(_) => "time zone".to_owned(),
@@ -41,11 +46,21 @@ impl Compliance {
                 self.screening.settings = settings.clone();
             }
             ComplianceSetting::RemoveList(source) => {
-                // Fewer names cannot give a new hit.
-                self.screening.rescreened += u64::from(!self.screening.is_rescreen_due());
-                self.screening.revision += 1;
+                self.revise_without_rescreen();
                 self.screening.lists.remove(source);
             }
+            ComplianceSetting::DropRetained { source, .. } => {
+                self.revise_without_rescreen();
+                if let Some(list) = self.screening.lists.get_mut(source) {
+                    list.summary.retained = None;
+                }
+            }
+            ComplianceSetting::NarrowFreeze {
+                account,
+                order,
+                amount,
+                ..
+            } => self.edit_freeze(now, *account, |freeze| freeze.narrow(*order, *amount)),
             ComplianceSetting::Limit {
                 ledger,
                 subject,
@@ -103,6 +118,12 @@ impl Compliance {
         }
     }
 
+    /// Fewer names cannot give a new hit.
+    fn revise_without_rescreen(&mut self) {
+        self.screening.rescreened += u64::from(!self.screening.is_rescreen_due());
+        self.screening.revision += 1;
+    }
+
     /// The text of the item before and after a change.
     pub(crate) fn describe_change(&self, access: &Access, setting: &ComplianceSetting) -> (String, String) {
         let or_off = |rules: Option<&str>| rules.unwrap_or("off").to_owned();
@@ -110,7 +131,15 @@ impl Compliance {
             ComplianceSetting::Screening(settings) => {
                 (describe(&self.screening.settings), describe(settings))
             }
-            ComplianceSetting::RemoveList(_) => ("in force".to_owned(), String::new()),
+            ComplianceSetting::NarrowFreeze {
+                account,
+                order,
+                amount,
+                reason,
+            } => self.describe_narrowing(*account, *order, *amount, reason),
+            ComplianceSetting::RemoveList(_) | ComplianceSetting::DropRetained { .. } => {
+                ("in force".to_owned(), String::new())
+            }
             ComplianceSetting::Limit {
                 ledger,
                 subject,
@@ -174,7 +203,18 @@ fn describe(settings: &ScreeningSettings) -> String {
     let threshold = settings.threshold_percent;
     let threshold = threshold.map_or("default".to_owned(), |percent| format!("{percent} %"));
     let fields = settings.fields.iter().map(|field| format!("\nfield {field}"));
-    format!("threshold {threshold}{}", fields.collect::<String>())
+    let countries = settings.countries.iter().map(|(place, action)| match action {
+        CountryAction::Review => format!("\nreview payments that involve {place:?}"),
+        CountryAction::Refuse => format!("\nrefuse payments that involve {place:?}"),
+    });
+    let mut text = format!("threshold {threshold}");
+    text.extend(fields.chain(countries));
+    text.extend(
+        settings
+            .dismisses_by_birth_date
+            .then_some("\na holder's date of birth dismisses namesakes"),
+    );
+    text
 }
 
 fn format_time(nanoseconds: u64) -> String {

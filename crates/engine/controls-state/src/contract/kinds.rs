@@ -28,6 +28,8 @@ impl Action {
     pub fn kind(&self) -> Kind {
         match self {
             Self::Set(setting) => setting.kind(),
+            Self::Propose(new) if new.wait == crate::WaitKind::Review => Kind::Review,
+            Self::EndReview { .. } => Kind::EndReview,
             Self::Propose(_) => Kind::Propose,
             Self::Approve { .. } | Self::Executed { .. } | Self::UseApproval { .. } => Kind::Approve,
             Self::Reject { .. } => Kind::Reject,
@@ -41,11 +43,12 @@ impl Action {
             Self::Notarize { .. } => Kind::Notarize,
             Self::Compliance(action) => match action {
                 ComplianceAction::ImportList { .. } => Kind::ImportList,
+                ComplianceAction::CheckList(_) => Kind::CheckList,
                 ComplianceAction::FinishRescreen { .. } => Kind::Rescreen,
                 ComplianceAction::Record(_) => Kind::Finding,
                 ComplianceAction::UpdateCase { .. } | ComplianceAction::ConfirmHit { .. } => Kind::UpdateCase,
                 ComplianceAction::RevokeClearance { .. } => Kind::RevokeClearance,
-                ComplianceAction::Freeze { .. } => Kind::Freeze,
+                ComplianceAction::Freeze { .. } | ComplianceAction::FreezePartly { .. } => Kind::Freeze,
                 ComplianceAction::FreezeCustomer { .. } => Kind::FreezeCustomer,
                 ComplianceAction::RecordTrialBalance { .. } => Kind::TrialBalance,
                 ComplianceAction::Reconcile { .. } => Kind::Reconcile,
@@ -82,10 +85,10 @@ impl Setting {
             Self::Audit { .. } => Kind::AuditSettings,
             Self::Compliance(setting) => match setting {
                 ComplianceSetting::Screening(_) => Kind::ScreeningSettings,
-                ComplianceSetting::RemoveList(_) => Kind::RemoveList,
+                ComplianceSetting::RemoveList(_) | ComplianceSetting::DropRetained { .. } => Kind::RemoveList,
                 ComplianceSetting::Limit { .. } => Kind::Limit,
                 ComplianceSetting::ClearHit { .. } | ComplianceSetting::ReopenHit { .. } => Kind::ClearHit,
-                ComplianceSetting::Unfreeze { .. } => Kind::Unfreeze,
+                ComplianceSetting::Unfreeze { .. } | ComplianceSetting::NarrowFreeze { .. } => Kind::Unfreeze,
                 ComplianceSetting::UnfreezeCustomer { .. } => Kind::UnfreezeCustomer,
                 ComplianceSetting::OwnersAreCustomers(_) => Kind::CustomerSetting,
                 ComplianceSetting::Monitoring(_) => Kind::MonitoringRules,

@@ -94,6 +94,10 @@ contracts! {
         Internal, Replicated, Never(APPROVAL_STEP), None, Proposal;
     Reject "Reject or withdraw a proposal":
         Carried(Rejections), Replicated, Never(RESTRICTS), StaffText, Proposal;
+    Review "Let a payment with a hit wait for review":
+        Carried(Reviews), Replicated, Never("books nothing"), AccountKey, None;
+    EndReview "Release or refuse a payment in review":
+        Carried(Reviews), Replicated, System, None, None;
     AllowOperation "Allow an operation beforehand":
         Internal, Replicated, Always, AccountKey, None;
     Exception "Record an exception, or a suspected intrusion and its suspensions":
@@ -111,10 +115,12 @@ contracts! {
     Notarize "Notarize a statement":
         Undone, FirstOnly, Never(RECORDS), None, None;
     ImportList "Import a sanctions list":
-        Carried(Lists), Replicated, Beforehand("it removes names from the bank's own list"), None, None;
-    RemoveList "Remove a sanctions list":
+        Carried(Lists), Replicated, Beforehand("it replaces the bank's own list, and cannot retain the removed names"), None, None;
+    CheckList "Note that a list has no new edition":
+        Internal, Replicated, Never(RECORDS), None, None;
+    RemoveList "Remove a sanctions list, or names from it":
         Carried(Lists), Replicated, Always, None, None;
-    ScreeningSettings "Set the threshold and fields of screening":
+    ScreeningSettings "Set the threshold, fields and country rules of screening":
         Carried(Screening), Replicated, Always, None, None;
     Rescreen "Finish a rescreen":
         Internal, Replicated, System, None, None;
@@ -128,7 +134,7 @@ contracts! {
         Carried(ComplianceCases), Replicated, Never(RESTRICTS), StaffText, Case;
     Freeze "Freeze an account":
         Carried(Freezes), Replicated, Never(RESTRICTS), StaffText, Account;
-    Unfreeze "Unfreeze an account":
+    Unfreeze "Unfreeze an account, or narrow its freeze":
         Carried(Freezes), Replicated, Always, StaffText, Account;
     FreezeCustomer "Freeze a customer":
         Carried(Freezes), Replicated, Never(RESTRICTS), StaffText, Account;

@@ -1,7 +1,7 @@
 //! The commands about lost history. The journal stores them as JSON, so field names and order are part of the disk
 //! format.
 
-use crate::compliance::{CarriedCase, Confirmation, Revocation, Stamp, StoredList};
+use crate::compliance::{CarriedCase, Confirmation, PartialFreeze, Revocation, Stamp, StoredList};
 use crate::privacy::{PrivacyAction, PrivacySetting};
 use crate::{Case, Proposal, Setting};
 use serde::{Deserialize, Serialize};
@@ -61,6 +61,11 @@ pub enum Restriction {
     Rejection(Box<Proposal>),
     Setting(Setting),
     Privacy(PrivacyChange),
+    Review(Box<Proposal>),
+    PartialFreeze {
+        account: u128,
+        order: PartialFreeze,
+    },
     CustomerFreeze {
         owner: u128,
         ordered: Stamp,
@@ -71,6 +76,11 @@ pub enum Restriction {
 impl Restriction {
     pub(crate) fn first_rules_version(&self) -> u32 {
         match self {
+            Self::Review(_) | Self::PartialFreeze { .. } => crate::REVIEWS_SINCE,
+            Self::Rejection(proposal) if !proposal.request.wait.is_disclosed() => crate::REVIEWS_SINCE,
+            Self::List { list, .. } if list.checked_at.is_some() || list.summary.retained.is_some() => {
+                crate::REVIEWS_SINCE
+            }
             Self::CustomerFreeze { .. } => ledger::PARTIES_SINCE,
             Self::ComplianceCase(case) if !case.frozen_customers.is_empty() => ledger::PARTIES_SINCE,
             Self::Setting(setting) => setting.first_rules_version().max(ledger::RECOVERY_SINCE),

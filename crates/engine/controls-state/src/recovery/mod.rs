@@ -285,6 +285,17 @@ impl Controls {
                 subject,
                 suspension,
             } => self.add_suspension(now, *kind, subject, suspension),
+            Restriction::Review(review) => self.carry_review(now, review),
+            Restriction::PartialFreeze { account, order } => {
+                let freeze = ComplianceAction::FreezePartly {
+                    account: *account,
+                    reason: order.reason.clone(),
+                    amount: order.amount,
+                };
+                self.outdate_unfreezing(now, &freeze);
+                self.compliance
+                    .apply(order.ordered.at, order.ordered.by, last_case, &freeze);
+            }
             Restriction::Rejection(proposal) => self.carry_rejection(proposal),
             Restriction::Setting(crate::Setting::Approval(rules)) => {
                 // The case about turning approval on is carried by itself.
@@ -323,6 +334,10 @@ impl Controls {
             }
             self.fork(now);
             self.recovery.replays = Map::default();
+            if gap.cause != GapCause::Restore {
+                // A review may have been withdrawn in blocks that nobody can read.
+                self.outdate_proposals(now, crate::reviews::HISTORY_ITEM);
+            }
             if self.is_sharded {
                 // This vetoes the cross-shard chains that were undecided, so that only the replay decides them.
                 self.compliance.outdate_screening();

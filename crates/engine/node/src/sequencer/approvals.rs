@@ -1,14 +1,14 @@
 //! Enforces two-person approval: turns a protected request into a proposal, and follows an approval with the
 //! proposed command in the same block.
 
-use super::Sequencer;
 use super::dedicated_blocks::DedicatedEntry;
+use super::{CommandWrite, Sequencer};
 use crate::reads::DeferredReply;
 use crate::reply::ReplySender;
 use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::Finding;
-use controls::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
+use controls::{Action, Content, Exception, GuardedCommand, NewProposal, REVIEWS_SINCE, Reason};
 use ledger::{ActorId, Archive, EventMetadata, TimestampNs};
 use state::Command;
 
@@ -71,6 +71,39 @@ impl<A: Archive> Sequencer<A> {
             .map(Some)
     }
 
+    /// Stores a request for transfers as a review, unless it waits already. The reply names no proposal at the cap of reviews.
+    pub(super) fn begin_review(&mut self, now: TimestampNs, write: CommandWrite) -> Result<(), NodeError> {
+        let CommandWrite {
+            command,
+            preconditions,
+            reply,
+            ..
+        } = write;
+        let reason = self
+            .state
+            .approval_requirement(&self.history, now, command.guarded())?
+            .unwrap_or(Reason::Review);
+        let content = command
+            .guarded()
+            .to_content(self.state.access())
+            .filter(|_| self.state.rules_version() >= REVIEWS_SINCE);
+        let not_stored = SubmitError::ApprovalRequired {
+            reason,
+            proposal: None,
+        };
+        let rejection = match (self.rejection_for(&command), content) {
+            (None, Some(content)) => {
+                match self.propose(now, command.actor(), content, reason, preconditions.as_deref())? {
+                    SubmitError::ControlsRefused(_) => not_stored,
+                    stored => stored,
+                }
+            }
+            _ => not_stored,
+        };
+        self.send_when_durable(DeferredReply::Rejection(reply, rejection));
+        Ok(())
+    }
+
     fn apply_unless_refused(
         &mut self,
         now: TimestampNs,
@@ -123,6 +156,7 @@ impl<A: Archive> Sequencer<A> {
                 reason,
                 api_key: proposer.api_key,
                 approver_part: proposer.approver_part,
+                wait: proposer.wait,
             };
             if let Some(rejection) =
                 self.apply_unless_refused(now, maker, Action::Propose(Box::new(proposal)))?

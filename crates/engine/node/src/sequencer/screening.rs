@@ -58,12 +58,15 @@ impl<A: Archive> Sequencer<A> {
                 _ => {}
             }
         }
-        Ok(
-            match has_room || hits.payments.is_empty() && hits.holders.is_empty() {
-                true => Ok(hits),
-                false => Err(SubmitError::ScreeningUnavailable),
-            },
-        )
+        if !has_room {
+            let has_rules = self.state.rules_version() >= controls::REVIEWS_SINCE;
+            // A freeze needs its case, but a payment can be refused without one.
+            if !hits.holders.is_empty() || !has_rules && !hits.payments.is_empty() {
+                return Ok(Err(SubmitError::ScreeningUnavailable));
+            }
+            hits.payments.iter_mut().for_each(|it| it.key.clear());
+        }
+        Ok(Ok(hits))
     }
 
     fn is_unused(&self, id: TransferId) -> Result<bool, NodeError> {

@@ -47,6 +47,8 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         status: visible.status.name().to_owned(),
         kind: kind.to_owned(),
         reason: match proposal.request.reason {
+            _ if !visible.shows_reason => "review",
+            Reason::Review => "review",
             Reason::Amount => "amount",
             Reason::DailyTotal => "daily_total",
             Reason::ProtectedChange => "protected_change",
@@ -54,10 +56,15 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         .to_owned(),
         maker: user_name(&access, proposal.maker).unwrap_or_default(),
         created: Uint64(proposal.created_at),
-        expires: Uint64(proposal.expires_at()),
+        expires: Uint64(match visible.shows_reason {
+            true => proposal.expires_at(),
+            false => proposal.undisclosed_expiry(state.gateway.ledger_time()),
+        }),
         hash: shown.map(|it| it.request.hash.clone()),
         obstacle: visible.obstacle.clone(),
-        decided_by: decision.and_then(|it| user_name(&access, it.by)),
+        decided_by: decision
+            .filter(|_| visible.shows_reason)
+            .and_then(|it| user_name(&access, it.by)),
         decided: decision.map(|it| Uint64(it.at)),
         note: decision.map(|it| it.note.clone()).filter(|note| !note.is_empty()),
         key_part: visible.approver_part.clone(),

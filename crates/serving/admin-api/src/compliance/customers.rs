@@ -185,8 +185,18 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<Customer> 
     json_response(&existing_customer(&state, &call, &input.path_value).await?)
 }
 
+fn reason_of(change: ChangeFreeze) -> Result<String, ApiError> {
+    match change.partial_field() {
+        Some(field) => Err(crate::shared::invalid_field(
+            field,
+            "is only for the freeze of one account",
+        )),
+        None => Ok(change.reason.0),
+    }
+}
+
 async fn freeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> RestResult<Customer> {
-    let reason = input.read(&state, &call).await?.parse()?.reason.0;
+    let reason = reason_of(input.read(&state, &call).await?.parse()?)?;
     let owner = existing_customer(&state, &call, &input.path_value).await?.owner.0;
     state
         .gateway
@@ -196,7 +206,7 @@ async fn freeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> 
 }
 
 async fn unfreeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> RestResult<Customer> {
-    let reason = input.read(&state, &call).await?.parse()?.reason.0;
+    let reason = reason_of(input.read(&state, &call).await?.parse()?)?;
     let customer = existing_customer(&state, &call, &input.path_value).await?;
     let owner = customer.owner.0;
     if customer.frozen {

@@ -14,10 +14,13 @@ use api_types::compliance::screening::{
     ListEdition, ListImport, ListInForce, SanctionsHit, ScreenName, ScreenedName, ScreeningStatus,
     SetScreening,
 };
-use api_types::values::{List, Uint64};
+use api_types::values::{List, ShortText, Uint64};
 use auth::Permission;
-use controls::compliance::{ComplianceAction, ComplianceSetting, ListSummary, ScreeningSettings};
+use controls::compliance::{
+    ComplianceAction, ComplianceSetting, CountryAction, ListSummary, ScreeningSettings,
+};
 use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
+use std::collections::BTreeMap;
 
 /// Below this, almost every name would be a hit.
 const THRESHOLD_PERCENT_MIN: u32 = 60;
@@ -29,7 +32,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Writer, Permission::Compliance, "getScreening", "Get the sanctions lists in force, and the settings of screening.")
             .rest(RestBinding::new("GET", "/v1/screening"))
             .handler(get),
-        Operation::new(Writer, Permission::Compliance, "setScreening", "Change the threshold or the screened fields, and rescreen.")
+        Operation::new(Writer, Permission::Compliance, "setScreening", "Change the threshold, the screened fields or the country rules, and rescreen.")
             .changes_state().long_running()
             .rest(RestBinding::new("PUT", "/v1/screening").max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
             .handler(set),
@@ -60,6 +63,17 @@ pub(super) fn list_edition(list: ListSummary) -> ListEdition {
     }
 }
 
+fn edition_warnings(state: &ApiState, list: &ListSummary) -> Vec<String> {
+    let ListSummary {
+        source, published, ..
+    } = list;
+    let published = compliance::outdated_edition(list, state.gateway.ledger_time().0).and(published.as_ref());
+    let old = published
+        .map(|date| format!("the {source} list was published on {date}; download its current edition"));
+    let retained = list.retained.map(|_| format!("the names that the {source} list has removed stay in force until a second person agrees; see `shanraq approval list`"));
+    old.into_iter().chain(retained).collect()
+}
+
 fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
     let (controls, access) = (
         state.gateway.controls(call.auth_request())?,
@@ -69,6 +83,7 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
     let lists = screening.lists.values().map(|list| ListInForce {
         edition: list_edition(list.summary.clone()),
         imported: Uint64(list.imported.at),
+        checked: list.checked_at.map(Uint64),
         imported_by: user_name(&access, list.imported.by),
     });
     // OFAC's list has more than two names per entry, but its CSV edition keeps the aliases in a second file.
@@ -85,6 +100,19 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
         total: Uint64(it.total),
         unnamed: Uint64(it.unnamed),
     };
+    let places = |action| {
+        screening
+            .settings
+            .countries
+            .iter()
+            .filter(|(_, it)| **it == action)
+            .map(|(place, _)| place.clone())
+            .collect()
+    };
+    let list_warnings = screening
+        .lists
+        .values()
+        .flat_map(|it| edition_warnings(state, &it.summary));
     let default_percent = (DEFAULT_THRESHOLD * 100.0).round() as u32;
     Ok(ScreeningStatus {
         enabled: screening.is_on(),
@@ -96,8 +124,16 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
             .threshold_percent
             .map_or(default_percent, u32::from),
         fields: screening.settings.fields.iter().cloned().collect(),
+        refused_countries: places(CountryAction::Refuse),
+        reviewed_countries: places(CountryAction::Review),
+        dismiss_by_birth_date: screening.settings.dismisses_by_birth_date,
+        dismissed_hits: screening.dismissed_hits.unwrap_or(0),
         lists: lists.collect(),
-        warnings: warning.into_iter().chain(load_warning).collect(),
+        warnings: warning
+            .into_iter()
+            .chain(load_warning)
+            .chain(list_warnings)
+            .collect(),
         imports: Vec::new(),
     })
 }
@@ -164,36 +200,43 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     if list.is_extended && !(is_dry_run && can_extend) {
         state.gateway.require_extended_lists(call.auth_request())?;
     }
-    let service = state.gateway.screening_service(call.auth_request())?;
     let controls = state.gateway.controls(call.auth_request())?;
-    let in_force = controls.compliance().screening().lists.get(&list.summary.source);
-    let mut removed = Vec::new();
-    if in_force.is_none_or(|it| it.summary != list.summary) || service.cannot_load_lists() {
-        // An import is how an unreadable list is repaired.
-        match service
-            .removed_by_import(&list.summary.source, &list.encoded)
-            .await
-        {
-            Ok(values) => removed = values,
-            Err(error) => list
-                .warnings
-                .push(format!("the removed names are unknown: {error}")),
-        }
-        let salt = format!("{:032x}", rand::random::<u128>());
-        let action = ComplianceAction::ImportList {
-            list: list.summary.clone(),
-            salt,
-            is_forced,
-        };
-        if is_dry_run {
-            service.check_import(action)?;
-        } else {
+    let in_force = controls
+        .compliance()
+        .screening()
+        .lists
+        .get(&list.summary.source)
+        .map(|it| &it.summary);
+    let is_usable = !state
+        .gateway
+        .screening_service(call.auth_request())?
+        .cannot_load_lists();
+    let is_current = |it: &&ListSummary| {
+        is_usable
+            && it.sha256 == list.summary.sha256
+            && (it.retained.is_none() || state.gateway.retains_removed_names())
+    };
+    let removed = match in_force.filter(is_current) {
+        None => replace(&state, &call, &mut list, is_forced, is_dry_run).await?,
+        Some(_) if is_dry_run => Vec::new(),
+        Some(same) => {
+            list.summary.retained = same.retained;
             state
                 .gateway
-                .record_compliance(call.auth_request(), action, list.encoded)
+                .note_list_check(call.auth_request(), &same.source)
                 .await?;
+            Vec::new()
         }
-    }
+    };
+    let proposal = match list.summary.retained {
+        Some(_) => {
+            state
+                .gateway
+                .propose_removal(call.auth_request(), &list.summary)
+                .await?
+        }
+        None => None,
+    };
     let mut status = match is_dry_run {
         true => status(&state, &call)?,
         false => status_after_rescreen(&state, &call).await?,
@@ -201,10 +244,54 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     status.warnings.extend(list.warnings);
     status.imports.push(ListImport {
         edition: list_edition(list.summary),
+        proposal: proposal.map(Uint64),
         removed_count: removed.len() as u32,
         removed: removed.into_iter().take(REMOVED_SHOWN_MAX).collect(),
     });
     json_response(&status)
+}
+
+/// Puts a new edition into force. Returns the names and identifiers that it lacks.
+async fn replace(
+    state: &ApiState,
+    call: &Call,
+    list: &mut UploadedList,
+    is_forced: bool,
+    is_dry_run: bool,
+) -> Result<Vec<String>, ApiError> {
+    let service = state.gateway.screening_service(call.auth_request())?;
+    let mut encoded = std::mem::take(&mut list.encoded);
+    let removed = service.removed_by_import(&list.summary.source, &encoded).await;
+    // An import is how an unreadable list is repaired.
+    let removed = match removed {
+        Err(error) if state.gateway.retains_removed_names() && !service.cannot_load_lists() => {
+            return Err(error.into());
+        }
+        Err(error) => {
+            list.warnings
+                .push(format!("the removed names are unknown: {error}"));
+            Vec::new()
+        }
+        Ok(removed) => removed,
+    };
+    if !removed.is_empty() && !is_dry_run && state.gateway.retains_removed_names() {
+        encoded = service.retain_removed(&mut list.summary, encoded).await?;
+    }
+    let action = ComplianceAction::ImportList {
+        list: list.summary.clone(),
+        salt: format!("{:032x}", rand::random::<u128>()),
+        is_forced,
+    };
+    if is_dry_run {
+        service.check_import(action)?;
+        list.warnings.extend(edition_warnings(state, &list.summary));
+    } else {
+        state
+            .gateway
+            .record_compliance(call.auth_request(), action, encoded)
+            .await?;
+    }
+    Ok(removed)
 }
 
 async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningStatus> {
@@ -215,13 +302,68 @@ async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<Screeni
     json_response(&status(&state, &call)?)
 }
 
+/// Arrays are searched whole, and of a transfer's own fields only the reference holds text.
+fn can_be_screened(field: &str) -> bool {
+    !field.contains(['[', '*', ','])
+        && !field.starts_with('/')
+        && !field.starts_with("user_data_")
+        && field != "metadata"
+        && field.split('.').all(|key| key.contains(char::is_alphabetic))
+}
+
+type PlaceList = Option<List<ShortText, 500>>;
+
+/// A list that is given replaces the places of its action. A place in both lists is refused.
+fn country_rules(
+    current: &BTreeMap<String, CountryAction>,
+    refused: PlaceList,
+    reviewed: PlaceList,
+) -> Result<BTreeMap<String, CountryAction>, ApiError> {
+    let mut rules = current.clone();
+    for (field, action, places) in [
+        ("reviewed_countries", CountryAction::Review, reviewed),
+        ("refused_countries", CountryAction::Refuse, refused),
+    ] {
+        let Some(List(places)) = places else {
+            continue;
+        };
+        rules.retain(|_, it| *it != action);
+        for ShortText(text) in places {
+            let place = screening::canonical_place(&text).ok_or_else(|| {
+                invalid_field(
+                    field,
+                    format!("{text:?} is not one ISO 3166 code, country or territory"),
+                )
+            })?;
+            rules.insert(place, action);
+        }
+    }
+    Ok(rules)
+}
+
 async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> RestResult<ScreeningStatus> {
     let SetScreening {
         threshold_percent,
         fields,
+        refused_countries,
+        reviewed_countries,
+        dismiss_by_birth_date,
     } = input.read(&state, &call).await?.parse()?;
     if threshold_percent.is_some_and(|percent| !(THRESHOLD_PERCENT_MIN..=100).contains(&percent)) {
         return Err(invalid_field("threshold_percent", "must be from 60 to 100"));
+    }
+    if let Some(field) = fields
+        .iter()
+        .flat_map(|it| &it.0)
+        .find(|it| !can_be_screened(&it.0))
+    {
+        return Err(invalid_field(
+            "fields",
+            format!(
+                "{:?} would screen nothing; give `reference`, a metadata key, or a dotted path without indexes or wildcards",
+                field.0
+            ),
+        ));
     }
     let current = state
         .gateway
@@ -235,6 +377,8 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> Res
             .map(|percent| percent as u8)
             .or(current.threshold_percent),
         fields: fields.map_or(current.fields, List::collect),
+        countries: country_rules(&current.countries, refused_countries, reviewed_countries)?,
+        dismisses_by_birth_date: dismiss_by_birth_date.unwrap_or(current.dismisses_by_birth_date),
     };
     state
         .gateway

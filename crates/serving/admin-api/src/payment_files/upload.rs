@@ -58,6 +58,7 @@ impl Upload {
             sha256,
             payment_count,
             counts: BTreeMap::new(),
+            waiting: Vec::new(),
         };
         self.put_receipt(id, receipt.clone(), Vec::new())?;
         let result = self.import(file.as_mut());
@@ -71,6 +72,11 @@ impl Upload {
         };
         let report = report.filter(|_| receipt.status != UploadStatus::Failed);
         receipt.counts = report.map(count_outcomes).unwrap_or_default();
+        let waiting = report
+            .into_iter()
+            .flat_map(payments_of)
+            .filter(|it| it.outcome == payments::Outcome::Waiting);
+        receipt.waiting = waiting.filter_map(|it| Some(it.transfer_id?.0)).collect();
         let entries = report.into_iter().flat_map(payments_of).map(receipt_entry);
         let stored = self.put_receipt(id, receipt, entries.collect());
         let result = result.map_err(|failure| self.port.to_api_error(&failure.error));

@@ -31,6 +31,7 @@ pub(super) fn receipt_entry(payment: &PaymentReport) -> ReceiptEntry {
             PaymentOutcome::Refused,
             issues.first().map(|issue| issue.reason.code().to_owned()),
         ),
+        Outcome::Waiting => (PaymentOutcome::Waiting, None),
         Outcome::Pending => (PaymentOutcome::Unknown, None),
     };
     let transfer_id = payment.transfer_id.filter(|_| outcome != PaymentOutcome::Refused);
@@ -60,6 +61,7 @@ fn payment_counts(counts: &BTreeMap<PaymentOutcome, u32>) -> PaymentCounts {
         not_due: count(PaymentOutcome::NotDue),
         refused: count(PaymentOutcome::Refused),
         unknown: count(PaymentOutcome::Unknown),
+        waiting: counts.get(&PaymentOutcome::Waiting).copied(),
     }
 }
 
@@ -100,6 +102,7 @@ fn file_payment(
             PaymentOutcome::NotDue => FilePaymentOutcome::NotDue,
             PaymentOutcome::Refused => FilePaymentOutcome::Refused,
             PaymentOutcome::Unknown => FilePaymentOutcome::Unknown,
+            PaymentOutcome::Waiting => FilePaymentOutcome::Waiting,
         },
         transfer_id: (transfer_id != 0).then_some(Decimal(transfer_id)),
         reason_code,

@@ -20,7 +20,7 @@ pub struct ComplianceCaseList {
 pub struct CaseSummary {
     /// The case's number.
     pub id: Uint64,
-    /// `sanctions_hit`, or a monitoring rule such as `fan_in`.
+    /// `sanctions_hit`, `dismissed_hit`, or a monitoring rule such as `fan_in`.
     pub kind: String,
     /// How far the case has come.
     #[schemars(with = "String", extend("enum" = ["open", "escalated", "cleared", "confirmed"]))]

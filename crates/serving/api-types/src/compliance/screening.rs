@@ -21,6 +21,18 @@ pub struct ScreeningStatus {
     pub threshold_percent: u32,
     /// The metadata fields that are screened in addition to the built-in ones.
     pub fields: Vec<String>,
+    /// The countries, as ISO 3166 codes, and the territories whose payments are refused.
+    #[serde(default)]
+    pub refused_countries: Vec<String>,
+    /// Those whose payments are hits that an officer can clear.
+    #[serde(default)]
+    pub reviewed_countries: Vec<String>,
+    /// Whether the `date_of_birth` in an account's metadata can dismiss a hit on its holder.
+    #[serde(default)]
+    pub dismiss_by_birth_date: bool,
+    /// How many hits it has dismissed. Each is a cleared case of the kind `dismissed_hit`.
+    #[serde(default)]
+    pub dismissed_hits: u32,
     /// Ordered by source.
     pub lists: Vec<ListInForce>,
     /// Signs that a list is incomplete, and what an import did not read.
@@ -39,6 +51,9 @@ pub struct ListImport {
     pub removed_count: u32,
     /// The first 1,000 of them, in alphabetical order.
     pub removed: Vec<String>,
+    /// The proposal to remove them. They stay in force until it is approved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<Uint64>,
 }
 
 /// A sanctions list in force.
@@ -48,6 +63,9 @@ pub struct ListInForce {
     pub edition: ListEdition,
     /// When it was imported, in nanoseconds since 1970.
     pub imported: Uint64,
+    /// When the same edition was last imported again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checked: Option<Uint64>,
     /// Who imported it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub imported_by: Option<String>,
@@ -76,9 +94,18 @@ pub struct SetScreening {
     /// The lowest score of a hit, from 60 to 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threshold_percent: Option<u32>,
-    /// At most 100 further metadata keys or dotted paths. All text under them is screened.
+    /// At most 100 further metadata keys or dotted paths. All text under them is screened. `reference` also covers a transfer's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<List<ShortText, 100>>,
+    /// At most 500 countries, by ISO 3166 code or name, or territories. A payment that involves one is refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_countries: Option<List<ShortText, 500>>,
+    /// The same, for payments that are hits until an officer clears them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reviewed_countries: Option<List<ShortText, 500>>,
+    /// Whether the `date_of_birth` in an account's metadata can dismiss a hit on its holder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dismiss_by_birth_date: Option<bool>,
 }
 
 /// A name to screen.

@@ -46,6 +46,7 @@ proposal-kind-access = Access change
 proposal-kind-controls = Controls or accounting
 proposal-kind-external = Live settings or a data key
 proposal-reason = Why it needs approval
+proposal-reason-review = The bank's controls require it.
 proposal-reason-amount = An amount is above the limit.
 proposal-reason-daily_total = The maker's daily total would exceed the limit.
 proposal-reason-protected_change = Such a change always needs it.

@@ -46,6 +46,7 @@ files-outcome-scheduled = Scheduled
 files-outcome-already_scheduled = Scheduled before
 files-outcome-not_due = Not due yet
 files-outcome-refused = Refused
+files-outcome-waiting = Waiting for approval
 files-outcome-unknown = Unknown
 
 ## Receipts

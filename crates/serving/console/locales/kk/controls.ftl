@@ -46,6 +46,7 @@ proposal-kind-access = Қолжетімділікті өзгерту
 proposal-kind-controls = Бақылау не бухгалтерлік есеп
 proposal-kind-external = Кластер баптаулары не деректер кілті
 proposal-reason = Мақұлдау себебі
+proposal-reason-review = Мұны банктің бақылау рәсімдері талап етеді.
 proposal-reason-amount = Сома лимиттен асады.
 proposal-reason-daily_total = Автордың күндік сомасы лимиттен асады.
 proposal-reason-protected_change = Мұндай өзгеріске ол әрқашан керек.

@@ -46,6 +46,7 @@ files-outcome-scheduled = Жоспарланды
 files-outcome-already_scheduled = Бұрын жоспарланған
 files-outcome-not_due = Мерзімі келмеген
 files-outcome-refused = Қабылданбады
+files-outcome-waiting = Мақұлдауды күтуде
 files-outcome-unknown = Белгісіз
 
 ## Receipts

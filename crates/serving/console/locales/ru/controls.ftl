@@ -46,6 +46,7 @@ proposal-kind-access = Изменение доступа
 proposal-kind-controls = Контроль или бухгалтерский учёт
 proposal-kind-external = Настройки кластера или ключ данных
 proposal-reason = Почему нужно одобрение
+proposal-reason-review = Этого требуют контрольные процедуры банка.
 proposal-reason-amount = Сумма превышает лимит.
 proposal-reason-daily_total = Дневной итог автора превысит лимит.
 proposal-reason-protected_change = Для такого изменения оно нужно всегда.

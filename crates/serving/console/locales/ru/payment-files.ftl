@@ -46,6 +46,7 @@ files-outcome-scheduled = Запланировано
 files-outcome-already_scheduled = Запланировано ранее
 files-outcome-not_due = Срок не наступил
 files-outcome-refused = Отклонено
+files-outcome-waiting = Ожидает одобрения
 files-outcome-unknown = Неизвестно
 
 ## Receipts

@@ -46,11 +46,23 @@ async fn freeze(v: &Visitor, mut form: Params) -> PageResult {
         (vec![id], current.map(|it| !it.freezes.is_empty()))
     };
     let directory = Directory::load(v, &ids).await?;
+    let change = super::limits::freeze_change(v, &form, account.ledger).await?;
     let state = |is_frozen: bool| t!(v, if is_frozen { "freeze-on" } else { "freeze-off" });
     let setting = Setting {
-        name: t!(v, "compliance-status"),
+        name: change.order.map_or_else(
+            || t!(v, "compliance-status"),
+            |order| format!("{} {order}", t!(v, "freeze-order")),
+        ),
         old: is_frozen.map_or_else(|| "?".to_owned(), state),
-        new: state(form.get("action") == "freeze"),
+        new: match (change.amount, change.debits_only) {
+            (Some(amount), _) => format!(
+                "{}: {}",
+                t!(v, "freeze-amount"),
+                directory.money_text(v, account.ledger, amount.0)
+            ),
+            (None, Some(true)) => t!(v, "freeze-debits"),
+            _ => state(form.get("action") == "freeze"),
+        },
     };
     let subject = ui::facts(&[
         (

@@ -10,7 +10,7 @@ use crate::ui::{self, Field};
 use crate::visitor::Visitor;
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
-use api_types::values::{Decimal, MinorUnits};
+use api_types::values::{Decimal, MinorUnits, Uint64};
 use maud::{Markup, html};
 
 pub(super) const PATH: &str = "/console/limits";
@@ -35,8 +35,8 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
                     "customer" => format!("/v1/customers/{}/{verb}", account.user_data_128),
                     _ => format!("/v1/accounts/{}/{verb}", account.id),
                 };
-                let reason = form.get("reason").into();
-                v.post(&path, &ChangeFreeze { reason }).await
+                v.post(&path, &freeze_change(&v, &form, account.ledger).await?)
+                    .await
             }
             "remove" => v.post("/v1/limits/end", &removed_owner(&form)?).await,
             _ => v.put("/v1/limits", &new_limit(&v, &form).await?).await,
@@ -46,6 +46,24 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
         page(&v, &form, notice).await
     })
     .await
+}
+
+pub(super) async fn freeze_change(v: &Visitor, form: &Params, ledger: u32) -> Result<ChangeFreeze, Problem> {
+    let mut change = ChangeFreeze::total(form.get("reason").into());
+    change.debits_only = (form.get("extent") == "debits").then_some(true);
+    change.order = form
+        .given("order")
+        .map(|it| it.parse().map(Uint64))
+        .transpose()
+        .or(Err(complaint("not_a_number")))?;
+    if let Some(text) = form.given("frozen_amount") {
+        let directory = Directory::load(v, &[]).await?;
+        let text = amount::without_currency(text, &directory.currency(v, ledger));
+        change.amount = Some(MinorUnits(
+            amount::parse(v.language, &text, directory.scale(ledger)).or(Err(complaint("not_an_amount")))?,
+        ));
+    }
+    Ok(change)
 }
 
 pub(super) fn removed_owner(form: &Params) -> Result<LimitOwner, Problem> {
@@ -200,6 +218,15 @@ pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &
                 td { @if let Some(since) = freeze.since { (v.time(since)) } div.muted { bdi { (freeze.ordered_by.as_deref().unwrap_or_default()) } } }
                 td {
                     bdi { (freeze.reason.as_deref().unwrap_or_default()) }
+                    @for order in &freeze.orders {
+                        @if order.extent != "all" {
+                            div {
+                                @match order.amount { Some(amount) => (directory.money(v, directory.account(freeze.account_id).map_or(0, |it| it.ledger), amount)), None => (t!(v, "freeze-debits")) }
+                                ": " bdi { (order.reason) }
+                            }
+                        }
+                        div.muted { (t!(v, "freeze-order")) " " (order.order) }
+                    }
                     @if freeze.customer.is_some() { div { (t!(v, "freeze-with-customer")) } }
                     @for case in &freeze.cases { div { (cases::link(v, *case)) } }
                 }
@@ -235,11 +262,17 @@ fn freeze_form(v: &Visitor, form: &Params) -> Markup {
     );
     let extents = [
         ("account", t!(v, "freeze-one-account")),
-        ("customer", t!(v, "freeze-whole-customer")),
+        ("debits", t!(v, "freeze-debits")),
     ];
+    let extents = extents.into_iter().chain(
+        v.can("freezeCustomer")
+            .then(|| ("customer", t!(v, "freeze-whole-customer"))),
+    );
     let content = html! {
         (account.hint(t!(v, "compliance-account-hint")).required())
-        @if v.can("freezeCustomer") { (Field::new("extent", t!(v, "freeze-extent"), form.get("extent")).options(extents)) }
+        (Field::new("extent", t!(v, "freeze-extent"), form.get("extent")).options(extents))
+        (Field::new("frozen_amount", t!(v, "freeze-amount"), form.get("frozen_amount")).amount().hint(t!(v, "freeze-amount-hint")))
+        @if v.can("unfreezeAccount") { (Field::new("order", t!(v, "freeze-order"), form.get("order")).hint(t!(v, "freeze-order-hint"))) }
         (Field::new("reason", t!(v, "freeze-reason"), form.get("reason")).hint(t!(v, "controls-note-hint")).required())
         p.actions {
             button.danger name="action" value="freeze" { (t!(v, "freeze")) }

@@ -60,7 +60,8 @@ impl Restrictions {
 
     pub(crate) fn banner(&self, v: &Visitor) -> Markup {
         html! {
-            @if self.is_frozen() { (ui::notice(Tone::Bad, t!(v, "freeze-banner"))) }
+            @if self.freezes.iter().any(|it| it.frozen) { (ui::notice(Tone::Bad, t!(v, "freeze-banner"))) }
+            @else if self.is_frozen() { (ui::notice(Tone::Warn, t!(v, "freeze-partial-banner"))) }
             @if self.is_incomplete { (ui::notice(Tone::Warn, t!(v, "restrictions-incomplete"))) }
         }
     }

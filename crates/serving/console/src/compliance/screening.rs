@@ -101,16 +101,20 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
         _ => match form.get("threshold").parse::<u32>() {
             Ok(_) if review::is_due(&form) => return review_settings(&v, &form).await,
             Ok(percent) => {
-                let fields = form
-                    .get("fields")
-                    .lines()
-                    .map(str::trim)
-                    .filter(|it| !it.is_empty())
-                    .map(Into::into)
-                    .collect();
+                let lines = |name| {
+                    form.get(name)
+                        .lines()
+                        .map(str::trim)
+                        .filter(|it| !it.is_empty())
+                        .map(Into::into)
+                        .collect::<Vec<_>>()
+                };
                 let body = SetScreening {
                     threshold_percent: Some(percent),
-                    fields: Some(List(fields)),
+                    fields: Some(List(lines("fields"))),
+                    refused_countries: Some(List(lines("refused"))),
+                    reviewed_countries: Some(List(lines("reviewed"))),
+                    dismiss_by_birth_date: Some(form.get("births") == "on"),
                 };
                 v.put(API, &body).await
             }
@@ -123,22 +127,40 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
     .await
 }
 
+/// The name and value of each field of the settings form.
+fn stored_settings(status: &ScreeningStatus) -> [(&'static str, String); 5] {
+    [
+        ("threshold", status.threshold_percent.to_string()),
+        ("fields", status.fields.join("\n")),
+        ("refused", status.refused_countries.join("\n")),
+        ("reviewed", status.reviewed_countries.join("\n")),
+        (
+            "births",
+            if status.dismiss_by_birth_date { "on" } else { "off" }.to_owned(),
+        ),
+    ]
+}
+
 async fn review_settings(v: &Visitor, form: &Params) -> PageResult {
     let status: ScreeningStatus = v.get_as(API).await?;
-    let old_fields: Vec<&str> = status.fields.iter().map(String::as_str).collect();
-    let new_fields: Vec<&str> = form.get("fields").lines().map(str::trim).collect();
-    let settings = [
+    let settings = stored_settings(&status).map(|(name, stored)| {
+        let show = |text: &str| match name {
+            "births" => t!(
+                v,
+                if text == "on" {
+                    "compliance-on"
+                } else {
+                    "compliance-off"
+                }
+            ),
+            _ => Vec::from_iter(text.lines().map(str::trim)).join(", "),
+        };
         Setting {
-            name: t!(v, "screening-threshold"),
-            old: status.threshold_percent.to_string(),
-            new: form.get("threshold").to_owned(),
-        },
-        Setting {
-            name: t!(v, "screening-fields"),
-            old: old_fields.join(", "),
-            new: new_fields.join(", "),
-        },
-    ];
+            name: t!(v, &format!("screening-{name}")),
+            old: show(&stored),
+            new: show(form.get(name)),
+        }
+    });
     Ok(review::page(
         v,
         PATH,
@@ -175,6 +197,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) 
         @for (count, key) in [(&status.payments, "screening-unnamed-payments"), (&status.accounts, "screening-unnamed-accounts")] {
             @if let Some(it) = count { p { (t!(v, key)) " " strong { (v.count(it.unnamed)) " / " (v.count(it.total)) } " (" (v.time(it.since)) ")" } }
         }
+        @if status.dismissed_hits > 0 { p { (t!(v, "screening-dismissed")) " " strong { (v.count(status.dismissed_hits)) } } }
         @if is_on && v.can("screenName") { (ui::card(&t!(v, "screening-check"), html! { (ui::form(v, PATH, check)) (check_result) })) }
         div.columns {
             @if v.can("importSanctionsList") { (ui::card(&t!(v, "screening-import"), multipart::form(v, IMPORT_PATH, import))) }
@@ -210,13 +233,18 @@ fn lists(v: &Visitor, status: &ScreeningStatus) -> Markup {
 }
 
 fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Markup {
-    let [threshold, fields] = match form.get("action") {
-        "set" => ["threshold", "fields"].map(|name| form.get(name).to_owned()),
-        _ => [status.threshold_percent.to_string(), status.fields.join("\n")],
-    };
+    let [threshold, fields, refused, reviewed, births] =
+        stored_settings(status).map(|(name, stored)| match form.get("action") {
+            "set" => form.get(name).to_owned(),
+            _ => stored,
+        });
+    let switch = [("off", t!(v, "compliance-off")), ("on", t!(v, "compliance-on"))];
     let content = html! {
         (Field::new("threshold", t!(v, "screening-threshold"), &threshold).amount().hint(t!(v, "screening-threshold-hint")).required())
         (Field::new("fields", t!(v, "screening-fields"), &fields).lines(2).hint(t!(v, "screening-fields-hint")))
+        (Field::new("refused", t!(v, "screening-refused"), &refused).lines(2).hint(t!(v, "screening-countries-hint")))
+        (Field::new("reviewed", t!(v, "screening-reviewed"), &reviewed).lines(2).hint(t!(v, "screening-countries-hint")))
+        (Field::new("births", t!(v, "screening-births"), &births).options(switch).hint(t!(v, "screening-births-hint")))
         p.actions { button name="action" value="set" { (t!(v, "compliance-save")) } }
     };
     review::form(v, PATH, content)

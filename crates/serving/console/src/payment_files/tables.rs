@@ -11,7 +11,7 @@ fn tone(outcome: Outcome) -> Tone {
     match outcome {
         Outcome::Paid | Outcome::Scheduled => Tone::Good,
         Outcome::AlreadyPaid | Outcome::AlreadyScheduled => Tone::Neutral,
-        Outcome::NotDue | Outcome::Unknown => Tone::Warn,
+        Outcome::NotDue | Outcome::Unknown | Outcome::Waiting => Tone::Warn,
         Outcome::Refused => Tone::Bad,
     }
 }
@@ -36,6 +36,7 @@ pub(super) fn counts(v: &Visitor, counts: &PaymentCounts, is_plan: bool) -> Mark
         (Outcome::NotDue, counts.not_due),
         (Outcome::Refused, counts.refused),
         (Outcome::Unknown, counts.unknown),
+        (Outcome::Waiting, counts.waiting.unwrap_or(0)),
     ];
     html! {
         div.file-counts {

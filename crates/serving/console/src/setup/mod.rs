@@ -28,6 +28,8 @@ use serde_json::{Value, json};
 
 pub(crate) const PATH: &str = "/console/setup";
 const AUDIT: &str = "/console/setup/audit";
+/// The metadata keys of remittance text.
+const REMITTANCE_FIELDS: [&str; 2] = ["remittance", "description"];
 const SANCTIONS: &str = "/console/setup/sanctions";
 const DRILL: &str = "/console/setup/drill";
 
@@ -219,7 +221,13 @@ async fn enable_audit(v: Visitor, form: Params) -> PageResult {
 async fn import_list(v: Visitor, request: Request) -> PageResult {
     require_permission(&v)?;
     let upload = Upload::read(request).await?;
-    let result = upload.send(&v, "/v1/screening/lists").await;
+    let result = async {
+        upload.send(&v, "/v1/screening/lists").await?;
+        let mut fields = v.get_as::<ScreeningStatus>("/v1/screening").await?.fields;
+        fields.extend(REMITTANCE_FIELDS.map(str::to_owned));
+        v.put("/v1/screening", &json!({ "fields": fields })).await
+    }
+    .await;
     finish(&v, "sanctions", &upload.fields, result).await
 }
 

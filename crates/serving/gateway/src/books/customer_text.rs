@@ -237,6 +237,8 @@ impl Gateway {
         let texts = match action {
             Action::Reject { reason, .. }
             | Action::Compliance(ComplianceAction::Freeze { reason, .. })
+            | Action::Compliance(ComplianceAction::FreezePartly { reason, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::NarrowFreeze { reason, .. }))
             | Action::Compliance(ComplianceAction::FreezeCustomer { reason, .. })
             | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { reason, .. }))
             | Action::Compliance(ComplianceAction::RevokeClearance { reason, .. })

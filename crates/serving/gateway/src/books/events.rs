@@ -147,6 +147,13 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
             }
             controls::Action::Propose(_) => (PROPOSED, Source::NewProposal { maker: command.actor }),
             controls::Action::Approve { proposal, .. } => (APPROVED, Source::Proposal(proposal)),
+            controls::Action::EndReview {
+                proposal,
+                is_released,
+            } => (
+                if is_released { APPROVED } else { REJECTED },
+                Source::Proposal(proposal),
+            ),
             controls::Action::Reject { proposal, .. } => (REJECTED, Source::Proposal(proposal)),
             _ => return None,
         },

@@ -285,7 +285,7 @@ impl Gateway {
 
     /// Records markers ahead of a request that shard 0 cannot apply in one step with them. Fails if the key belongs to
     /// another request.
-    async fn claim_key(
+    pub(super) async fn claim_key(
         &self,
         request: Request<'_>,
         markers: IdempotencyMarkers,

@@ -37,6 +37,8 @@ pub enum PaymentOutcome {
     NotDue,
     Refused,
     Unknown,
+    /// It is in review. A read of the receipt shows its outcome instead, once it has one.
+    Waiting,
 }
 
 /// How far an upload got. The names are stored in the journal.
@@ -67,6 +69,9 @@ pub struct Receipt {
     pub payment_count: u32,
     /// Empty while the upload is running.
     pub counts: BTreeMap<PaymentOutcome, u32>,
+    /// The ids of the payments that were in review when the upload ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<u128>,
 }
 
 /// One payment of a receipt: its line in the file, its outcome, its transfer's id or 0, and the ISO 20022 code
@@ -260,7 +265,11 @@ impl Gateway {
                 .take(limit)
                 .collect::<Result<Vec<_>, _>>()
         });
-        self.await_read(request.deadline, read).await.map(Filtered)
+        let mut receipts = self.await_read(request.deadline, read).await?;
+        for it in &mut receipts {
+            self.resolve_waiting(request, &mut it.receipt).await?;
+        }
+        Ok(Filtered(receipts))
     }
 
     /// A page of a receipt's payments, with their transfers. A receipt of which the caller may read nothing is
@@ -275,7 +284,9 @@ impl Gateway {
         let document = self.node.records().receipt(query.id);
         let document = document.ok_or(AuthError::NotFound("receipt"))?;
         let only_from = (!filter.shows_all_records()).then(|| request.caller.actor_id());
-        let receipt = read_receipt(&self.node, query.id, &document, only_from)?;
+        let mut receipt = read_receipt(&self.node, query.id, &document, None)?.ok_or(AuthError::Internal)?;
+        let outcomes = self.resolve_waiting(request, &mut receipt.receipt).await?;
+        let receipt = Some(receipt).filter(|it| only_from.is_none_or(|only| only.0 == it.receipt.actor));
         let attachment = self
             .await_read(request.deadline, self.node.attachment(document.timestamp))
             .await?;
@@ -284,6 +295,11 @@ impl Gateway {
         let mut candidates: Vec<(u32, ReceiptEntry)> = (1..)
             .zip(self.await_read(request.deadline, read).await?)
             .collect();
+        for (_, ReceiptEntry(_, outcome, id, _)) in &mut candidates {
+            if *outcome == PaymentOutcome::Waiting {
+                *outcome = outcomes.get(id).copied().unwrap_or(*outcome);
+            }
+        }
         candidates.retain(|(number, ReceiptEntry(_, outcome, ..))| match outcome {
             _ if *number <= query.after => false,
             PaymentOutcome::Refused => receipt.is_some(),

@@ -8,7 +8,9 @@ use crate::action::APPROVE_PROPOSAL;
 use crate::{AuthError, Gateway, HasAccounts, Request, VisibleProposal};
 use boxed_async::boxed;
 use compliance::Evidence;
-use controls::compliance::{Compliance, ComplianceCase, ComplianceSetting, Freeze, exempt_accounts};
+use controls::compliance::{
+    Compliance, ComplianceCase, ComplianceSetting, Freeze, PartialFreeze, exempt_accounts,
+};
 use controls::contract::{ChangeKind, PersonalData};
 use controls::{Content, Difference, Operation, ProposalStatus, Setting};
 use data_encoding::BASE64;
@@ -41,6 +43,12 @@ fn causes(freeze: Option<&Freeze>) -> Vec<String> {
     let cases = freeze.into_iter().flat_map(|it| &it.cases);
     order
         .into_iter()
+        .chain(
+            freeze
+                .into_iter()
+                .flat_map(|it| &it.partial)
+                .map(PartialFreeze::describe),
+        )
         .chain(cases.map(|case| format!("by the sanctions hit of case {case}")))
         .collect()
 }
@@ -200,12 +208,19 @@ impl Gateway {
                 false => append(after, ["your policies hide the name and the reason".to_owned()]),
             }
         }
+        if let ComplianceSetting::DropRetained { source, .. } = setting {
+            append(before, self.compliance.retained_names(source).await?);
+        }
         if !self.write_result_filter(request.caller).shows_all_totals() {
             return Ok(());
         }
         match setting {
             ComplianceSetting::Unfreeze { account, .. } => {
                 append(before, causes(compliance.freeze(*account)))
+            }
+            ComplianceSetting::NarrowFreeze { account, order, .. } => {
+                let order = compliance.freeze(*account).and_then(|it| it.order_at(*order));
+                append(before, order.map(|it| format!("by order: {:?}", it.reason)));
             }
             ComplianceSetting::UnfreezeCustomer { owner, .. } => {
                 append(before, causes(compliance.customer_freeze(*owner)));

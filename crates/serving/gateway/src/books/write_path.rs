@@ -3,6 +3,7 @@
 use super::accounts::{ledger_event, new_account_event};
 use super::effects::Decision;
 use super::retried_metadata::RequestMetadata;
+use super::reviews::without_reason;
 use super::writes::{Progress, WriteOptions};
 use super::{PendingWrite, Write};
 use crate::action::CREATE_TRANSFERS;
@@ -55,6 +56,7 @@ impl Gateway {
             }
             admission.validate().await?;
             admission.screen().await?;
+            admission.hold_for_review().await?;
             if let Some(pending) = admission.enqueue(must_wait).await? {
                 return Ok(pending);
             }
@@ -183,6 +185,27 @@ impl<'a> Admission<'a> {
         Ok(())
     }
 
+    /// Whether the sender lets the whole request wait. One batch of a file must not, because the rest would not follow.
+    fn may_wait(&self) -> bool {
+        self.request.caller.wants_review
+            && self.options.import_lock_holder.is_none()
+            && !self.write.transfers().is_empty()
+    }
+
+    /// Turns a request with a hit into a review, and then fails with the number of its proposal.
+    async fn hold_for_review(&self) -> Result<(), AuthError> {
+        match (&self.write, &self.preconditions.screened) {
+            (Write::Transfers(payments), Some(screened))
+                if self.may_wait() && !screened.findings.is_empty() =>
+            {
+                self.gateway
+                    .hold_for_review(self.request, payments, &self.options, &screened.findings)
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Hands the write to the sequencer, which enforces approval, freezes and limits. Returns `None` if it was outdated.
     async fn enqueue(&mut self, must_wait: bool) -> Result<Option<PendingWrite>, AuthError> {
         let Self { gateway, request, .. } = *self;
@@ -191,7 +214,9 @@ impl<'a> Admission<'a> {
             import_lock_holder,
             is_refund,
         } = self.options;
+        let may_wait = self.may_wait();
         let preconditions = Preconditions {
+            proposer: may_wait.then(|| gateway.undisclosed_proposer(request)),
             markers,
             import_lock_holder,
             ..std::mem::take(&mut self.preconditions)
@@ -207,7 +232,7 @@ impl<'a> Admission<'a> {
         };
         let queued = gateway.enqueue_in(ledgers, request, request.caller.actor_id(), body, preconditions)?;
         // No later request of a stream may overtake one that passes the stages again.
-        let progress = if may_repeat || must_wait {
+        let progress = if may_repeat || must_wait || may_wait {
             let reply = gateway.await_reply(queued, request.deadline).await;
             if may_repeat
                 && let Write::Transfers(payments) = &self.write
@@ -219,6 +244,7 @@ impl<'a> Admission<'a> {
             }
             match reply {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) if may_repeat => return Ok(None),
+                Err(error) if may_wait => return Err(without_reason(error)),
                 reply => Progress::Done(reply?),
             }
         } else {

@@ -46,7 +46,7 @@ struct PlanEntry {
 impl PlanEntry {
     fn from_report(payment: &PaymentReport) -> Self {
         let (status, action, due) = match &payment.outcome {
-            Outcome::Settled | Outcome::Pending => (PaymentStatus::New, "pay", None),
+            Outcome::Settled | Outcome::Pending | Outcome::Waiting => (PaymentStatus::New, "pay", None),
             Outcome::Scheduled(date) => (PaymentStatus::New, "schedule", Some(date)),
             Outcome::NotDue(date) => (PaymentStatus::New, "wait", Some(date)),
             Outcome::AlreadySettled => (PaymentStatus::AlreadyPaid, "nothing", None),

@@ -138,7 +138,7 @@ impl Summary {
         let issues = match outcome {
             Outcome::Settled => return self.settled += 1,
             Outcome::AlreadySettled => return self.already_settled += 1,
-            Outcome::Pending => return self.without_result += 1,
+            Outcome::Pending | Outcome::Waiting => return self.without_result += 1,
             Outcome::NotDue(_) | Outcome::Scheduled(_) | Outcome::AlreadyScheduled(_) => {
                 return self.not_due += 1;
             }

@@ -31,6 +31,33 @@ impl Comparison<'_> {
         }
     }
 
+    pub(super) fn partial_freezes(&self, out: &mut Outcome) {
+        let [current, before, after] = self.controls().map(Controls::compliance);
+        for (&account, freeze) in after.freezes() {
+            let known = [before, current].map(|it| it.freeze(account));
+            for order in &freeze.partial {
+                if known
+                    .iter()
+                    .flatten()
+                    .all(|it| it.order_at(order.ordered.at).is_none())
+                {
+                    out.carry(
+                        format!("freeze:{account}:{}", order.ordered.at),
+                        Restriction::PartialFreeze {
+                            account,
+                            order: order.clone(),
+                        },
+                    );
+                }
+            }
+            if let [Some(earlier), Some(_)] = known {
+                let is_narrowed = earlier.order.is_some() && freeze.order.is_none()
+                    || earlier.partial.iter().any(|it| !freeze.partial.contains(it));
+                out.undo_if(is_narrowed, format!("narrowing the freeze of account {account}"));
+            }
+        }
+    }
+
     pub(super) fn customer_freezes(&self, out: &mut Outcome) {
         let [current, before, after] = self.controls().map(Controls::compliance);
         for (&owner, freeze) in after.customer_freezes() {

@@ -1,6 +1,6 @@
 //! Alerts about sanctions screening, transaction monitoring, reconciliation, data protection and the integrity of the books.
 //!
-//! They do not report compliance cases, because those who receive alerts may not know of them.
+//! They name no compliance case, because those who receive alerts may not know of them.
 
 use super::{Alert, alert};
 use crate::Severity::{Page, Ticket};
@@ -48,7 +48,23 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             Ticket,
             "0s",
             "max by (source) (shanraq_screening_list_age_seconds{source=~\"ofac|ofac-consolidated|un|eu|uk|us-csl\"}) > 30 * 86400",
-            "The sanctions list {{ $labels.source }} was last replaced more than 30 days ago.",
+            "The sanctions list {{ $labels.source }} was last known to be current more than 30 days ago.",
+            "compliance",
+        ),
+        alert(
+            "ReviewIsOverdue",
+            Ticket,
+            "0s",
+            "max(shanraq_oldest_review_seconds) > 86400",
+            "A payment has waited for review for more than a day. It expires after 7 days.",
+            "compliance",
+        ),
+        alert(
+            "ManyCasesAreOpen",
+            Ticket,
+            "0s",
+            "max(shanraq_compliance_open_cases) >= 50000 or max(shanraq_open_reviews) >= 5000",
+            "The open compliance cases or the payments in review have reached half of their cap.",
             "compliance",
         ),
         alert(

@@ -8,7 +8,7 @@ use crate::{
     StepsApplied, SubmitError, TransferRecord, TransferView, TrialBalanceLine, Withheld,
 };
 use controls::compliance::{ComplianceAction, Counter};
-use controls::{Action, Reason, Refusal};
+use controls::{Action, Reason, Refusal, WaitKind};
 use history::{Filter, Order};
 use ledger::{Account, ActorId, EncryptedMetadata, Events, Transfer, TransferId};
 use records::RefundRefusal;
@@ -25,7 +25,6 @@ struct_codec! { Page<AccountView> { items, next_cursor } }
 struct_codec! { Page<TransferView> { items, next_cursor } }
 struct_codec! { Page<(ledger::Row, bool)> { items, next_cursor } }
 struct_codec! { crate::TextCensus { transfers, shared_transfers, counterparties, indestructible } }
-struct_codec! { Proposer { api_key, approver_part } }
 struct_codec! { ScheduledPage { items, next_cursor } }
 struct_codec! { ShardStatus { height, in_doubt, in_doubt_since, open_attempts, backlog, faults } }
 struct_codec! { StepsApplied { refusal, receipt } }
@@ -208,13 +207,44 @@ codec_via! {
     |(revision, json)| controls::Command::decode(&json, &[]).map(|it| Self { revision, findings: it.findings().to_vec() })
 }
 
+/// The kinds of proposer by their tag. The tags 0 and 1 are those of an `Option`.
+const WAIT_KINDS: [Option<WaitKind>; 4] = [
+    None,
+    Some(WaitKind::Approval),
+    Some(WaitKind::UndisclosedApproval),
+    Some(WaitKind::Review),
+];
+
+fn write_proposer(proposer: Option<&Proposer>, out: &mut Vec<u8>) {
+    let tag = WAIT_KINDS.iter().position(|it| *it == proposer.map(|it| it.wait));
+    out.push(tag.expect("every kind has a tag") as u8);
+    if let Some(proposer) = proposer {
+        proposer.api_key.write(out);
+        proposer.approver_part.write(out);
+    }
+}
+
+fn read_proposer(input: &mut &[u8]) -> Result<Option<Proposer>, DecodeError> {
+    let kind = WAIT_KINDS
+        .get(usize::from(u8::read(input)?))
+        .ok_or(DecodeError::Invalid("Proposer"))?;
+    let read = |wait| {
+        Ok(Proposer {
+            api_key: Codec::read(input)?,
+            approver_part: Codec::read(input)?,
+            wait,
+        })
+    };
+    kind.map(read).transpose()
+}
+
 // The other preconditions belong to access changes and documents, which no call carries.
 impl Codec for Preconditions {
     fn write(&self, out: &mut Vec<u8>) {
         (self.markers, self.import_lock_holder).write(out);
         self.missing_accounts.write(out);
         self.unused_transfers.write(out);
-        self.proposer.write(out);
+        write_proposer(self.proposer.as_ref(), out);
         self.screened.write(out);
     }
 
@@ -224,7 +254,7 @@ impl Codec for Preconditions {
             import_lock_holder: Codec::read(input)?,
             missing_accounts: Codec::read(input)?,
             unused_transfers: Codec::read(input)?,
-            proposer: Codec::read(input)?,
+            proposer: read_proposer(input)?,
             screened: Codec::read(input)?,
             ..Self::default()
         })
@@ -343,7 +373,12 @@ const SUBMIT_ERRORS: &[SubmitError] = &[
         controls::privacy::PrivacyRefusal::AccountIsErased,
     )),
 ];
-const REASONS: [Reason; 3] = [Reason::Amount, Reason::DailyTotal, Reason::ProtectedChange];
+const REASONS: [Reason; 4] = [
+    Reason::Amount,
+    Reason::DailyTotal,
+    Reason::ProtectedChange,
+    Reason::Review,
+];
 
 enum EncodedSubmitError {
     Listed(u8),

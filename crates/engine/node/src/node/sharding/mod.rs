@@ -124,22 +124,6 @@ impl Node {
         self.inner.shared.outbox.wait_until_delivered().await;
     }
 
-    /// Books the transfers of an approved proposal, unless that is done. Every shard must know the approval.
-    ///
-    /// # Errors
-    /// [`SubmitError`]. Repeating the call books nothing twice.
-    #[boxed]
-    pub async fn book_approved(
-        &self,
-        proposal: u64,
-        screened: Option<crate::Screened>,
-    ) -> Result<(), SubmitError> {
-        match self.all_shards() {
-            Some(shards) => shards.execute_proposal(proposal, screened).await,
-            None => Ok(()),
-        }
-    }
-
     /// The state of a shard's writer.
     ///
     /// # Errors

@@ -10,16 +10,14 @@ use super::reads::in_order;
 use super::{AllShards, Node};
 use crate::reply::{PendingReply, ReplySender};
 use crate::{
-    Clock as _, LockRequest, NotAcrossShards, Preconditions, Reply, Request, RequestBody, Screened, Share,
-    SubmitError, TransferRecord,
+    Clock as _, LockRequest, NotAcrossShards, Preconditions, Reply, Request, RequestBody, Share, SubmitError,
+    TransferRecord,
 };
 use access::Change;
 use controls::compliance::{ComplianceAction, Target};
-use controls::{Action, Content, GuardedCommand};
+use controls::{Action, GuardedCommand};
 use futures::future::join_all;
-use ledger::{
-    AccountId, ActorId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, EventMetadata, Events, Transfer,
-};
+use ledger::{AccountId, ActorId, EVENTS_PER_REQUEST_MAX, EventMetadata, Events};
 use shards::{Refusal, ShardId};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -146,7 +144,10 @@ impl AllShards {
         let Some(link) = node.inner.sharding.link.get().filter(|_| is_valid) else {
             return node.submit_here(share, request, preconditions);
         };
-        let parts = self.split(&request.body)?;
+        let mut parts = self.split(&request.body)?;
+        if preconditions.as_ref().is_some_and(Preconditions::begins_review) {
+            parts = Parts::from([(ShardId::FIRST, (0..request.body.events()).collect())]);
+        }
         let is_import = preconditions
             .as_ref()
             .is_some_and(|it| it.import_lock_holder.is_some());
@@ -409,7 +410,8 @@ impl AllShards {
             FollowUp::Approval(proposal) => {
                 delivery.await;
                 let executed = self
-                    .execute_proposal(proposal, origin.preconditions.screened)
+                    .node
+                    .book_approved(proposal, origin.preconditions.screened)
                     .await;
                 executed.map_err(|_| SubmitError::Unknown)?;
             }
@@ -420,73 +422,5 @@ impl AllShards {
             }
         }
         Ok(reply)
-    }
-
-    /// Sends the transfers of an approved proposal to their shards in its maker's name, and records their results.
-    /// Every shard must know the approval. Repeating it books nothing twice.
-    pub(super) async fn execute_proposal(
-        &self,
-        id: u64,
-        screened: Option<Screened>,
-    ) -> Result<(), SubmitError> {
-        let controls = self.node.controls();
-        let Some(proposal) = controls.proposal(id).filter(|it| it.is_deferred) else {
-            return Ok(());
-        };
-        let Content::Transfers { events, is_refund } = &proposal.request.content else {
-            return Ok(());
-        };
-        let body: fn(Events<Transfer>) -> _ = if *is_refund {
-            RequestBody::Refund
-        } else {
-            RequestBody::CreateTransfers
-        };
-        let body = body(events.clone());
-        let origin = Origin {
-            share: Share::default(),
-            actor: ActorId(proposal.maker.into()),
-            deadline: Instant::now() + DEFAULT_TIMEOUT,
-            preconditions: Preconditions {
-                screened,
-                ..Preconditions::default()
-            },
-        };
-        let result = match self.split(&body) {
-            Ok(parts) => self.write_parts(&origin, body, parts).await,
-            Err(refusal) => Err(refusal.into()),
-        };
-        let names: Vec<&str> = match result {
-            Ok(Reply::Transfers(replies)) => {
-                let results = replies.iter().map(|it| it.result);
-                let refused = results
-                    .filter(|it| !matches!(it, CreateTransferResult::Created | CreateTransferResult::Exists));
-                refused.map(CreateTransferResult::name).collect()
-            }
-            Err(SubmitError::RefundRefused(refusal)) => vec![refusal.name(); events.events.len()],
-            Err(SubmitError::NotAcrossShards(_)) => vec!["not_across_shards"; events.events.len()],
-            other => return other.map(drop),
-        };
-        let mut refused = BTreeMap::new();
-        names
-            .into_iter()
-            .for_each(|name| *refused.entry(name.to_owned()).or_default() += 1);
-        let request = Request {
-            actor: ActorId(0),
-            body: RequestBody::Controls(
-                controls::Command::new(
-                    0,
-                    Action::Executed {
-                        proposal: id,
-                        refused,
-                    },
-                )
-                .into(),
-            ),
-            deadline: None,
-        };
-        match self.node.write_here(Share::default(), request, None).await {
-            Ok(_) | Err(SubmitError::ControlsRefused(controls::Refusal::Duplicate)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 }

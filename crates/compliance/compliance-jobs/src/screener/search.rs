@@ -1,0 +1,153 @@
+//! The search of one batch: finds the texts that are hits, whether or not they were cleared.
+
+use super::Screener;
+use crate::names;
+use aws_lc_rs::digest::{SHA256, digest};
+use controls::compliance::Target;
+use foldhash::HashMap;
+use ledger::Transfer;
+use payment_view::StatedPayment;
+use screening::{Hit, TextKind};
+use std::collections::BTreeSet;
+
+const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
+const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
+
+/// The search of a batch's texts in the lists.
+pub(crate) struct Search<'a> {
+    screener: &'a Screener,
+    /// All payments of a file have the same payer.
+    hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
+    flat_finder: names::FlatFinder,
+    pub flagged: Vec<Flagged>,
+}
+
+/// A payment or an account with hits, which may have been cleared.
+pub(crate) struct Flagged {
+    pub(super) target: Target,
+    pub(super) transfer: Option<Transfer>,
+    pub(super) json: Vec<u8>,
+    pub(super) suspects: Vec<Suspect>,
+}
+
+/// A text that is a hit, unless it was cleared.
+#[derive(Clone)]
+pub(super) struct Suspect {
+    pub(super) field: String,
+    pub(super) text: String,
+    /// Empty for text that cannot be screened, and for a country.
+    pub(super) hits: Vec<Hit>,
+    /// The salted hash of each hit, without a scope.
+    pub(super) matches: Vec<String>,
+    pub(super) can_be_cleared: bool,
+}
+
+impl Screener {
+    pub(crate) fn start(&self) -> Search<'_> {
+        Search {
+            screener: self,
+            hits_by_name: HashMap::default(),
+            flat_finder: names::FlatFinder::default(),
+            flagged: Vec::new(),
+        }
+    }
+
+    /// Text that cannot be screened may hold any name, so it counts as a hit until somebody has cleared it.
+    fn unscreened(&self, field: &str, text: &str, sha256: &str) -> Suspect {
+        Suspect {
+            field: field.to_owned(),
+            text: text.to_owned(),
+            hits: Vec::new(),
+            matches: vec![self.hash([sha256])],
+            can_be_cleared: true,
+        }
+    }
+}
+
+impl Search<'_> {
+    /// Flags the subject if a name in its JSON text is a hit. Returns whether the text has any name.
+    pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) -> bool {
+        self.screen_names(
+            target,
+            transfer,
+            json,
+            names::find(json, &self.screener.extra_fields),
+        )
+    }
+
+    /// Like [`Self::screen`], for text that was read already.
+    pub(crate) fn screen_stated(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        stated: &StatedPayment,
+    ) -> bool {
+        let (json, extra_fields) = (stated.json().as_bytes(), &self.screener.extra_fields);
+        let found = self
+            .flat_finder
+            .find(stated, extra_fields)
+            .or_else(|| names::find(json, extra_fields));
+        self.screen_names(target, transfer, json, found)
+    }
+
+    /// `found` is `None` if the text cannot be read.
+    fn screen_names(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        json: &[u8],
+        found: Option<Vec<names::Name>>,
+    ) -> bool {
+        let screener = self.screener;
+        let (mut suspects, mut has_name) = (Vec::new(), false);
+        if found.is_none() {
+            let sha256 = storage::hex(digest(&SHA256, json).as_ref());
+            suspects.push(screener.unscreened("", UNREADABLE_TEXT, &sha256));
+        }
+        let mut found = found.unwrap_or_default();
+        if transfer.is_some() {
+            suspects.extend(screener.country_suspects(&found));
+        }
+        found.retain(|it| it.kind != TextKind::Place);
+        let (first_joined, joined) = (found.len(), names::join_address_lines(&found));
+        let mut hit_in_address = BTreeSet::new();
+        for (position, name) in found.into_iter().chain(joined).enumerate() {
+            has_name |= name.is_name();
+            let hits = self
+                .hits_by_name
+                .entry((name.kind, name.text.clone()))
+                .or_insert_with(|| screener.search_as(name.kind, &name.text));
+            let known = hit_in_address.len();
+            if name.kind == TextKind::Address {
+                let address = names::address_of(&name.field);
+                hit_in_address.extend(
+                    hits.iter()
+                        .map(|(hit, _)| (address.to_owned(), screener.entry_mark(hit))),
+                );
+            }
+            // Joined lines open no second case for what one of them hits alone.
+            if !hits.is_empty() && (position < first_joined || hit_in_address.len() > known) {
+                let (hits, matches): (Vec<Hit>, Vec<String>) = hits.iter().cloned().unzip();
+                suspects.push(Suspect {
+                    field: name.field,
+                    text: name.text,
+                    hits,
+                    matches,
+                    can_be_cleared: true,
+                });
+            }
+        }
+        if let Some(sha256) = names::omitted_text(json, &screener.extra_fields) {
+            suspects.push(screener.unscreened("whole_sha256", OMITTED_TEXT, &sha256));
+        }
+        if !suspects.is_empty() {
+            self.flagged.push(Flagged {
+                target,
+                transfer: transfer.copied(),
+                json: json.to_vec(),
+                suspects,
+            });
+        }
+        has_name
+    }
+}

@@ -1,0 +1,106 @@
+//! Finds chosen countries and territories in IBANs, BICs and addresses.
+
+use crate::TextKind;
+use crate::identifier::{canonical, is_bic};
+use crate::matcher::fold;
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+/// The most words of a country's name.
+const NAME_WORDS_MAX: usize = 9;
+const IBAN_CHARS_MIN: usize = 15;
+/// A shorter text is taken for a mistyped country code.
+const TERRITORY_LETTERS_MIN: usize = 4;
+
+/// The two-letter code of each folded code and name.
+static CODES: LazyLock<HashMap<String, &str>> = LazyLock::new(|| {
+    let lines = include_str!("../data/countries.txt").lines();
+    lines
+        .flat_map(|line| line.split(';').map(|name| (fold(name), &line[..2])))
+        .collect()
+});
+
+/// The ISO 3166 code of a country's code or name. Other text names a territory, unless it is too short or a list.
+pub fn canonical_place(text: &str) -> Option<String> {
+    let folded = fold(text);
+    let territory = (folded.split(' ').any(|word| word.len() >= TERRITORY_LETTERS_MIN)
+        && !text.contains([',', ';']))
+    .then(|| text.trim());
+    CODES.get(&folded).copied().or(territory).map(str::to_owned)
+}
+
+/// Results of [`canonical_place`], prepared for searching.
+#[derive(Debug, Default)]
+pub struct Places {
+    countries: Vec<String>,
+    /// Each with its folded words between spaces.
+    territories: Vec<(String, String)>,
+}
+
+impl Places {
+    /// Prepares the places.
+    pub fn new(places: impl IntoIterator<Item = String>) -> Self {
+        let (countries, territories): (Vec<_>, Vec<_>) = places.into_iter().partition(|it| it.len() == 2);
+        let territories = territories.into_iter().map(|it| (format!(" {} ", fold(&it)), it));
+        Self {
+            countries,
+            territories: territories.collect(),
+        }
+    }
+
+    /// The places that a text involves. A name counts only if it is an IBAN or a BIC.
+    pub fn find(&self, kind: TextKind, text: &str) -> Vec<&str> {
+        let (codes, words): (Vec<&str>, _) = match kind {
+            TextKind::Identifier | TextKind::Name => (
+                text.split([':', '/', ',', '\n'])
+                    .filter_map(country_of_identifier)
+                    .collect(),
+                String::new(),
+            ),
+            TextKind::Address | TextKind::Place => {
+                let parts = text.split([',', ';', '/', '(', ')', '\n']).chain([text]);
+                (
+                    parts.filter_map(country_at_end).collect(),
+                    format!(" {} ", fold(text)),
+                )
+            }
+        };
+        let countries = self.countries.iter().filter(|it| codes.contains(&it.as_str()));
+        let territories = self
+            .territories
+            .iter()
+            .filter(|(folded, _)| words.contains(folded));
+        countries
+            .chain(territories.map(|(_, name)| name))
+            .map(String::as_str)
+            .collect()
+    }
+}
+
+/// An IBAN counts even with wrong check digits, because the next bank may repair them.
+fn country_of_identifier(text: &str) -> Option<&'static str> {
+    let key = canonical(text);
+    let code = match key.as_bytes() {
+        [_, _, b'0'..=b'9', b'0'..=b'9', ..] if key.len() >= IBAN_CHARS_MIN => &key[..2],
+        _ if is_bic(&key) && key != "NOTPROVIDED" => &key[4..6],
+        _ => return None,
+    };
+    CODES.get(&code.to_ascii_lowercase()).copied()
+}
+
+/// The country with which a part of an address ends, apart from a postcode. "Cuba Street" is not in Cuba, nor South Sudan in Sudan.
+fn country_at_end(part: &str) -> Option<&'static str> {
+    let folded = fold(part);
+    let words: Vec<&str> = folded
+        .trim_end_matches(|it: char| it.is_ascii_digit() || it == ' ')
+        .split(' ')
+        .collect();
+    let mut endings =
+        (words.len().saturating_sub(NAME_WORDS_MAX)..words.len()).map(|start| words[start..].join(" "));
+    endings.find_map(|ending| {
+        // A code is also a word or a state's abbreviation, so it must stand alone, or last and in capitals.
+        let is_clear =
+            ending.len() > 3 || ending == folded || part.trim_end().ends_with(&ending.to_uppercase());
+        CODES.get(&ending).copied().filter(|_| is_clear)
+    })
+}

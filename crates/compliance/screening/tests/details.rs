@@ -1,0 +1,72 @@
+use screening::TextKind::{Address, Identifier, Place};
+use screening::{BirthDate, Index, Places, canonical_place, read_list};
+use std::sync::Arc;
+
+#[test]
+fn countries_are_found_in_numbers_and_at_the_end_of_addresses() {
+    let places =
+        Places::new(["ir", "PRK", "Sudan", "Cuba", "VI", "Crimea"].map(|it| canonical_place(it).unwrap()));
+    for (kind, text, expected) in [
+        (Identifier, "iban: ir06 2960 0000 0010 0324 2000 01", "IR"),
+        (Identifier, "BMJIIRTHXXX", "IR"),
+        (Identifier, "NOTPROVIDED", ""),
+        (Identifier, "DE89370400440532013000", ""),
+        (Place, "Korea, Democratic People's Republic of", "KP"),
+        (Place, "Иран", "IR"),
+        (Address, "3/IR/Tehran", "IR"),
+        (Address, "5 Azadi Street Tehran Iran 11369", "IR"),
+        (Address, "12 Cuba Street, Wellington", ""),
+        (Address, "Juba, South Sudan", ""),
+        (Address, "Pierre, SD 57501", ""),
+        (Address, "Yalta, CRIMEA 298600", "Crimea"),
+    ] {
+        assert_eq!(places.find(kind, text).concat(), expected, "{text}");
+    }
+    assert_eq!(
+        ["XQ", "IR,KP", "IR KP", ""].map(canonical_place),
+        [const { None }; 4]
+    );
+}
+
+#[test]
+fn only_a_clearly_different_date_of_birth_rules_a_person_out() {
+    for (listed, is_ruled_out) in [
+        ("02 Mar 1978", true),
+        ("1979-12-30", false),
+        ("1974", true),
+        ("00/00/1976", false),
+        ("circa 07 Jul 1977", false),
+        ("1960 to 1990", false),
+        ("1960;1990", false),
+        ("1954;unclear", false),
+        ("1359", false),
+        ("after 1960", false),
+        ("", false),
+    ] {
+        let list =
+            read_list(&[format!("name,date_of_birth\nOrlo Vantrek,\"{listed}\"\n").as_bytes()]).unwrap();
+        let hits = Index::new([Arc::new(list)]).search("Orlo Vantrek", 1.0);
+        assert_eq!(
+            BirthDate::parse("1980-06-15").unwrap().rules_out(&hits[0]),
+            is_ruled_out,
+            "{listed}"
+        );
+    }
+    assert_eq!(
+        ["1900-01-01", "1970-01-01", "15-06-1980", "1980"].map(BirthDate::parse),
+        [None; 4]
+    );
+}
+
+#[test]
+fn removed_names_stay_in_force_until_they_are_dropped() {
+    let read = |rows: &str| read_list(&[format!("reference,name,aliases,kind\n{rows}").as_bytes()]).unwrap();
+    let earlier =
+        read("1,Orlo Vantrek,Orlo Brumhalt,individual\n2,Quellmar,,entity\n3,Ilka Dostrand,,individual\n");
+    let edition = read("1,Orlo Vantrek,,individual\n2,Quellmar,,vessel\n");
+    let mut stored = edition.clone();
+    stored.entries.extend(earlier.entries_removed_by(&edition));
+    assert_eq!(earlier.removed_by(&edition).len(), 3);
+    assert!(earlier.removed_by(&stored.clone().in_force(2, true)).is_empty());
+    assert_eq!(stored.in_force(2, false), edition);
+}

@@ -1,0 +1,223 @@
+//! Reviews: proposals whose transfers wait for the decision on their sanctions cases.
+//!
+//! A review waits while a case blocks one of its ids. Its release permits nothing: the transfers are then sent like any
+//! other request of their maker, and every control judges them again.
+
+use crate::compliance::CaseStatus;
+use crate::{Controls, DAY_NS, Proposal, ProposalStatus, Reason, Refusal};
+use ledger::TimestampNs;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The first rules version with reviews, country rules, dismissed hits, partial freezes and retained list entries.
+pub const REVIEWS_SINCE: u32 = 10;
+
+pub(crate) const REVIEW_LIFETIME_NS: u64 = 7 * DAY_NS;
+pub(crate) const OPEN_REVIEWS_MAX: usize = 10_000;
+/// Every review depends on this item, which changes when history is lost that no copy holds.
+pub(crate) const HISTORY_ITEM: &str = "history of the ledger";
+
+/// What a proposal waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WaitKind {
+    /// An approver.
+    #[default]
+    Approval,
+    /// An approver, but the maker has opted in to reviews and must not be able to tell the two apart.
+    UndisclosedApproval,
+    /// Its cases, and then an approver unless the reason is [`Reason::Review`].
+    Review,
+}
+
+impl WaitKind {
+    /// Whether the maker may learn why the proposal waits.
+    #[must_use]
+    pub fn is_disclosed(&self) -> bool {
+        *self == Self::Approval
+    }
+}
+
+/// What the cases of a review say. A later variant outranks an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReviewCases {
+    /// No case blocks a transfer.
+    Clear,
+    /// A case is open.
+    Open,
+    /// A case was confirmed.
+    Confirmed,
+}
+
+impl Proposal {
+    /// Whether the transfers had a hit when they were proposed.
+    #[must_use]
+    pub fn is_review(&self) -> bool {
+        self.request.wait == WaitKind::Review
+    }
+
+    /// Whether this is a review that no journal entry of its own has ended. Events derive from entries, so even one that has
+    /// expired or is outdated needs [`crate::Action::EndReview`].
+    #[must_use]
+    pub fn awaits_end(&self) -> bool {
+        self.is_review()
+            && !self.is_ended
+            && self
+                .decision
+                .as_ref()
+                .is_none_or(|it| it.status == ProposalStatus::Outdated)
+    }
+
+    /// The expiry that does not reveal a review: a day after the proposal, extended by a day at a time.
+    #[must_use]
+    pub fn undisclosed_expiry(&self, now: TimestampNs) -> u64 {
+        let waited_until = self.decision.as_ref().map_or(now.0, |it| it.at);
+        let days = waited_until.saturating_sub(self.created_at) / DAY_NS + 1;
+        match self.status(now) {
+            ProposalStatus::Approved => self.expires_at(),
+            _ => self.expires_at().min(self.created_at + days * DAY_NS),
+        }
+    }
+}
+
+impl Controls {
+    /// The reviews whose transfers may still be booked, oldest first.
+    pub fn open_reviews(&self, now: TimestampNs) -> impl Iterator<Item = &Arc<Proposal>> {
+        self.proposals()
+            .filter(move |it| it.is_review() && it.is_open(now))
+    }
+
+    /// What the cases of a review say.
+    #[must_use]
+    pub fn review_cases(&self, review: &Proposal) -> ReviewCases {
+        let transfers = review
+            .request
+            .content
+            .transfers()
+            .into_iter()
+            .flat_map(|it| &it.events);
+        let cases = transfers.flat_map(|it| self.compliance.blocking_cases(it.id.0));
+        // Clearing removes a block, so a blocking case that has left the state was confirmed.
+        let verdicts = cases.map(|id| match self.compliance.case(id).map(|it| it.status) {
+            Some(CaseStatus::Open | CaseStatus::Escalated) => ReviewCases::Open,
+            _ => ReviewCases::Confirmed,
+        });
+        verdicts.max().unwrap_or(ReviewCases::Clear)
+    }
+
+    /// Whether no approver can make the proposal take effect now.
+    pub(crate) fn awaits_officer(&self, proposal: &Proposal) -> bool {
+        proposal.is_review()
+            && (proposal.request.reason == Reason::Review
+                || self.review_cases(proposal) != ReviewCases::Clear)
+    }
+
+    pub(crate) fn check_review_end(
+        &self,
+        now: TimestampNs,
+        id: u64,
+        is_released: bool,
+    ) -> Result<(), Refusal> {
+        let review = self
+            .proposal(id)
+            .filter(|it| it.awaits_end())
+            .ok_or(Refusal::Duplicate)?;
+        let is_due = match (review.status(now), self.review_cases(review)) {
+            (ProposalStatus::Pending, ReviewCases::Clear) => {
+                is_released && review.request.reason == Reason::Review
+            }
+            (ProposalStatus::Pending, ReviewCases::Open) => false,
+            _ => !is_released,
+        };
+        is_due.then_some(()).ok_or(Refusal::AwaitsReview)
+    }
+
+    pub(crate) fn end_review(&mut self, now: TimestampNs, id: u64, is_released: bool) {
+        if is_released {
+            self.decide(id, ProposalStatus::Approved, 0, now, "");
+        } else if self
+            .proposal(id)
+            .is_some_and(|it| it.status(now) == ProposalStatus::Pending)
+        {
+            self.decide(id, ProposalStatus::Rejected, 0, now, "declined");
+        }
+        self.edit_proposal(id, |review| {
+            (review.is_ended, review.is_deferred) = (true, is_released)
+        });
+    }
+
+    /// Stores the last state that a review had in lost history. One that has ended here stays as it is.
+    pub(crate) fn carry_review(&mut self, now: TimestampNs, lost: &Proposal) {
+        let id = match self.proposals().find(|it| it.created_at == lost.created_at) {
+            Some(own) if !own.is_open(now) => return,
+            Some(own) => own.id,
+            None if self.proposal(lost.id).is_none() => lost.id,
+            None => self.last_proposal + 1,
+        };
+        let mut review = lost.clone();
+        review.id = id;
+        // The clearance that released it may be undone.
+        if review.is_payable(now) {
+            (review.decision, review.is_deferred, review.is_ended) = (None, false, false);
+        }
+        self.last_proposal = self.last_proposal.max(id);
+        self.proposals.insert_mut(id, Arc::new(review));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Action, Command, Content, NewProposal};
+    use access::Access;
+    use ledger::{Events, Transfer};
+
+    #[test]
+    fn a_review_expires_after_a_week_and_can_then_only_be_ended() {
+        let (mut controls, access) = (Controls::default(), Access::default());
+        let content = Content::Transfers {
+            events: Events {
+                events: vec![Transfer::default()],
+                metadata: Vec::new(),
+            },
+            is_refund: false,
+        };
+        let review = NewProposal {
+            content,
+            hash: String::new(),
+            reason: Reason::Review,
+            api_key: None,
+            approver_part: None,
+            wait: WaitKind::Review,
+        };
+        controls.apply(
+            &access,
+            TimestampNs(0),
+            &Command::new(0, Action::Propose(review.into())),
+        );
+        let [last, expired] = [7 * DAY_NS - 1, 7 * DAY_NS].map(TimestampNs);
+        assert_eq!(
+            controls
+                .proposal(1)
+                .unwrap()
+                .undisclosed_expiry(TimestampNs(DAY_NS)),
+            2 * DAY_NS
+        );
+        for (now, is_released) in [(last, true), (expired, false)] {
+            assert_eq!(controls.check_review_end(now, 1, is_released), Ok(()));
+            assert_eq!(
+                controls.check_review_end(now, 1, !is_released),
+                Err(Refusal::AwaitsReview)
+            );
+        }
+        controls.end_review(expired, 1, false);
+        assert_eq!(
+            controls.proposal(1).unwrap().status(expired),
+            ProposalStatus::Expired
+        );
+        assert_eq!(
+            controls.check_review_end(expired, 1, false),
+            Err(Refusal::Duplicate)
+        );
+    }
+}

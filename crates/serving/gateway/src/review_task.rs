@@ -1,0 +1,141 @@
+//! Ends the reviews whose cases are decided, and books the released ones. Every step resumes from the replicated state.
+
+use crate::{AuthError, Gateway};
+use compliance::FINDINGS_PER_COMMAND;
+use controls::compliance::{ComplianceAction, Finding, Target};
+use controls::{Action, Proposal, ProposalStatus, Reason, Refusal, ReviewCases};
+use ledger::{ActorId, TransferId};
+use node::{Node, ReadError, RequestBody, SubmitError, TransferRecord};
+use service::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Schedule};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The findings that are worth waiting for, as blocks on their transfers: those of new payments whose hits can all be cleared.
+pub(crate) async fn waiting_findings(node: &Node, findings: &[Finding]) -> Result<Vec<Finding>, ReadError> {
+    let id_of = |finding: &Finding| match finding.target {
+        Target::Payment(id) => Some(TransferId(id)),
+        _ => None,
+    };
+    let refused: BTreeSet<_> = findings
+        .iter()
+        .filter(|it| !it.can_be_cleared())
+        .filter_map(id_of)
+        .collect();
+    let mut waiting = Vec::new();
+    for chunk in findings.chunks(FINDINGS_PER_COMMAND) {
+        let (ids, chunk): (Vec<_>, Vec<_>) = chunk.iter().filter_map(|it| Some((id_of(it)?, it))).unzip();
+        let records = node.transfer_records(ids.clone()).await?;
+        for ((id, finding), record) in ids.into_iter().zip(chunk).zip(records) {
+            if record == TransferRecord::Unused && !refused.contains(&id) {
+                let mut finding = finding.clone();
+                finding.target = Target::WaitingPayment(id.0);
+                finding.observation.detail.push_str(" It waits for this case.");
+                waiting.push(finding);
+            }
+        }
+    }
+    Ok(waiting)
+}
+
+impl Gateway {
+    pub(crate) fn start_review_task(self: &Arc<Self>, tasks: &mut AsyncTasks) {
+        let schedule = Schedule {
+            stuck_after: LONG_RUN_STUCK_AFTER,
+            ..Schedule::new("reviews", POLL_INTERVAL)
+        };
+        tasks.spawn(schedule, self.clone(), |gateway| {
+            Box::pin(async move {
+                match gateway.advance_reviews().await {
+                    Err(error) if !gateway.node.is_stopping() => {
+                        Err(std::io::Error::other(format!("a review cannot continue: {error:?}")).into())
+                    }
+                    _ => Ok(()),
+                }
+            })
+        });
+    }
+
+    /// A review that fails does not hold up the others.
+    async fn advance_reviews(&self) -> Result<(), AuthError> {
+        if !self.node.is_first_writer() {
+            return Ok(());
+        }
+        let reviews: Vec<_> = self
+            .node
+            .controls()
+            .proposals()
+            .filter(|it| it.is_review())
+            .cloned()
+            .collect();
+        let mut result = Ok(());
+        for review in reviews {
+            match self.advance_review(&review).await {
+                // Another change came first.
+                Ok(())
+                | Err(AuthError::Submit(SubmitError::ControlsRefused(
+                    Refusal::Duplicate | Refusal::AwaitsReview,
+                ))) => {}
+                failure => result = failure,
+            }
+        }
+        result
+    }
+
+    async fn advance_review(&self, review: &Proposal) -> Result<(), AuthError> {
+        let (now, needs_approver) = (self.node.ledger_time(), review.request.reason != Reason::Review);
+        if review.is_payable(now) && !needs_approver {
+            return self.book_proposal(review.id).await;
+        }
+        if !review.awaits_end() {
+            return Ok(());
+        }
+        let end = |is_released| {
+            self.submit_as_system(Action::EndReview {
+                proposal: review.id,
+                is_released,
+            })
+        };
+        match (review.status(now), self.node.controls().review_cases(review)) {
+            (ProposalStatus::Pending, ReviewCases::Open) => Ok(()),
+            (ProposalStatus::Pending, ReviewCases::Clear) if needs_approver => Ok(()),
+            (ProposalStatus::Pending, ReviewCases::Clear) => {
+                // The lists may have grown, or a restore may have undone the clearance.
+                let screened = self.screen_proposal(review.id).await?;
+                if screened.is_none() && self.node.is_screening_on() {
+                    return Err(SubmitError::ScreeningUnavailable.into());
+                }
+                let findings = waiting_findings(&self.node, &screened.unwrap_or_default().findings).await?;
+                if !findings.is_empty() {
+                    return self.open_review_cases(findings).await;
+                }
+                end(true).await?;
+                self.book_proposal(review.id).await
+            }
+            _ => end(false).await,
+        }
+    }
+
+    pub(crate) async fn open_review_cases(&self, mut findings: Vec<Finding>) -> Result<(), AuthError> {
+        findings.retain(|it| self.node.controls().compliance().is_new(it));
+        for findings in findings.chunks(FINDINGS_PER_COMMAND) {
+            self.submit_as_system(Action::Compliance(ComplianceAction::Record(findings.to_vec())))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn submit_as_system(&self, action: Action) -> Result<(), AuthError> {
+        let body = RequestBody::Controls(controls::Command::new(0, action).into());
+        self.node
+            .submit_and_wait(node::Request {
+                actor: ActorId(0),
+                body,
+                deadline: None,
+            })
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,142 @@
+//! A payment with a hit waits for its case, if its sender has opted in.
+
+use super::model::{Bank, Payment, items, send, text};
+use super::money::MAPPING;
+use super::planted::assert_caught;
+use harness::bank::reviews::opt_in;
+use harness::wait::{eventually, wait_for};
+use serde_json::{Value, json};
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn reviews_and_their_outcomes_survive_a_kill_and_a_restore() {
+    let bank = &mut Bank::start(2);
+    (0..3).for_each(|_| bank.begin_review());
+    let mark = bank.model.marks.len() - 1;
+    bank.environment.kill_and_restart();
+    for status in ["approved", "rejected", "withdrawn"] {
+        bank.end_review(status);
+    }
+    bank.begin_review();
+    bank.restore(mark, "");
+    assert_eq!(bank.replay().code, 0);
+    assert_eq!(bank.model.in_review.len(), 1);
+    bank.end_review("approved");
+    bank.check_reviews();
+    bank.check_payments();
+
+    let confirmed = bank.model.ended_reviews[0].payment;
+    bank.book(confirmed);
+    assert_caught(bank, "an uncleared payment was booked", Bank::check_reviews);
+}
+
+/// Sends the teller's payment from a customer, and returns the response and the path of its proposal.
+fn wait(bank: &mut Bank, customer: usize, amount: u64, payee: &str) -> (Value, String) {
+    let payment = Payment {
+        debit: bank.model.customers[customer],
+        ..bank.own_payment(amount)
+    };
+    let request = json!({ "transfers": [payment.with("metadata", json!({ "payee": payee }))] });
+    let response = opt_in(&bank.teller.client, "/v1/transfers", &request);
+    let path = format!("/v1/proposals/{}", text(&response["proposal"]));
+    (response, path)
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_review_looks_like_an_approval_and_bypasses_no_control() {
+    let bank = &mut Bank::start(1);
+    let (listed, large) = (bank.model.listed_names[0].clone(), bank.model.approval_limit + 1);
+    let waits = [
+        wait(bank, 0, 5, &listed),
+        wait(bank, 1, large, "Alder Supplies"),
+        wait(bank, 2, large, &listed),
+    ];
+    let seen = waits.each_ref().map(|(response, path)| {
+        let proposal = bank.teller.client.get(path);
+        let [created, expires] = ["created", "expires"].map(|it| super::model::number(&proposal[it]));
+        let detail = text(&response["detail"]).replace(char::is_numeric, "");
+        json!([
+            response["code"],
+            detail,
+            proposal["reason"],
+            proposal["obstacle"],
+            (expires - created).to_string()
+        ])
+    });
+    assert_eq!([&seen[0], &seen[0]], [&seen[1], &seen[2]]);
+
+    let [(_, small), _, (response, both)] = &waits;
+    for path in [small, both] {
+        let approver = &bank.environment.approvers[0];
+        let hash = json!({ "hash": approver.get(path)["hash"] });
+        let (status, problem) = approver.request_when_available("POST", &format!("{path}/approval"), &hash);
+        assert!(
+            status != 200 && text(&problem["detail"]).contains("officer"),
+            "{problem}"
+        );
+    }
+    let customers = bank.model.customers.clone();
+    bank.clear_case(bank.open_case_of(customers[2]));
+    bank.freeze_account(customers[0]);
+    bank.clear_case(bank.open_case_of(customers[0]));
+    assert_eq!(bank.outcome_of(small)["refused_by"], json!(["compliance"]));
+    assert_eq!(bank.get(both)["status"], "pending");
+    assert_eq!(
+        bank.environment.approve(text(&response["proposal"]))["refused"],
+        json!({ "exceeds_credits": 1 })
+    );
+
+    let released = bank.own_payment(1).with("metadata", json!({ "payee": listed }));
+    assert_eq!(send(&bank.teller.client, &released)["refused_by"], "compliance");
+    only_the_hits_of_a_file_wait(bank, &listed);
+}
+
+fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
+    bank.put_with_approval("/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+    let rows = [
+        ("DE89370400440532013000", listed),
+        ("GB29NWBK60161331926819", listed),
+        ("NL91ABNA0417164300", "Alder Supplies"),
+    ];
+    let mut file = "payment_id,debtor_account,creditor_account,creditor_name,amount,currency\n".to_owned();
+    file.extend(
+        (1..)
+            .zip(rows)
+            .map(|(n, (iban, name))| format!("P{n},KZ719980000000009001,{iban},{name},{n}.00,EUR\n")),
+    );
+    let upload = format!(
+        "payment-file upload --review --json {}",
+        bank.write("hits.csv", &file)
+    );
+    let [first, repeated] = [(); 2].map(|()| bank.admin.run(&upload));
+    let outcomes =
+        |page: &Value| Value::from_iter(items(&page["payments"]).iter().map(|it| it["outcome"].clone()));
+    assert_eq!(
+        (first.code, outcomes(&first.json())),
+        (2, json!(["waiting", "waiting", "paid"]))
+    );
+    assert_eq!(
+        outcomes(&repeated.json()),
+        json!(["waiting", "waiting", "already_paid"])
+    );
+
+    let [cleared, confirmed] = [0, 1].map(|row| {
+        let id = first.json()["payments"][row]["transfer_id"].take();
+        wait_for("the row's case", || {
+            let list = bank.get("/v1/compliance/cases?open=true");
+            let case = items(&list["cases"])
+                .iter()
+                .find(|it| text(&it["detail"]).contains(text(&id)));
+            case.map(|it| text(&it["id"]).to_owned())
+        })
+    });
+    bank.clear_case(cleared);
+    bank.confirm_case(&confirmed);
+    let show = format!("payment-file show --json {}", text(&first.json()["receipt_id"]));
+    eventually(|| outcomes(&bank.admin.run_ok(&show).json()) == json!(["paid", "refused", "paid"]));
+    assert_eq!(
+        outcomes(&bank.admin.run(&upload).json()),
+        json!(["already_paid", "refused", "already_paid"])
+    );
+}

@@ -4,8 +4,8 @@ import time
 
 from cases_operations import expect_totals, postings
 from faults import DROP, FORBIDDEN, UNAVAILABLE, scripted
-from nodes import Json, WebhookNode, require
-from scenario import WITH_WEBHOOKS, Scenario, case, expect, new_id
+from nodes import HANG_GUARD_S, Json, ScreeningNode, WebhookNode, require
+from scenario import SCREENING, WITH_WEBHOOKS, Scenario, case, expect, new_id
 
 
 def after_a_lost_response(s: Scenario, op: str, **fields: object) -> Json:
@@ -149,6 +149,32 @@ def a_reversal_never_becomes_a_proposal(s: Scenario) -> None:
     s.call("reverse", id=new_id(), transfer_id=new_id())
     headers = [it.headers.get("shanraq-propose") for it in s.proxy.requests if it.path.endswith("/reversal")]
     require(headers == ["false"], f"a later approval could book the refused reversal: {headers}")
+
+
+@case(SCREENING)
+def a_hit_waits_for_review_only_after_an_opt_in(s: Scenario) -> None:
+    metadata = {"payee": ScreeningNode.LISTED_NAME}
+    hit = s.payment(metadata=metadata, review=True)
+    *others, waiting = s.transfers([*s.payments(10), *s.payments(3, review=True), hit])
+    for outcome in others:
+        expect(outcome, "done")
+    expect(waiting, "unknown", id=hit["id"])
+    require(waiting.get("proposal"), f"{waiting} names no proposal")
+    sizes = [len(it.transfers) for it in s.proxy.requests if "shanraq-review" in it.headers]
+    require(set(sizes) == {1}, f"the requests that opted in have {sizes} transfers")
+    s.proxy.follow(scripted(DROP))
+    expect(s.transfer(hit), "unknown", proposal=waiting["proposal"])
+
+    [opened] = s.node.call(f"/v1/compliance/cases?open=true&account_id={s.payee}")["cases"]
+    refused = s.payment(metadata=metadata, debit_account_id=s.account(), credit_account_id=s.account())
+    expect(s.transfer(refused), "not_done", new_id_required=True)
+
+    s.node.call(f"/v1/compliance/cases/{opened['id']}/steps", {"step": "clear", "note": "a namesake"})
+    give_up_at = time.monotonic() + HANG_GUARD_S
+    while not s.node.find(f"/v1/transfers/{hit['id']}"):
+        require(time.monotonic() < give_up_at, "the cleared payment was not booked")
+        time.sleep(0.05)
+    expect(s.transfer(hit), "done")
 
 
 @case(WITH_WEBHOOKS)

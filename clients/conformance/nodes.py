@@ -182,6 +182,17 @@ class ShardedNode(Node):
         self._run("shard add 1 --weight 3")
 
 
+class ScreeningNode(Node):
+    """Screens payments against a sanctions list of one name."""
+
+    LISTED_NAME = "Zoltar Quexworth"
+
+    def start(self) -> None:
+        self._serve()
+        (self.directory / "list.csv").write_text(f"name\n{self.LISTED_NAME}\n")
+        self._run("compliance screening import list.csv")
+
+
 class WebhookNode(Node):
     """Allows webhooks to `endpoint`, which is a reserved port that refuses connections."""
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import checker
 from driver import Driver
 from faults import scripted
-from nodes import HANG_GUARD_S, Json, Node, SecuredNode, ShardedNode, WebhookNode, require
+from nodes import HANG_GUARD_S, Json, Node, ScreeningNode, SecuredNode, ShardedNode, WebhookNode, require
 from proxy import Proxy
 
 LEDGER = 978
@@ -35,6 +35,7 @@ RETRYING = Setup(Node, deadline_ms=60_000, attempt_ms=1_000)
 HURRIED = Setup(Node, deadline_ms=600, attempt_ms=400)
 # The driver connects to the node directly.
 SECURED = Setup(SecuredNode, deadline_ms=60_000, attempt_ms=40_000)
+SCREENING = Setup(ScreeningNode, deadline_ms=60_000, attempt_ms=40_000)
 SHARDED = Setup(ShardedNode, deadline_ms=60_000, attempt_ms=40_000)
 WITH_WEBHOOKS = Setup(WebhookNode, deadline_ms=60_000, attempt_ms=40_000)
 

@@ -2,6 +2,7 @@
 
 SKIPPED = {
     "rust": {
+        "a_hit_waits_for_review_only_after_an_opt_in": "the client has no option for reviews",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
     },

@@ -69,6 +69,7 @@ type Client struct {
 	placement      *placementCache
 	batcher        *batcher
 	idempotencyKey *string
+	review         bool
 }
 
 // New checks the configuration. It does not connect.
@@ -111,6 +112,14 @@ func (c *Client) WithIdempotencyKey(key string) *Client {
 	keyed := *c
 	keyed.idempotencyKey = &key
 	return &keyed
+}
+
+// WithReview returns a client whose payments wait after a sanctions hit, with an error that wraps a [WaitingError].
+// It shares c's connections, but each call is a request of its own.
+func (c *Client) WithReview() *Client {
+	reviewed := *c
+	reviewed.review = true
+	return &reviewed
 }
 
 // Close closes the idle connections. Calls in progress continue.

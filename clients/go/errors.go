@@ -35,6 +35,17 @@ func (e *UnknownError) Error() string {
 }
 func (e *UnknownError) Unwrap() error { return e.Err }
 
+// WaitingError reports a write that waits for review, and that the node may book later. Never send it under other ids.
+// An [UnknownError] wraps it.
+type WaitingError struct {
+	// Proposal is the number of the proposal that holds the request.
+	Proposal string
+}
+
+func (e *WaitingError) Error() string {
+	return "the request waits for review as proposal " + e.Proposal + "; never send it under other ids"
+}
+
 // RefusedError is the ledger's decision against an account, transfer or transaction.
 type RefusedError struct {
 	// Result is the ledger's answer to the last attempt.

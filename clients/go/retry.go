@@ -26,6 +26,7 @@ const (
 	requestTimeoutMax = 300 * time.Second
 
 	codeIdempotencyKeyReused = "API-0015"
+	codeApprovalRequired     = "API-0060"
 )
 
 var validIdempotencyKey = regexp.MustCompile(`^[!-~]([ -~]{0,253}[!-~])?$`)
@@ -35,6 +36,7 @@ type request struct {
 	body           []byte
 	credentials    credentials
 	idempotencyKey string
+	review         bool
 	// once forbids a repeat after an attempt that may have taken effect.
 	once bool
 	// wait is how long the node may hold the request, in addition to the attempt's timeout.
@@ -108,6 +110,7 @@ func call[T any](ctx context.Context, c *Client, ids []Uint128, r request, compl
 			return reply, invalid(ids, "the idempotency key must be 1 to 255 ASCII characters without surrounding spaces")
 		}
 	}
+	r.review = c.review && ids != nil
 	err = c.retry(ctx, ids, func() (failed *failure) {
 		reply, failed = attempt(ctx, c, r, complete)
 		if failed != nil && failed.inDoubt && r.once {
@@ -169,6 +172,9 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	if !strings.HasPrefix(r.path, "/v1/webhooks") {
 		outgoing.Header.Set("Shanraq-Propose", "false")
 	}
+	if r.review {
+		outgoing.Header.Set("Shanraq-Review", "true")
+	}
 	if r.idempotencyKey != "" {
 		// With the canonical spelling, net/http would repeat the request by itself, and hide a lost response.
 		outgoing.Header["idempotency-key"] = []string{r.idempotencyKey}
@@ -190,7 +196,7 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 		return nil, &failure{err: fmt.Errorf("the response of %s broke off: %w", address, err), inDoubt: true}
 	}
 	if response.StatusCode/100 != 2 {
-		return nil, classify(response, body)
+		return nil, classify(response, body, r.review)
 	}
 	if response.StatusCode == http.StatusNoContent {
 		return []byte("null"), nil
@@ -199,7 +205,7 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 }
 
 // classify interprets a response whose status is not 2xx.
-func classify(response *http.Response, body []byte) *failure {
+func classify(response *http.Response, body []byte, review bool) *failure {
 	status := response.StatusCode
 	failed := &failure{
 		err:    fmt.Errorf("HTTP %d without a problem document", status),
@@ -227,6 +233,8 @@ func classify(response *http.Response, body []byte) *failure {
 	}
 	failed.inDoubt = problem.Outcome != ProblemOutcomeNothingDone
 	switch result := ResultCode(problem.Result); {
+	case review && problem.Code == codeApprovalRequired && problem.Proposal != "":
+		failed.err, failed.inDoubt = &WaitingError{problem.Proposal}, true
 	case failed.inDoubt || !failed.permanent:
 		failed.err = errors.New(problem.describe())
 	case result != "":

@@ -94,8 +94,8 @@ func TestCancellationLeavesASentWriteInDoubt(t *testing.T) {
 
 func TestTheExactDelayOverridesTheHeader(t *testing.T) {
 	response := &http.Response{StatusCode: 429, Header: http.Header{"Retry-After": {"1"}}}
-	equal(t, classify(response, nil).retryAfter, time.Second)
-	equal(t, classify(response, []byte(`{"outcome":"nothing_done","retry_after_ms":20}`)).retryAfter, 20*time.Millisecond)
+	equal(t, classify(response, nil, false).retryAfter, time.Second)
+	equal(t, classify(response, []byte(`{"outcome":"nothing_done","retry_after_ms":20}`), false).retryAfter, 20*time.Millisecond)
 }
 
 func TestARepeatedChainIsComparedByTheLedger(t *testing.T) {

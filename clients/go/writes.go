@@ -26,8 +26,8 @@ func (c *Client) Transfer(ctx context.Context, transfer NewTransfer) (Uint128, e
 }
 
 func (c *Client) transfer(ctx context.Context, transfer NewTransfer) (Uint128, error) {
-	// A key and these flags affect the other transfers of a request.
-	if c.idempotencyKey != nil ||
+	// A key, a review and these flags affect the other transfers of a request.
+	if c.idempotencyKey != nil || c.review ||
 		slices.Contains(transfer.Flags, TransferFlagLinked) || slices.Contains(transfer.Flags, TransferFlagImported) {
 		return only(c.createTransfers(ctx, []NewTransfer{transfer}))
 	}

@@ -42,18 +42,22 @@ type request struct {
 	Method        string
 	Path          string
 	URL           string
-	keyed
+	writeOptions
 }
 
-type keyed struct {
-	Key *string `json:"idempotency_key"`
+type writeOptions struct {
+	Key    *string `json:"idempotency_key"`
+	Review bool
 }
 
-func (k keyed) apply(client *shanraq.Client) *shanraq.Client {
-	if k.Key == nil {
+func (o writeOptions) apply(client *shanraq.Client) *shanraq.Client {
+	if o.Review {
+		client = client.WithReview()
+	}
+	if o.Key == nil {
 		return client
 	}
-	return client.WithIdempotencyKey(*k.Key)
+	return client.WithIdempotencyKey(*o.Key)
 }
 
 type object = map[string]any
@@ -100,7 +104,7 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 		for i, text := range r.Transfers {
 			var transfer struct {
 				shanraq.NewTransfer
-				keyed
+				writeOptions
 			}
 			if json.Unmarshal(text, &transfer) != nil {
 				// The library's types cannot hold a number that is out of range.
@@ -288,6 +292,9 @@ func outcome(err error, response object) object {
 		response["result"] = refused.Result
 		response["conflict"] = refused.IsConflict()
 		response["new_id_required"] = refused.NewIDRequired
+	}
+	if waiting, ok := errors.AsType[*shanraq.WaitingError](err); ok {
+		response["proposal"] = waiting.Proposal
 	}
 	if invalid, ok := errors.AsType[*shanraq.InvalidError](err); ok {
 		response["status"] = invalid.Status

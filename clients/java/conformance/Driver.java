@@ -27,6 +27,7 @@ import shanraq.client.Options;
 import shanraq.client.RefusedException;
 import shanraq.client.ShanraqException;
 import shanraq.client.UnknownException;
+import shanraq.client.WaitingException;
 import shanraq.client.WebhookException;
 import shanraq.client.Webhooks;
 import shanraq.client.model.Booking;
@@ -78,7 +79,7 @@ public final class Driver {
 
   private ObjectNode handle(String operation, ObjectNode request) {
     boolean hasKey = request.has("idempotency_key");
-    var keyed = takeKey(request);
+    var keyed = takeOptions(request);
     return switch (operation) {
       case "create_accounts" -> outcome(reply -> createAccounts(request, reply));
       case "transfers" -> transfers(request);
@@ -131,13 +132,15 @@ public final class Driver {
   }
 
   private CompletableFuture<ObjectNode> startTransfer(ObjectNode fields) {
-    Supplier<ObjectNode> call = () -> write(() -> takeKey(fields).transfer(transfer(fields)).id());
+    Supplier<ObjectNode> call =
+        () -> write(() -> takeOptions(fields).transfer(transfer(fields)).id());
     return CompletableFuture.supplyAsync(call, THREADS);
   }
 
-  private Client takeKey(ObjectNode fields) {
+  private Client takeOptions(ObjectNode fields) {
     var key = fields.remove("idempotency_key");
-    return key == null ? client : client.withIdempotencyKey(key.asText());
+    var base = fields.remove("review") == null ? client : client.withReview();
+    return key == null ? base : base.withIdempotencyKey(key.asText());
   }
 
   private static <T> ObjectNode followUp(
@@ -266,6 +269,8 @@ public final class Driver {
         reply.put("result", refused.result());
         reply.put("conflict", refused.isConflict());
         reply.put("new_id_required", refused.newIdRequired());
+      } else if (e instanceof WaitingException waiting) {
+        reply.put("proposal", waiting.proposal());
       } else if (e instanceof InvalidException invalid) {
         reply.put("status", invalid.problem().status());
       }

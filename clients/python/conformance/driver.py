@@ -35,6 +35,8 @@ def outcome(call: Callable[[Json], Json], request: Json) -> Json:
             response["result"] = error.result
             response["conflict"] = error.is_conflict
             response["new_id_required"] = error.new_id_required
+        if isinstance(error, shanraq.Waiting):
+            response["proposal"] = error.proposal
         if isinstance(error, shanraq.Invalid):
             response["status"] = error.problem.status
         return response
@@ -46,7 +48,8 @@ def number(request: Json, name: str) -> int | None:
 
 def transfer(fields: Json) -> Json:
     key = fields.pop("idempotency_key", None)
-    return {"id": str(ledger.transfer(NewTransfer(**fields), idempotency_key=key).id)}
+    client = ledger.with_review() if fields.pop("review", False) else ledger
+    return {"id": str(client.transfer(NewTransfer(**fields), idempotency_key=key).id)}
 
 
 def book(op: str, request: Json) -> int:

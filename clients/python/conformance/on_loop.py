@@ -18,6 +18,12 @@ class OnLoop:
     def __getattr__(self, name: str) -> Any:
         return lambda *args, **kwargs: self._resolve(getattr(self._client, name)(*args, **kwargs))
 
+    def with_review(self) -> "OnLoop":
+        other = object.__new__(OnLoop)
+        other._loop = self._loop
+        other._client = self._client.with_review()
+        return other
+
     def new_ids(self, count: int, beside: int | None) -> Any:
         """Stays on the loop, because thousands of switches between threads are slow."""
 

@@ -9,12 +9,13 @@ import {
   ShanraqError,
   UnknownError,
   verifyWebhook,
+  WaitingError,
   WebhookError,
 } from "shanraq";
 import type { NewAccount, NewTransaction, Schemas, TransactionAmounts } from "shanraq";
 
 type NewTransfer = Schemas["NewTransfer"];
-type Keyed = { idempotency_key?: string };
+type Keyed = { idempotency_key?: string; review?: boolean };
 type Request =
   | { op: "create_accounts"; accounts: NewAccount[] }
   | { op: "transfers"; transfers: (NewTransfer & Keyed)[] }
@@ -60,6 +61,7 @@ async function outcome(call: Promise<object>): Promise<object> {
     return {
       outcome: error instanceof UnknownError ? "unknown" : "not_done",
       id: error.ids[0],
+      proposal: error instanceof WaitingError ? error.proposal : undefined,
       result: error instanceof RefusedError ? error.result : undefined,
       conflict: error instanceof RefusedError ? error.isConflict : undefined,
       new_id_required: error instanceof RefusedError ? error.newIdRequired : undefined,
@@ -112,8 +114,8 @@ async function manageWebhook(url: string): Promise<object> {
   };
 }
 
-const fields = <T>(request: T): T => ({ ...request, op: undefined, idempotency_key: undefined });
-const keyOf = ({ idempotency_key }: Keyed) => ({ idempotencyKey: idempotency_key });
+const fields = <T>(request: T): T => ({ ...request, op: undefined, idempotency_key: undefined, review: undefined });
+const optionsOf = ({ idempotency_key, review }: Keyed) => ({ idempotencyKey: idempotency_key, review });
 
 async function answer(request: Request & Keyed): Promise<object> {
   switch (request.op) {
@@ -121,26 +123,26 @@ async function answer(request: Request & Keyed): Promise<object> {
       return outcome(createAccounts(request.accounts));
     case "transfers":
       return {
-        outcomes: await Promise.all(request.transfers.map((it) => write(client.transfer(fields(it), keyOf(it))))),
+        outcomes: await Promise.all(request.transfers.map((it) => write(client.transfer(fields(it), optionsOf(it))))),
       };
     case "transaction":
-      return write(client.transaction(fields(request), keyOf(request)));
+      return write(client.transaction(fields(request), optionsOf(request)));
     case "capture":
-      return write(client.capture(fields(request), keyOf(request)));
+      return write(client.capture(fields(request), optionsOf(request)));
     case "void":
-      return write(client.void(fields(request), keyOf(request)));
+      return write(client.void(fields(request), optionsOf(request)));
     case "refund":
-      return write(client.refund(fields(request), keyOf(request)));
+      return write(client.refund(fields(request), optionsOf(request)));
     case "reverse":
-      return write(client.reverse(fields(request), keyOf(request)));
+      return write(client.reverse(fields(request), optionsOf(request)));
     case "capture_transaction":
-      return write(client.captureTransaction(fields(request), keyOf(request)));
+      return write(client.captureTransaction(fields(request), optionsOf(request)));
     case "void_transaction":
-      return write(client.voidTransaction(fields(request), keyOf(request)));
+      return write(client.voidTransaction(fields(request), optionsOf(request)));
     case "refund_transaction":
-      return write(client.refundTransaction(fields(request), keyOf(request)));
+      return write(client.refundTransaction(fields(request), optionsOf(request)));
     case "reverse_transaction":
-      return write(client.reverseTransaction(fields(request), keyOf(request)));
+      return write(client.reverseTransaction(fields(request), optionsOf(request)));
     case "hold":
       return write(client.hold(request.transfer));
     case "preview":
@@ -156,7 +158,7 @@ async function answer(request: Request & Keyed): Promise<object> {
     case "transaction_state":
       return outcome(client.getTransaction(request.id).then((it) => client.getPayment(it.transfers[0]?.id ?? 0n)));
     case "request": {
-      const options = { ...keyOf(request), idempotent: "idempotency_key" in request };
+      const options = { ...optionsOf(request), idempotent: "idempotency_key" in request };
       return outcome(client.request(request.method, request.path, request.body, options).then((body) => ({ body })));
     }
     case "manage_webhook":

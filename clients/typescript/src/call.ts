@@ -4,9 +4,10 @@
 
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { InvalidError, NotDoneError, RefusedError, UnknownError, type ShanraqError } from "./errors.js";
+import { InvalidError, NotDoneError, RefusedError, UnknownError, WaitingError, type ShanraqError } from "./errors.js";
 import { abortable, type Attempt, type Failure } from "./transport.js";
 
+const APPROVAL_REQUIRED = "API-0060";
 const IDEMPOTENCY_KEY = /^[!-~]([ -~]{0,253}[!-~])?$/;
 const BACKOFF_FIRST_MS = 20;
 const BACKOFF_MAX_MS = 1000;
@@ -38,6 +39,7 @@ export class Call {
     deadlineMs: number,
     readonly signal?: AbortSignal,
     readonly idempotencyKey?: string,
+    readonly review = false,
   ) {
     if (idempotencyKey !== undefined && !IDEMPOTENCY_KEY.test(idempotencyKey)) {
       throw new InvalidError("idempotencyKey must be 1 to 255 ASCII characters without surrounding spaces");
@@ -57,6 +59,11 @@ export class Call {
       this.#checkSignal();
       const outcome = await attempt();
       if (outcome.ok) return outcome.value;
+      // This precedes the check of the signal, which would report a waiting request as not done.
+      const { problem } = outcome;
+      if (this.review && problem?.code === APPROVAL_REQUIRED && problem.proposal) {
+        throw new WaitingError(problem.proposal, { ids: this.ids, problem });
+      }
       this.inDoubt ||= outcome.inDoubt && this.ids !== undefined;
       this.#checkSignal();
       if (this.inDoubt && !this.isIdempotent) throw this.#error(outcome);

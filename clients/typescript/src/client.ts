@@ -24,6 +24,8 @@ export interface CallOptions {
 export interface WriteOptions extends CallOptions {
   /** Identifies the request permanently, so that a repeat has no further effect. The library then makes no ids. */
   idempotencyKey?: string;
+  /** Lets a payment with a sanctions hit wait, and reject with a `WaitingError`. The call shares no request. */
+  review?: boolean;
 }
 
 export interface RequestOptions extends WriteOptions {
@@ -105,7 +107,7 @@ export class Client {
 
   /** Books one transfer. Concurrent calls share requests, and may be booked in any order. */
   async transfer(transfer: api.NewTransfer, options?: WriteOptions): Promise<api.TransferResult> {
-    const isAlone = options?.idempotencyKey !== undefined || hasFlag(transfer, "linked", "imported");
+    const isAlone = options?.review || options?.idempotencyKey !== undefined || hasFlag(transfer, "linked", "imported");
     if (isAlone) return orThrow((await this.transfers([transfer], options))[0]);
     const call = this.#call(options);
     const body = encode("NewTransfer", transfer, "transfer");
@@ -338,8 +340,8 @@ export class Client {
     return method === "GET" ? this.#send(this.#call(options), raw) : this.#change(raw, options);
   }
 
-  #call({ deadlineMs = this.#config.deadlineMs, signal, idempotencyKey }: WriteOptions = {}): Call {
-    return new Call(checkDuration("deadlineMs", deadlineMs), signal, idempotencyKey);
+  #call({ deadlineMs = this.#config.deadlineMs, signal, idempotencyKey, review }: WriteOptions = {}): Call {
+    return new Call(checkDuration("deadlineMs", deadlineMs), signal, idempotencyKey, review);
   }
 
   async #run<T>(call: Call, attempt: () => Promise<Attempt<T>>): Promise<T> {
@@ -350,7 +352,8 @@ export class Client {
   #send<T>(call: Call, request: Request<T>): Promise<T> {
     return this.#run(call, () => {
       const timeoutMs = Math.min(this.#config.attemptTimeoutMs, call.remainingMs);
-      return this.#transport.attempt({ ...request, idempotencyKey: call.idempotencyKey }, timeoutMs, call.signal);
+      const { idempotencyKey, review } = call;
+      return this.#transport.attempt({ ...request, idempotencyKey, review }, timeoutMs, call.signal);
     });
   }
 

@@ -38,6 +38,17 @@ export class UnknownError extends ShanraqError {
   override readonly name = "UnknownError";
 }
 
+/** The write waits for review, and the node may book it later. Never send it under other ids. */
+export class WaitingError extends UnknownError {
+  /** The number of the proposal that holds the request. */
+  readonly proposal: string;
+
+  constructor(proposal: string, details: Details) {
+    super(`the request waits for review as proposal ${proposal}; never send it under other ids`, details);
+    this.proposal = proposal;
+  }
+}
+
 /** The call had no effect. */
 export class NotDoneError extends ShanraqError {
   override readonly name: string = "NotDoneError";

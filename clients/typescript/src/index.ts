@@ -1,6 +1,6 @@
 export { Client, type CallOptions, type RequestOptions, type WriteOptions } from "./client.js";
 export type { ClientOptions } from "./config.js";
-export { InvalidError, NotDoneError, RefusedError, ShanraqError, UnknownError } from "./errors.js";
+export { InvalidError, NotDoneError, RefusedError, ShanraqError, UnknownError, WaitingError } from "./errors.js";
 export type { EventOptions } from "./events.js";
 export { JsonNumber, parse as parseJson, stringify as stringifyJson, type Json, type Metadata } from "./json.js";
 export type * from "./types.js";

@@ -22,6 +22,7 @@ export interface Request<T> {
   path: string;
   body?: string;
   idempotencyKey?: string;
+  review?: boolean;
   /** The `Authorization` header, or "" for none. By default, the attempt resolves it in its own async context. */
   authorization?: string;
   /** Converts the JSON of a successful response, and throws if it is malformed. */
@@ -170,6 +171,7 @@ export class Transport {
     const headers: http.OutgoingHttpHeaders = { "Request-Timeout": `${Math.min(nodeMs, REQUEST_TIMEOUT_MAX_MS)}ms` };
     // A proposal for a shared batch could later book transfers that were reported as not done.
     if (!request.path.startsWith("/v1/webhooks")) headers["Shanraq-Propose"] = "false";
+    if (request.review) headers["Shanraq-Review"] = "true";
     if (request.idempotencyKey !== undefined) headers["Idempotency-Key"] = request.idempotencyKey;
     if (request.body !== undefined) headers["Content-Type"] = "application/json";
     const authorization = request.authorization ?? (await this.#authorization());

@@ -8,7 +8,7 @@ from shanraq._client import Client
 from shanraq._events import AsyncEventStream, EventStream
 from shanraq._results import AccountReceipt, TransferReceipt
 from shanraq._webhooks import verify_webhook
-from shanraq.errors import Invalid, InvalidWebhook, NotDone, Refused, ShanraqError, Unknown
+from shanraq.errors import Invalid, InvalidWebhook, NotDone, Refused, ShanraqError, Unknown, Waiting
 from shanraq.models import (
     CreateTransaction,
     CreateWebhook,
@@ -45,5 +45,6 @@ __all__ = [
     "TransferReceipt",
     "Unknown",
     "UpdateWebhook",
+    "Waiting",
     "verify_webhook",
 ]

@@ -6,6 +6,7 @@ import re
 import threading
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Any, Self, TypeVar
@@ -22,7 +23,7 @@ from shanraq._retry import retry
 from shanraq._runtime import Runtime, Tasks
 from shanraq._transport import Request, Transport
 from shanraq._values import RequestModel, ResponseModel, encode, encode_json, exact_integer, moment_text
-from shanraq.errors import NotDone, Unknown
+from shanraq.errors import NotDone, Unknown, Waiting
 from shanraq.models import (
     AccountPage,
     Balance,
@@ -57,8 +58,11 @@ from shanraq.models import (
     WebhookList,
 )
 
+T = TypeVar("T")
 Reply = TypeVar("Reply", bound=ResponseModel)
 Metadata = dict[str, Any]
+
+APPROVAL_REQUIRED = "API-0060"
 
 
 class AsyncClient:
@@ -95,11 +99,18 @@ class AsyncClient:
         )
         self._ids = IdIssuer(self._transport)
         self._batcher = Batcher(self._transport, self._ids)
+        self._review = False
 
     def with_deadline(self, seconds: float) -> Self:
         """Returns a client with another deadline that shares this one's connections and batches."""
         client = copy.copy(self)
         client._deadline_s = _duration(seconds, "deadline")
+        return client
+
+    def with_review(self) -> Self:
+        """Returns a client whose payments raise `Waiting` after a sanctions hit, and share no requests."""
+        client = copy.copy(self)
+        client._review = True
         return client
 
     async def close(self) -> None:
@@ -136,7 +147,8 @@ class AsyncClient:
 
     async def transfer(self, transfer: NewTransfer, *, idempotency_key: str | None = None) -> TransferReceipt:
         """Creates one transfer, or raises `Refused`. Concurrent calls share requests."""
-        if idempotency_key is not None or {"linked", "imported"}.intersection(transfer.flags or ()):
+        is_alone = self._review or idempotency_key is not None
+        if is_alone or {"linked", "imported"}.intersection(transfer.flags or ()):
             [receipt] = await self.create_transfers([transfer], idempotency_key=idempotency_key)
         else:
             deadline = self._deadline()
@@ -174,7 +186,7 @@ class AsyncClient:
             body,
             idempotency_key=idempotency_key,
         )
-        reply = await self._transport.write(request, [id] if id else [], deadline)
+        reply = await self._write(request, [id] if id else [], deadline)
         if reply.result not in ("committed", "already_committed"):
             failed = (it for index, it in enumerate(reply.transfers) if index == reply.failed_transfer)
             raise refusal(reply.id, reply.result, next(failed, None))
@@ -319,7 +331,7 @@ class AsyncClient:
             return []
         body = encode_json({"ids": [str(id) for id in ids]})
         request = Request("POST", "/v1/transfers/cancel", CancelResults.model_validate, body)
-        return (await self._transport.write(request, ids, self._deadline())).results
+        return (await self._write(request, ids, self._deadline())).results
 
     async def preview(self, transfer: NewTransfer) -> Preview:
         """Returns what the ledger would answer now, and books nothing."""
@@ -463,7 +475,7 @@ class AsyncClient:
         )
         if method == "GET":
             return await self._transport.read(request, self._deadline())
-        return await self._transport.write(request, [], self._deadline())
+        return await self._write(request, [], self._deadline())
 
     def _deadline(self) -> float:
         return time.monotonic() + self._deadline_s
@@ -474,12 +486,21 @@ class AsyncClient:
         )
         return await self._transport.read(request, self._deadline())
 
+    async def _write(self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
+        try:
+            return await self._transport.write(replace(request, review=self._review), ids, deadline)
+        except (NotDone, Unknown) as error:
+            problem = error.problem
+            if self._review and problem and problem.code == APPROVAL_REQUIRED and problem.proposal:
+                raise Waiting(problem.proposal, ids, problem) from None
+            raise
+
     async def _change(
         self, path: str, reply: type[Reply], body: RequestModel | None = None, *, is_idempotent: bool = False
     ) -> Reply:
         encoded = encode(body) if body else None
         request = Request("POST", path, reply.model_validate, encoded, is_idempotent=is_idempotent)
-        return await self._transport.write(request, [], self._deadline())
+        return await self._write(request, [], self._deadline())
 
     async def _follow_up(
         self, route: str, original: int, model: type[RequestModel], fields: Mapping[str, Any], key: str | None
@@ -491,7 +512,7 @@ class AsyncClient:
             id = await self._ids.new_id(original, deadline)
         body = encode(model.model_validate({**fields, "id": id}))
         request = Request("POST", route.format(original), Booking.model_validate, body, idempotency_key=key)
-        return await self._transport.write(request, [int(id)], deadline)
+        return await self._write(request, [int(id)], deadline)
 
     async def _create(
         self, collection: str, receipt_type: type[Receipt], items: Sequence[Item], key: str | None
@@ -506,7 +527,7 @@ class AsyncClient:
         encoded = [_encode_with_id(item, id) for item, id in zip(items, ids, strict=True)]
         request = create_request(collection, receipt_type, ids, encoded, key)
         known_ids = [id for id in ids if id is not None]
-        receipts = await self._transport.write(request, known_ids, deadline)
+        receipts = await self._write(request, known_ids, deadline)
         try:
             await resolve_replays(items, receipts, lambda ids: self._lookup(collection, ids, deadline))
         except NotDone as error:

@@ -95,6 +95,12 @@ class Client:
         client._operations = self._operations.with_deadline(seconds)
         return client
 
+    def with_review(self) -> Self:
+        """Returns a client whose payments raise `Waiting` after a sanctions hit, and share no requests."""
+        client = copy.copy(self)
+        client._operations = self._operations.with_review()
+        return client
+
     def __enter__(self) -> Self:
         return self
 

@@ -41,6 +41,7 @@ class Request(Generic[T]):
     idempotency_key: str | None = None
     is_idempotent: bool = True
     """Whether it may be repeated after an attempt that may have had an effect."""
+    review: bool = False
 
     def __post_init__(self) -> None:
         key = self.idempotency_key
@@ -121,6 +122,8 @@ class Transport(ProcessLocal):
             headers["Authorization"] = f"Bearer {token}"
         if request.idempotency_key is not None:
             headers["Idempotency-Key"] = request.idempotency_key
+        if request.review:
+            headers["Shanraq-Review"] = "true"
         index = self._current
         deadline = min(deadline, time.monotonic() + self._attempt_timeout_s + request.wait_s)
         outcome = await self._send(self._addresses[index], request, headers, deadline, cancellation)

@@ -25,6 +25,16 @@ class Unknown(ShanraqError):
     """The write may have been applied. Repeat it with the same `ids` until it is done or refused."""
 
 
+class Waiting(Unknown):
+    """The write waits for review, and the node may book it later. Never send it under other ids."""
+
+    def __init__(self, proposal: str, ids: Sequence[int] = (), problem: Problem | None = None) -> None:
+        message = f"the request waits for review as proposal {proposal}; never send it under other ids"
+        super().__init__(message, ids, problem)
+        self.proposal = proposal
+        """The number of the proposal that holds the request."""
+
+
 class NotDone(ShanraqError):
     """The call had no effect."""
 

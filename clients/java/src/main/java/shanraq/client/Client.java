@@ -68,6 +68,7 @@ public final class Client {
   private final Batcher batcher;
   private final Ids ids;
   private final String idempotencyKey;
+  private final boolean review;
 
   /** Configures a client from the environment. The first call opens a connection. */
   public Client() {
@@ -81,14 +82,16 @@ public final class Client {
     ids = new Ids(transport);
     batcher = new Batcher(transport, ids);
     idempotencyKey = null;
+    review = false;
   }
 
-  private Client(Client shared, String key) {
+  private Client(Client shared, String key, boolean review) {
     callTimeout = shared.callTimeout;
     transport = shared.transport;
     ids = shared.ids;
     batcher = shared.batcher;
     idempotencyKey = key;
+    this.review = review;
   }
 
   /**
@@ -104,7 +107,15 @@ public final class Client {
       throw new IllegalArgumentException(
           "the idempotency key must be 1 to 255 ASCII characters without surrounding spaces");
     }
-    return new Client(this, key);
+    return new Client(this, key, review);
+  }
+
+  /**
+   * Returns a client whose payments throw {@link WaitingException} after a sanctions hit. It shares
+   * this client's connections, but each call is a request of its own.
+   */
+  public Client withReview() {
+    return new Client(this, idempotencyKey, true);
   }
 
   /** Makes a time-ordered id for a new customer's first account, on a shard chosen by weight. */
@@ -448,7 +459,7 @@ public final class Client {
     }
     var sent = List.of(body);
     var result =
-        idempotencyKey == null
+        idempotencyKey == null && !review
             ? Call.run(
                 Kind.IDEMPOTENT, Json.ids(sent), deadline, () -> batcher.attempt(body, deadline))
             : write(sent, Batcher.request(sent), deadline).results().get(0);
@@ -510,7 +521,7 @@ public final class Client {
     // Only a body lets the transport tell whether a request was sent.
     var json = Json.bytes(body == null ? Map.of() : body);
     var request =
-        new Request<>(method, path, json, null, Duration.ZERO, JsonNode.class, it -> true);
+        new Request<>(method, path, json, null, false, Duration.ZERO, JsonNode.class, it -> true);
     return call(kind, List.of(), request, deadline());
   }
 
@@ -548,8 +559,19 @@ public final class Client {
   }
 
   private <T> T call(Kind kind, List<BigInteger> written, Request<T> request, Deadline deadline) {
-    var keyed = request.withKey(idempotencyKey);
-    return Call.run(kind, written, deadline, () -> transport.send(keyed, deadline));
+    var sent = request.withOptions(idempotencyKey, review);
+    Call.Attempt<T> attempt =
+        () -> {
+          try {
+            return transport.send(sent, deadline);
+          } catch (Failure failure) {
+            if (review && failure.isProposed()) {
+              throw new WaitingException(failure.problem.proposal(), written);
+            }
+            throw failure;
+          }
+        };
+    return Call.run(kind, written, deadline, attempt);
   }
 
   private Deadline deadline() {

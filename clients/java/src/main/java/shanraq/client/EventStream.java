@@ -86,6 +86,7 @@ public final class EventStream implements Iterable<Event>, AutoCloseable {
             path,
             null,
             null,
+            false,
             longPoll,
             EventPage.class,
             it -> it.events() != null && it.cursor() != null);

@@ -12,6 +12,7 @@ import shanraq.client.model.Problem;
 final class Failure extends Exception {
   private static final long serialVersionUID = 1;
   private static final String IDEMPOTENCY_KEY_REUSED = "API-0015";
+  private static final String APPROVAL_REQUIRED = "API-0060";
 
   final boolean mayHaveApplied;
   final boolean retryable;
@@ -71,6 +72,12 @@ final class Failure extends Exception {
         status,
         problem.status(status),
         null);
+  }
+
+  boolean isProposed() {
+    return problem != null
+        && APPROVAL_REQUIRED.equals(problem.code())
+        && problem.proposal() != null;
   }
 
   boolean isUnauthenticated() {

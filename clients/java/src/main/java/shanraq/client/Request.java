@@ -19,20 +19,22 @@ record Request<T>(
     String path,
     byte[] body,
     String idempotencyKey,
+    boolean review,
     Duration longPoll,
     Class<T> type,
     Predicate<T> isComplete) {
 
   static <T> Request<T> get(String path, Class<T> type, Predicate<T> isComplete) {
-    return new Request<>("GET", path, null, null, Duration.ZERO, type, isComplete);
+    return new Request<>("GET", path, null, null, false, Duration.ZERO, type, isComplete);
   }
 
   static <T> Request<T> post(String path, Object body, Class<T> type, Predicate<T> isComplete) {
-    return new Request<>("POST", path, Json.bytes(body), null, Duration.ZERO, type, isComplete);
+    return new Request<>(
+        "POST", path, Json.bytes(body), null, false, Duration.ZERO, type, isComplete);
   }
 
-  Request<T> withKey(String key) {
-    return new Request<>(method, path, body, key, longPoll, type, isComplete);
+  Request<T> withOptions(String key, boolean review) {
+    return new Request<>(method, path, body, key, review, longPoll, type, isComplete);
   }
 
   static String query(Map<String, String> parameters) {

@@ -89,6 +89,9 @@ final class Transport {
     if (!request.path().startsWith("/v1/webhooks")) {
       builder.header("Shanraq-Propose", "false");
     }
+    if (request.review()) {
+      builder.header("Shanraq-Review", "true");
+    }
     if (request.idempotencyKey() != null) {
       builder.header("Idempotency-Key", request.idempotencyKey());
     }

@@ -4,7 +4,7 @@ import java.math.BigInteger;
 import java.util.List;
 
 /** The write may or may not have taken effect. Repeat it with the same {@link #ids()}. */
-public final class UnknownException extends ShanraqException {
+public sealed class UnknownException extends ShanraqException permits WaitingException {
   private static final long serialVersionUID = 1;
 
   UnknownException(String message, List<BigInteger> ids, Throwable cause) {

@@ -182,6 +182,20 @@ pub fn post_file(
     post_file_through(None, address, path, file, options)
 }
 
+/// Like [`post_file`], with one more request header.
+///
+/// # Errors
+/// [`HttpError`].
+pub fn post_file_with_header(
+    address: &Address,
+    path: &str,
+    file: &[u8],
+    header: (&str, &str),
+    options: &Options,
+) -> Result<HttpResponse, HttpError> {
+    exchange(None, address, path, (Payload::File(file), Some(header)), options)
+}
+
 /// Like [`post_file`], but a TLS connection is tunnelled through `proxy`.
 ///
 /// # Errors

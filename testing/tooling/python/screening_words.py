@@ -89,7 +89,7 @@ def country_lines() -> Iterator[str]:
     for country in countries():
         names = [country["iso"], country["iso3"], country["name"].strip()]
         standard = pycountry.countries.get(alpha_2=country["iso"])
-        names += [getattr(standard, key, "") for key in ("name", "official_name", "common_name")]
+        names += [getattr(standard, key, "") for key in ("numeric", "name", "official_name", "common_name")]
         names += [Locale(language).territories.get(country["iso"], "").split(" (")[0] for language in LANGUAGES]
         names += {"KP": ["DPRK", "Korea, North", "DPR Korea"], "GB": ["UK"], "AE": ["UAE"], "MM": ["Burma"]}.get(names[0], [])
         yield ";".join(dict.fromkeys(filter(None, names))) + "\n"

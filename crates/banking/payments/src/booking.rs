@@ -12,13 +12,13 @@ use crate::import::{ImportContext, check_result_count, split_requests};
 use crate::metadata::build_metadata;
 use crate::model::Reason;
 use crate::outline::FileOutline;
-use crate::port::{LedgerPort, NewTransfer};
+use crate::port::{LedgerPort, NewTransfer, ReviewState};
 use crate::report::{Outcome, rejection_reason};
 use crate::resolve::{Resolution, RowToResolve, UnusedId, resolve_ids};
 use crate::rows::PaymentRow;
 use crate::run::mark_already_stored;
 use ledger::{Amount, CreateTransferResult, TimestampNs, Transfer, TransferFlags};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// A row that is about to be sent to the ledger.
 #[derive(Clone, Copy)]
@@ -148,28 +148,36 @@ impl Booking<'_> {
         Ok(conflicting_rows)
     }
 
-    /// Removes the rows that now wait for review, together with their transfers.
+    /// Removes the rows that a review holds back, together with their transfers.
     fn without_waiting(
         &mut self,
         submissions: &[Submission],
         transfers: &mut Vec<NewTransfer>,
         ledger: &mut dyn LedgerPort,
     ) -> Result<Vec<Submission>, PaymentsError> {
-        let mut waiting = BTreeSet::new();
+        let mut waiting = BTreeMap::new();
         for request in split_requests(transfers, |new_transfer| new_transfer.metadata.as_deref()) {
             *self.has_booked = true;
             waiting.append(&mut ledger.hold_for_review(request)?);
         }
         let mut remaining = Vec::with_capacity(submissions.len());
         for (submission, NewTransfer { transfer, .. }) in submissions.iter().zip(&*transfers) {
-            if waiting.contains(&transfer.id) {
-                self.rows[submission.row].transfer_id = Some(transfer.id);
-                self.rows[submission.row].set_outcome(Outcome::Waiting);
-            } else {
-                remaining.push(*submission);
+            let row = &mut self.rows[submission.row];
+            match waiting.get(&transfer.id) {
+                Some(ReviewState::Waiting) => {
+                    row.transfer_id = Some(transfer.id);
+                    row.set_outcome(Outcome::Waiting);
+                }
+                Some(ReviewState::Duplicate) => row.refuse(
+                    "",
+                    Reason::Duplicate,
+                    "a payment with this id, or these accounts and this amount, waits for approval"
+                        .to_owned(),
+                ),
+                None => remaining.push(*submission),
             }
         }
-        transfers.retain(|it| !waiting.contains(&it.transfer.id));
+        transfers.retain(|it| !waiting.contains_key(&it.transfer.id));
         Ok(remaining)
     }
 

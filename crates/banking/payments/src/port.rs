@@ -6,7 +6,7 @@ use ledger::{
     Account, AccountId, AccountReply, Balances, Code, CreateTransferResult, DescribeLedgerResult,
     LedgerDescription, LedgerId, RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
 };
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// An account to create.
@@ -135,6 +135,15 @@ impl HistoryQuery {
     }
 }
 
+/// Why a review keeps a payment from being sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReviewState {
+    /// It waits.
+    Waiting,
+    /// It may repeat another payment that waits.
+    Duplicate,
+}
+
 /// The ledger operations that an import needs. Each call has 1 to [`ledger::EVENTS_PER_REQUEST_MAX`] events
 /// and at most [`METADATA_BYTES_PER_CALL_MAX`] bytes of metadata. Implementations retry internally, which is
 /// safe because every id is derived from the file.
@@ -151,12 +160,15 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError>;
 
-    /// Makes the transfers with a hit wait for review, and returns their ids. They must not be sent. By default none waits.
+    /// Makes the transfers with a hit wait for review, and returns those that must not be sent. By default there are none.
     ///
     /// # Errors
     /// Fails if the request fails.
-    fn hold_for_review(&mut self, _transfers: &[NewTransfer]) -> Result<BTreeSet<TransferId>, PortError> {
-        Ok(BTreeSet::new())
+    fn hold_for_review(
+        &mut self,
+        _transfers: &[NewTransfer],
+    ) -> Result<BTreeMap<TransferId, ReviewState>, PortError> {
+        Ok(BTreeMap::new())
     }
 
     /// Checks for a dry run that the caller may create these transfers, whose accounts all exist. By default

@@ -202,7 +202,12 @@ impl AdminClient {
             within: FILE_TIMEOUT,
             ..self.options.clone()
         };
-        self.exchange_with(false, || http::post_file(&self.address, path, file, &options))
+        self.exchange_with(false, || match &self.header {
+            Some((name, value)) => {
+                http::post_file_with_header(&self.address, path, file, (name, value), &options)
+            }
+            None => http::post_file(&self.address, path, file, &options),
+        })
     }
 
     fn send(&self, path: &str, request: HttpRequest<'_>) -> Result<Value> {

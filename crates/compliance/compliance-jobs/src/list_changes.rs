@@ -16,7 +16,30 @@ async fn decode(encoded: Vec<u8>) -> Result<List, ComplianceError> {
         .or(Err(ComplianceError::Unreadable("a sanctions list")))
 }
 
+/// Describes what would no longer be a hit.
+fn losses(current: &List, successor: &List, with_dates: bool) -> Vec<String> {
+    let mut lines = current.removed_by(successor);
+    if with_dates {
+        lines.extend(current.entries_redated_by(successor).iter().map(|it| {
+            format!(
+                "the dates of birth {:?} of {:?}",
+                it.details.dates_of_birth, it.names[0].text
+            )
+        }));
+    }
+    lines
+}
+
 impl Service {
+    fn relies_on_dates(&self) -> bool {
+        self.node
+            .controls()
+            .compliance()
+            .screening()
+            .settings
+            .dismisses_by_birth_date
+    }
+
     /// The names and identifiers that the list in force has, and that its encoded successor lacks.
     ///
     /// # Errors
@@ -35,7 +58,8 @@ impl Service {
             self.list_in_force(in_force).await?,
             decode(encoded.to_vec()).await?,
         );
-        Ok(compute(move || current.removed_by(&successor)).await?)
+        let with_dates = self.relies_on_dates();
+        Ok(compute(move || losses(&current, &successor, with_dates)).await?)
     }
 
     async fn stored_list(&self, stored: &StoredList) -> Result<List, ComplianceError> {
@@ -73,8 +97,12 @@ impl Service {
             return Ok(encoded);
         };
         let (current, mut successor) = (self.list_in_force(in_force).await?, decode(encoded).await?);
+        let with_dates = self.relies_on_dates();
         let (count, encoded) = compute(move || {
-            let removed = current.entries_removed_by(&successor);
+            let mut removed = current.entries_removed_by(&successor);
+            if with_dates {
+                removed.extend(current.entries_redated_by(&successor));
+            }
             let count = removed.len() as u32;
             successor.entries.extend(removed);
             (count, successor.encode())
@@ -95,7 +123,7 @@ impl Service {
             return Ok(Vec::new());
         };
         let (whole, own_count) = (self.stored_list(stored).await?, stored.summary.entries as usize);
-        Ok(compute(move || whole.removed_by(&whole.clone().in_force(own_count, false))).await?)
+        Ok(compute(move || losses(&whole, &whole.clone().in_force(own_count, false), true)).await?)
     }
 
     /// Describes what importing this list would remove from one of the bank's own lists, if anything.

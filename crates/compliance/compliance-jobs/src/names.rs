@@ -77,7 +77,12 @@ impl Name {
     /// What the text is if it can reveal a country. That depends on its keys, even where they make it a name.
     pub(crate) fn kind_of_location(&self) -> Option<TextKind> {
         if !self.is_name() {
-            return Some(self.kind);
+            // The codes of states and short postcodes look like those of countries.
+            let is_other_code = self.text.trim().len() <= 3
+                && !["country", "ctry", "line"]
+                    .iter()
+                    .any(|it| fold(&self.field).contains(it));
+            return (!is_other_code).then_some(self.kind);
         }
         let kind = self
             .field
@@ -89,6 +94,7 @@ impl Name {
                 || !self.text.contains(char::is_lowercase)
                 || self.text.contains(char::is_numeric)
         })
+        .or(Some(TextKind::Name))
     }
 
     /// False for an identifier or an address.

@@ -1,7 +1,7 @@
 //! Finds chosen countries and territories in IBANs, BICs and addresses.
 
 use crate::TextKind;
-use crate::identifier::{canonical, is_bic};
+use crate::identifier::{canonical, is_bic, mentioned_in};
 use crate::matcher::fold;
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -48,19 +48,44 @@ impl Places {
         }
     }
 
-    /// The places that a text involves. A name counts only if it is an IBAN or a BIC.
+    /// The places that a text involves. In a name or a remittance text, only valid IBANs and labelled BICs count.
     pub fn find(&self, kind: TextKind, text: &str) -> Vec<&str> {
         let (codes, words): (Vec<&str>, _) = match kind {
-            TextKind::Identifier | TextKind::Name => (
+            TextKind::Name => (
+                mentioned_in(text)
+                    .iter()
+                    .filter_map(|it| country_of_identifier(it))
+                    .collect(),
+                String::new(),
+            ),
+            TextKind::Identifier => (
                 text.split([':', '/', ',', '\n'])
                     .filter_map(country_of_identifier)
                     .collect(),
                 String::new(),
             ),
             TextKind::Address | TextKind::Place => {
+                // A code before a country's name is that of a state.
+                let ends_in_name = text
+                    .rsplit(',')
+                    .next()
+                    .map(fold)
+                    .is_some_and(|it| it.len() > 3 && CODES.contains_key(&it));
+                let numeric = CODES
+                    .get(text.trim())
+                    .copied()
+                    .filter(|_| kind == TextKind::Place);
+                let by_code = text
+                    .split_whitespace()
+                    .filter_map(country_of_postcode)
+                    .chain(numeric);
                 let parts = text.split([',', ';', '/', '(', ')', '\n']).chain([text]);
                 (
-                    parts.filter_map(country_at_end).collect(),
+                    parts
+                        .filter(|it| it.trim().len() > 3 || !ends_in_name)
+                        .filter_map(country_at_end)
+                        .chain(by_code)
+                        .collect(),
                     format!(" {} ", fold(text)),
                 )
             }
@@ -86,6 +111,14 @@ fn country_of_identifier(text: &str) -> Option<&'static str> {
         _ => return None,
     };
     CODES.get(&code.to_ascii_lowercase()).copied()
+}
+
+/// The country of a postcode such as "CH-8001".
+fn country_of_postcode(word: &str) -> Option<&'static str> {
+    let [b'A'..=b'Z', b'A'..=b'Z', b'-', b'0'..=b'9', _, _, b'0'..=b'9', ..] = word.as_bytes() else {
+        return None;
+    };
+    CODES.get(&word[..2].to_ascii_lowercase()).copied()
 }
 
 /// The country with which a part of an address ends, apart from a postcode. "Cuba Street" is not in Cuba, nor South Sudan in Sudan.

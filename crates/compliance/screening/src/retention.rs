@@ -4,6 +4,30 @@ use crate::{Entry, List};
 use std::collections::HashMap;
 
 impl List {
+    /// The entries whose dates of birth would dismiss more namesakes in `successor`.
+    pub fn entries_redated_by(&self, successor: &Self) -> Vec<Entry> {
+        let mut dates_by_name = HashMap::<String, Vec<&[String]>>::new();
+        for entry in &successor.entries {
+            for name in &entry.names {
+                dates_by_name
+                    .entry(name.describe(entry.kind))
+                    .or_default()
+                    .push(&entry.details.dates_of_birth);
+            }
+        }
+        let is_redated = |entry: &&Entry| {
+            let old = &entry.details.dates_of_birth;
+            let covers =
+                |new: &&[String]| new.is_empty() || !old.is_empty() && old.iter().all(|it| new.contains(it));
+            entry
+                .names
+                .iter()
+                .filter_map(|it| dates_by_name.get(&it.describe(entry.kind)))
+                .any(|dates| !dates.iter().any(covers))
+        };
+        self.entries.iter().filter(is_redated).cloned().collect()
+    }
+
     /// The entries that have names or identifiers which `successor` lacks, reduced to those.
     pub fn entries_removed_by(&self, successor: &Self) -> Vec<Entry> {
         let kept = successor.screened_values();
@@ -26,7 +50,7 @@ impl List {
         if !retains {
             return self;
         }
-        let positions: HashMap<String, usize> = self
+        let mut positions: HashMap<String, usize> = self
             .entries
             .iter()
             .map(|it| it.reference.clone())
@@ -34,19 +58,27 @@ impl List {
             .collect();
         for mut entry in retained {
             match positions.get(&entry.reference).map(|at| &mut self.entries[*at]) {
-                Some(own)
-                    if own.kind == entry.kind
-                        && own.details.dates_of_birth == entry.details.dates_of_birth =>
-                {
-                    own.names.extend(entry.names);
-                    own.details.identifiers.extend(entry.details.identifiers);
+                Some(own) if own.kind == entry.kind => {
+                    add_missing(&mut own.names, entry.names);
+                    add_missing(&mut own.details.identifiers, entry.details.identifiers);
+                    // An entry without dates dismisses nobody.
+                    match own.details.dates_of_birth.is_empty() || entry.details.dates_of_birth.is_empty() {
+                        true => own.details.dates_of_birth.clear(),
+                        false => add_missing(&mut own.details.dates_of_birth, entry.details.dates_of_birth),
+                    }
                 }
                 other => {
                     entry.reference.extend(other.map(|_| " (removed)"));
+                    positions.insert(entry.reference.clone(), self.entries.len());
                     self.entries.push(entry);
                 }
             }
         }
         self
     }
+}
+
+fn add_missing<T: PartialEq>(values: &mut Vec<T>, mut more: Vec<T>) {
+    more.retain(|it| !values.contains(it));
+    values.extend(more);
 }

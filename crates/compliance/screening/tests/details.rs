@@ -1,4 +1,4 @@
-use screening::TextKind::{Address, Identifier, Place};
+use screening::TextKind::{Address, Identifier, Name, Place};
 use screening::{BirthDate, Index, Places, canonical_place, read_list};
 use std::sync::Arc;
 
@@ -13,6 +13,10 @@ fn countries_are_found_in_numbers_and_at_the_end_of_addresses() {
         (Identifier, "DE89370400440532013000", ""),
         (Place, "Korea, Democratic People's Republic of", "KP"),
         (Place, "Иран", "IR"),
+        (Place, "364", "IR"),
+        (Address, "IR-11369 Tehran", "IR"),
+        (Address, "Pierre, SD, United States", ""),
+        (Name, "to IR062960000000100324200001", "IR"),
         (Address, "3/IR/Tehran", "IR"),
         (Address, "5 Azadi Street Tehran Iran 11369", "IR"),
         (Address, "12 Cuba Street, Wellington", ""),
@@ -69,4 +73,13 @@ fn removed_names_stay_in_force_until_they_are_dropped() {
     assert_eq!(earlier.removed_by(&edition).len(), 3);
     assert!(earlier.removed_by(&stored.clone().in_force(2, true)).is_empty());
     assert_eq!(stored.in_force(2, false), edition);
+}
+
+#[test]
+fn the_us_list_may_break_a_name_across_lines_and_has_unmarked_nicknames() {
+    let file = "source,entity_number,type,name,alt_names,remarks\nEL,1,,\"Quellmar\nOil Ltd\",,SWIFT/BIC QUELDEFF\nSDN,2,Individual,Orlo Vantrek,NICOLAS,\n";
+    let list = read_list(&[file.as_bytes()]).unwrap();
+    assert_eq!(list.entries[0].names[0].text, "Quellmar Oil Ltd");
+    assert_eq!(list.entries[0].details.identifiers, ["QUELDEFF"]);
+    assert!(list.entries[1].names[1].is_weak);
 }

@@ -74,10 +74,7 @@ impl Controls {
                 };
                 self.decide(*proposal, status, actor, now, reason);
             }
-            Action::Executed { proposal, refused } => self.edit_proposal(*proposal, |proposal| {
-                proposal.is_deferred = false;
-                proposal.refused.clone_from(refused);
-            }),
+            Action::Executed { proposal, refused } => self.record_execution(access, now, *proposal, refused),
             Action::Exempt { exception, command } => {
                 self.record_exception(access, now, exception);
                 self.permit = command.clone().map(|command| {

@@ -39,7 +39,7 @@ pub use lifetime_caps::UNCAPPED_SINCE;
 pub use proposals::{Decision, NewProposal, Proposal, ProposalStatus};
 pub use protection::{AmountRule, ApprovalRules, GuardedCommand, Permit, Reason};
 pub use refusal::{Refusal, is_approver};
-pub use reviews::{REVIEWS_SINCE, ReviewCases, WaitKind};
+pub use reviews::{APPROVAL_REQUIRED, REVIEWS_SINCE, ReviewCases, WaitKind};
 pub use sharding::NotWithShards;
 pub use snapshot::RestoreError;
 pub use suspensions::{Suspended, Suspension};
@@ -67,6 +67,8 @@ pub struct Controls {
     approval: Option<Arc<ApprovalRules>>,
     proposals: Map<u64, Arc<Proposal>>,
     last_proposal: u64,
+    /// Derived from the proposals: the latest review of each maker and first transfer.
+    reviews: Map<(u64, TransferId), u64>,
     /// The proposal and position of each transfer that belongs to an approved payment file.
     approved_payments: Map<TransferId, (u64, usize)>,
     /// By maker and ledger: the day, and the sum of that day's transfers without approval.

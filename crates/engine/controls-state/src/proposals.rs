@@ -166,7 +166,8 @@ impl Proposal {
     }
 
     /// Whether the state still needs the whole content.
-    pub(crate) fn is_open(&self, now: TimestampNs) -> bool {
+    #[must_use]
+    pub fn is_open(&self, now: TimestampNs) -> bool {
         self.status(now) == ProposalStatus::Pending || self.is_payable(now)
     }
 }
@@ -293,6 +294,13 @@ impl Controls {
             bytes: request.content.encode().len(),
             dependencies,
         };
+        self.insert_proposal(proposal);
+    }
+
+    pub(crate) fn insert_proposal(&mut self, proposal: Proposal) {
+        if let Some(key) = proposal.review_key() {
+            self.reviews.insert_mut(key, proposal.id);
+        }
         self.proposals.insert_mut(proposal.id, Arc::new(proposal));
     }
 
@@ -317,7 +325,8 @@ impl Controls {
     /// Ends the open proposals that depend on an item, so that an approver never sees a stale difference and a
     /// maker never acts on rights that they have lost.
     pub(crate) fn outdate_proposals(&mut self, now: TimestampNs, item: &str) {
-        let is_affected = |it: &&Arc<Proposal>| it.is_open(now) && it.dependencies.contains(item);
+        let is_affected =
+            |it: &&Arc<Proposal>| it.is_open(now) && !it.is_ended && it.dependencies.contains(item);
         let ids: Vec<u64> = self.proposals().filter(is_affected).map(|it| it.id).collect();
         for id in ids {
             self.decide(
@@ -365,6 +374,12 @@ impl Controls {
             }
             if age >= FINISHED_PROPOSALS_MAX {
                 self.proposals.remove_mut(&proposal.id);
+                if let Some(key) = proposal
+                    .review_key()
+                    .filter(|key| self.reviews.get(key) == Some(&proposal.id))
+                {
+                    self.reviews.remove_mut(&key);
+                }
             } else if transfers.len() > FINISHED_TRANSFERS_MAX {
                 self.edit_proposal(proposal.id, truncate_transfers);
             }

@@ -4,13 +4,19 @@
 //! other request of their maker, and every control judges them again.
 
 use crate::compliance::CaseStatus;
-use crate::{Controls, DAY_NS, Proposal, ProposalStatus, Reason, Refusal};
-use ledger::TimestampNs;
+use crate::{Controls, DAY_NS, GuardedCommand, Proposal, ProposalStatus, Reason, Refusal};
+use access::Access;
+use ledger::{ActorId, Events, TimestampNs, Transfer, TransferId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The first rules version with reviews, country rules, dismissed hits, partial freezes and retained list entries.
 pub const REVIEWS_SINCE: u32 = 10;
+
+/// The result of released transfers that have come to need an approver while they waited.
+pub const APPROVAL_REQUIRED: &str = "approval_required";
 
 pub(crate) const REVIEW_LIFETIME_NS: u64 = 7 * DAY_NS;
 pub(crate) const OPEN_REVIEWS_MAX: usize = 10_000;
@@ -50,6 +56,11 @@ pub enum ReviewCases {
 }
 
 impl Proposal {
+    pub(crate) fn review_key(&self) -> Option<(u64, TransferId)> {
+        let first = self.request.content.transfers()?.events.first()?;
+        self.is_review().then_some((self.maker, first.id))
+    }
+
     /// Whether the transfers had a hit when they were proposed.
     #[must_use]
     pub fn is_review(&self) -> bool {
@@ -81,6 +92,48 @@ impl Proposal {
 }
 
 impl Controls {
+    /// The maker's latest review of this very request. A finished one is compared as far as it is stored.
+    #[must_use]
+    pub fn review_of(&self, maker: u64, request: &Events<Transfer>) -> Option<&Arc<Proposal>> {
+        let review = self.proposal(*self.reviews.get(&(maker, request.events.first()?.id))?)?;
+        let stored = review.request.content.transfers()?;
+        let is_same = review.transfer_count == request.events.len()
+            && request.events.starts_with(&stored.events)
+            && request.metadata.starts_with(&stored.metadata);
+        is_same.then_some(review)
+    }
+
+    /// Records the results of deferred transfers. A released review that needs an approver waits again.
+    pub(crate) fn record_execution(
+        &mut self,
+        access: &Access,
+        now: TimestampNs,
+        id: u64,
+        refused: &BTreeMap<String, u32>,
+    ) {
+        let reason = self
+            .proposal(id)
+            .filter(|_| refused.contains_key(APPROVAL_REQUIRED))
+            .and_then(|it| {
+                let command = GuardedCommand::Transfers {
+                    actor: ActorId(it.maker.into()),
+                    events: it.request.content.transfers()?,
+                    is_refund: false,
+                };
+                let Ok(reason) = self.requirement(access, now, command, |_| Ok::<_, Infallible>(true));
+                reason.or(Some(Reason::Review))
+            });
+        self.edit_proposal(id, |proposal| {
+            proposal.is_deferred = false;
+            match reason {
+                Some(reason) => {
+                    (proposal.request.reason, proposal.decision, proposal.is_ended) = (reason, None, false)
+                }
+                None => proposal.refused.clone_from(refused),
+            }
+        });
+    }
+
     /// The reviews whose transfers may still be booked, oldest first.
     pub fn open_reviews(&self, now: TimestampNs) -> impl Iterator<Item = &Arc<Proposal>> {
         self.proposals()
@@ -161,7 +214,7 @@ impl Controls {
             (review.decision, review.is_deferred, review.is_ended) = (None, false, false);
         }
         self.last_proposal = self.last_proposal.max(id);
-        self.proposals.insert_mut(id, Arc::new(review));
+        self.insert_proposal(review);
     }
 }
 
@@ -169,8 +222,6 @@ impl Controls {
 mod tests {
     use super::*;
     use crate::{Action, Command, Content, NewProposal};
-    use access::Access;
-    use ledger::{Events, Transfer};
 
     #[test]
     fn a_review_expires_after_a_week_and_can_then_only_be_ended() {

@@ -103,6 +103,11 @@ impl Controls {
         Ok(Self {
             revision: it.revision,
             approval: it.approval.map(Arc::new),
+            reviews: it
+                .proposals
+                .iter()
+                .filter_map(|it| Some((it.review_key()?, it.id)))
+                .collect(),
             proposals: it.proposals.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             last_proposal: it.last_proposal,
             approved_payments: approved_payments.map(|(id, at)| (TransferId(id), at)).collect(),

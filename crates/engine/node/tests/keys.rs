@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 use tempfile::TempDir;
 
-fn open(directory: &Path) -> Node {
+pub fn open(directory: &Path) -> Node {
     // Low row thresholds evict ids from memory, so a restarted node must look them up in the index.
     let options = NodeOptions {
         snapshot_rows: 100,
@@ -20,7 +20,7 @@ fn open(directory: &Path) -> Node {
     Node::open(&options, |_, _| {}).expect("the node opens")
 }
 
-async fn submit(
+pub async fn submit(
     node: &Node,
     body: RequestBody,
     markers: Option<IdempotencyMarkers>,
@@ -36,7 +36,7 @@ async fn submit(
         .unwrap()
 }
 
-fn transfers(ids: Range<u128>, amount: u128) -> RequestBody {
+pub fn transfers(ids: Range<u128>, amount: u128) -> RequestBody {
     let transfer = |id| Transfer {
         id: TransferId(id),
         debit_account_id: AccountId(1),
@@ -132,36 +132,6 @@ async fn an_assigned_number_fails_the_precondition_that_its_account_is_missing()
         };
         let preconditions = node::Preconditions {
             missing_accounts: vec![AccountId(hash)],
-            ..Default::default()
-        };
-        let reply = node.submit_for(Share::default(), request, Some(preconditions));
-        assert_eq!(reply.unwrap().await.unwrap().err(), expected);
-    }
-}
-
-#[tokio::test]
-async fn a_freeze_outdates_a_request_that_relies_on_its_absence() {
-    let directory = TempDir::new().unwrap();
-    let node = open(directory.path());
-    let freeze = controls::compliance::ComplianceAction::Freeze {
-        account: 7,
-        reason: "court order".to_owned(),
-    };
-    let freeze = controls::Command::new(0, controls::Action::Compliance(freeze));
-    for body in [
-        RequestBody::ActivateRules(ledger::RULES_VERSION),
-        RequestBody::Controls(freeze.into()),
-    ] {
-        submit(&node, body, None).await.unwrap();
-    }
-    for (account, expected) in [(7, Some(SubmitError::PreconditionFailed)), (8, None)] {
-        let request = Request {
-            actor: ActorId(0),
-            body: transfers(1..2, 1),
-            deadline: None,
-        };
-        let preconditions = node::Preconditions {
-            unfrozen_accounts: vec![AccountId(account)],
             ..Default::default()
         };
         let reply = node.submit_for(Share::default(), request, Some(preconditions));

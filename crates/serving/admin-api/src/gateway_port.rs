@@ -16,9 +16,9 @@ use ledger::{
 use node::{AccountEntryFilter, LockRequest, ScheduledQuery, TransferState};
 use payments::{
     BalanceReading, EntryPage, EntryRow, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount,
-    NewTransfer, PaymentsError, PortError, StatementPort, StoredTransfer,
+    NewTransfer, PaymentsError, PortError, ReviewState, StatementPort, StoredTransfer,
 };
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -314,9 +314,12 @@ impl LedgerPort for GatewayPort {
         replies
     }
 
-    fn hold_for_review(&mut self, transfers: &[NewTransfer]) -> Result<BTreeSet<TransferId>, PortError> {
-        if !self.call.caller.wants_review {
-            return Ok(BTreeSet::new());
+    fn hold_for_review(
+        &mut self,
+        transfers: &[NewTransfer],
+    ) -> Result<BTreeMap<TransferId, ReviewState>, PortError> {
+        if !self.call.caller.wants_review && !self.state.gateway.has_open_reviews() {
+            return Ok(BTreeMap::new());
         }
         let payments = self.authorized_payments(transfers)?;
         let waiting = self.call("createTransfers", &payments, |step, payments| async move {

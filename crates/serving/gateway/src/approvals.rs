@@ -266,7 +266,7 @@ impl Gateway {
             .await
     }
 
-    fn may_see(&self, caller: &Caller, proposal: &Proposal) -> bool {
+    pub(crate) fn may_see(&self, caller: &Caller, proposal: &Proposal) -> bool {
         u128::from(proposal.maker) == caller.actor_id().0 || self.admit(caller, &GET_APPROVAL_RULES).is_ok()
     }
 

@@ -11,6 +11,7 @@ mod effects;
 mod event_cursor;
 mod events;
 mod feed;
+mod file_reviews;
 mod financial_reports;
 mod follow_up;
 mod held_transactions;

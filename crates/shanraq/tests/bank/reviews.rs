@@ -4,6 +4,7 @@ use super::model::{Bank, Payment, items, send, text};
 use super::money::MAPPING;
 use super::planted::assert_caught;
 use harness::bank::reviews::opt_in;
+use harness::environment::{Control, Environment, LISTED_NAME, Layout};
 use harness::wait::{eventually, wait_for};
 use serde_json::{Value, json};
 
@@ -79,8 +80,13 @@ fn a_review_looks_like_an_approval_and_bypasses_no_control() {
     let customers = bank.model.customers.clone();
     bank.clear_case(bank.open_case_of(customers[2]));
     bank.freeze_account(customers[0]);
+    let failures = format!(
+        "/v1/events?types=proposal.failed&cursor={}",
+        text(&bank.get("/v1/events?cursor=now")["cursor"])
+    );
     bank.clear_case(bank.open_case_of(customers[0]));
     assert_eq!(bank.outcome_of(small)["refused_by"], json!(["compliance"]));
+    eventually(|| items(&bank.get(&failures)["events"]).len() == 1);
     assert_eq!(bank.get(both)["status"], "pending");
     assert_eq!(
         bank.environment.approve(text(&response["proposal"]))["refused"],
@@ -121,6 +127,22 @@ fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
         json!(["waiting", "waiting", "already_paid"])
     );
 
+    let renamed = file.replace(listed, "VB Consulting");
+    for corrected in [
+        renamed.replace("P1", "Q1"),
+        file.replace("1.00", "1.50").replace("2.00", "2.50"),
+    ] {
+        let output = bank.admin.run(&format!(
+            "payment-file upload --json {}",
+            bank.write("corrected.csv", &corrected)
+        ));
+        assert_eq!(
+            items(&outcomes(&output.json()))[..2],
+            ["refused"; 2],
+            "{output:?}"
+        );
+    }
+
     let [cleared, confirmed] = [0, 1].map(|row| {
         let id = first.json()["payments"][row]["transfer_id"].take();
         wait_for("the row's case", || {
@@ -139,4 +161,33 @@ fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
         outcomes(&bank.admin.run(&upload).json()),
         json!(["already_paid", "refused", "already_paid"])
     );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn the_rust_client_reports_a_waiting_payment_while_approval_is_off() {
+    let environment = Environment::start(Layout::Node, &[Control::Screening]);
+    let admin = &environment.admin;
+    let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 1, "code": 1 }));
+    admin.call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
+    let transfer = Payment {
+        id: 9,
+        debit: 1,
+        credit: 2,
+        amount: 5,
+    }
+    .with("metadata", json!({ "payee": LISTED_NAME }));
+    let request = client::Request::new("PUT", "/v1/transfers/9").body(transfer);
+    let result = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = client::Client::connect(&format!("http://{}", admin.address))
+            .await
+            .unwrap();
+        client.with_review().request::<Value>(&request).await
+    });
+    assert!(
+        matches!(result, Err(client::RequestError::Waiting(_))),
+        "{result:?}"
+    );
+    admin.run_ok("compliance case clear 1 --note namesake");
+    eventually(|| admin.get("/v1/accounts/2")["credits_posted"] == "5");
 }

@@ -90,6 +90,8 @@ fn only_the_banks_own_date_of_birth_dismisses_a_hit() {
     let younger = json!({ "name": name, "date_of_birth": "1990-05-06" });
     let mut frozen = vec![open(bank, younger.clone())];
     bank.change("PUT", "/v1/screening", &json!({ "dismiss_by_birth_date": true }));
+    bank.write("born.csv", &format!("name,date_of_birth\n{name},1920-03-02\n"));
+    bank.admin.run_ok(&format!("screening import --name born {list}"));
     frozen.extend(
         [
             json!({ "name": name }),

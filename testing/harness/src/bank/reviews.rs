@@ -1,6 +1,6 @@
 //! A payment in review is booked at most once, only after its case is cleared, and never after a confirmation.
 
-use super::model::{Bank, Payment, items, text};
+use super::model::{Bank, Payment, items, send, text};
 use crate::client::Client;
 use crate::wait::wait_for;
 use rand::RngExt;
@@ -31,7 +31,12 @@ impl Bank {
             ..self.own_payment(3)
         };
         let request = json!({ "transfers": [payment.with("metadata", json!({ "payee": self.model.listed_names[0] }))] });
-        let [first, repeated] = [(); 2].map(|()| opt_in(&self.admin, "/v1/transfers", &request));
+        let first = opt_in(&self.admin, "/v1/transfers", &request);
+        let repeated = opt_in(&self.admin, "/v1/transfers", &request);
+        assert_eq!(
+            send(&self.admin, &request["transfers"][0])["proposal"],
+            first["proposal"]
+        );
         assert_eq!(
             [&first["code"], &first["proposal"]],
             [&json!("API-0060"), &repeated["proposal"]],

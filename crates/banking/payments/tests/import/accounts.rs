@@ -266,6 +266,7 @@ fn opening_balances_are_booked_once_and_cannot_change() {
                 Outcome::Settled => "ACSC",
                 Outcome::AlreadySettled => "again",
                 Outcome::Pending
+                | Outcome::Waiting
                 | Outcome::NotDue(_)
                 | Outcome::Scheduled(_)
                 | Outcome::AlreadyScheduled(_) => "PDNG",

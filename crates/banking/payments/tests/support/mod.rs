@@ -588,7 +588,7 @@ pub fn statuses(report: &ImportReport) -> Vec<String> {
             }
             payments::Outcome::Settled => "ACSC".to_owned(),
             payments::Outcome::AlreadySettled => "again".to_owned(),
-            payments::Outcome::Pending | Outcome::Waiting => "PDNG".to_owned(),
+            payments::Outcome::Pending | payments::Outcome::Waiting => "PDNG".to_owned(),
             payments::Outcome::AlreadyScheduled(date) => format!("again {date}"),
             payments::Outcome::NotDue(date) | payments::Outcome::Scheduled(date) => date.to_string(),
         })

@@ -3,7 +3,7 @@
 //! This is a substring search, so no surrounding word can hide a distinctive name. The surroundings matter only for a short
 //! name, which may lie inside another word, and for a ship that is named like a person or a thing.
 
-use super::lexicon::{Frequency, LEXICON};
+use super::lexicon::{Class, Frequency, LEXICON};
 use super::spelling::Spelling;
 use super::vocabulary::Uses;
 use super::words::{Script, is_ignored, script_of};
@@ -68,19 +68,35 @@ impl<T> Pattern<T> {
             text[..first].split_whitespace().next_back(),
             text[end..].split_whitespace().next(),
         ];
-        // Any unknown word may be the surname that follows a given name.
-        let is_given_name = only_word(&self.folded).is_some_and(|it| Uses::of(it).has(Uses::GIVEN_NAME));
-        let continues_name = |word: &str| {
-            let is_known =
-                Uses::of(word).has(Uses::ANY) || LEXICON.legal_forms.iter().any(|(form, _)| *form == [word]);
-            (is_known || is_given_name && word.chars().all(char::is_alphabetic))
-                && !Uses::of(word).has(Uses::LARGE_PLACE)
-                && !SHIP_WORDS.contains(&word)
-        };
-        if self.is_namesake && neighbors.into_iter().flatten().any(continues_name) {
+        if self.is_namesake
+            && neighbors
+                .into_iter()
+                .flatten()
+                .any(|it| self.is_continued_by(it, text))
+        {
             AMBIGUOUS
         } else {
             1.0
+        }
+    }
+
+    /// Whether a ship's name and the word beside it read as a person, a company or a phrase.
+    fn is_continued_by(&self, word: &str, text: &str) -> bool {
+        let (own, other) = (
+            only_word(&self.folded).map(Uses::of).unwrap_or_default(),
+            Uses::of(word),
+        );
+        let is_legal_form = |word: &str| LEXICON.legal_forms.iter().any(|(form, _)| *form == [word]);
+        match LEXICON.class(word) {
+            _ if SHIP_WORDS.contains(&word) || other.has(Uses::LARGE_PLACE) => false,
+            Some(Class::Payment | Class::Particle) => false,
+            Some(_) => true,
+            None if other.has(Uses::PERSONAL_NAME) || is_legal_form(word) => true,
+            None if other.has(Uses::ANY) => {
+                !own.has(Uses::PERSONAL_NAME) || text.rsplit(' ').next().is_some_and(is_legal_form)
+            }
+            // An unknown word may be the surname that follows a given name.
+            None => own.has(Uses::GIVEN_NAME) && word.chars().all(char::is_alphabetic),
         }
     }
 }

@@ -25,6 +25,7 @@ enum Column {
     Born,
     Countries,
     Programs,
+    Remarks,
     Unread,
 }
 
@@ -78,6 +79,7 @@ impl Layout {
             assign(&["type"], Column::Kind);
             assign(&["source"], Column::Programs);
             assign(&["ids"], Column::Documents);
+            assign(&["remarks"], Column::Remarks);
             Source::UsCsl
         } else {
             assign(&["reference"], Column::Reference);
@@ -152,19 +154,31 @@ impl Layout {
             entry.name(marked.as_ref().unwrap_or(text), name_type)?;
         }
         if self.source == Source::UsCsl {
-            for text in [name.as_str()]
-                .into_iter()
-                .chain(self.values(row, Column::Aliases))
-            {
+            for text in [name.as_str()].into_iter().chain(
+                self.values(row, Column::Aliases)
+                    .filter(|it| !self.is_nickname(row, it)),
+            ) {
                 us_names::add_aliases(entry, text)?;
             }
         }
         self.add_values(entry, row)
     }
 
+    /// The US list does not mark weak aliases, as most of a person's one-word aliases are in OFAC's own files.
+    fn is_nickname(&self, row: &Row, alias: &str) -> bool {
+        self.source == Source::UsCsl
+            && alias.bytes().all(|it| it.is_ascii_alphabetic())
+            && self
+                .cells(row, Column::Kind)
+                .any(|it| it.eq_ignore_ascii_case("individual"))
+    }
+
     fn add_values(&self, entry: &mut EntryBuilder, row: &Row) -> Result<(), ListError> {
         let values = |column| self.values(row, column);
-        values(Column::Aliases).try_for_each(|it| entry.name(it, NameType::Alias))?;
+        self.cells(row, Column::Remarks)
+            .try_for_each(|it| entry.remark(it))?;
+        values(Column::Aliases)
+            .try_for_each(|it| entry.name(it, NameType::alias(self.is_nickname(row, it))))?;
         values(Column::Programs).try_for_each(|it| entry.program(it))?;
         values(Column::Born).try_for_each(|it| entry.born(it))?;
         values(Column::Countries).try_for_each(|it| entry.country(it))?;

@@ -32,6 +32,24 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Refuses a transfer without a case.
+    #[must_use]
+    pub fn refusal(transfer: u128) -> Self {
+        Self {
+            kind: String::new(),
+            key: String::new(),
+            target: Target::Payment(transfer),
+            matches: Vec::new(),
+            evidence: None,
+            observation: Observation {
+                at: 0,
+                detail: String::new(),
+                accounts: Vec::new(),
+                transfers: vec![transfer],
+            },
+        }
+    }
+
     /// Whether the finding needs a person's decision.
     #[must_use]
     pub fn opens_case(&self) -> bool {

@@ -12,7 +12,7 @@ fn final_refusal(error: SubmitError, is_released: bool) -> Result<&'static str, 
     match error {
         SubmitError::RefundRefused(refusal) => Ok(refusal.name()),
         SubmitError::NotAcrossShards(_) => Ok("not_across_shards"),
-        SubmitError::ApprovalRequired { .. } if is_released => Ok("approval_required"),
+        SubmitError::ApprovalRequired { .. } if is_released => Ok(controls::APPROVAL_REQUIRED),
         SubmitError::AccessRevoked | SubmitError::ControlsRefused(_) | SubmitError::Invalid(_)
             if is_released =>
         {

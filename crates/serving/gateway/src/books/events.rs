@@ -33,7 +33,7 @@ const CAUSES_PER_STEP_MAX: usize = 4_096;
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The names of all event types. They are part of the API.
-pub const EVENT_TYPES: [&str; 12] = [
+pub const EVENT_TYPES: [&str; 13] = [
     BOOKED,
     PLACED,
     POSTED,
@@ -44,6 +44,7 @@ pub const EVENT_TYPES: [&str; 12] = [
     PROPOSED,
     APPROVED,
     REJECTED,
+    NOT_BOOKED,
     IMPORTED,
     HISTORY_LOST,
 ];
@@ -57,6 +58,7 @@ const FAILED: &str = "scheduled_transfer.failed";
 const PROPOSED: &str = "proposal.created";
 const APPROVED: &str = "proposal.approved";
 const REJECTED: &str = "proposal.rejected";
+const NOT_BOOKED: &str = "proposal.failed";
 const IMPORTED: &str = "import.finished";
 const HISTORY_LOST: &str = "history.lost";
 
@@ -154,6 +156,12 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
                 if is_released { APPROVED } else { REJECTED },
                 Source::Proposal(proposal),
             ),
+            controls::Action::Executed {
+                proposal,
+                ref refused,
+            } if refused.keys().any(|it| it != controls::APPROVAL_REQUIRED) => {
+                (NOT_BOOKED, Source::Proposal(proposal))
+            }
             controls::Action::Reject { proposal, .. } => (REJECTED, Source::Proposal(proposal)),
             _ => return None,
         },
@@ -408,6 +416,17 @@ impl Gateway {
                     self.proposal_subject(request, proposal.map(|it| it.id), Some(maker))
                 }
                 Source::Gap(gap) => Some(EventSubject::Gap(gap)),
+                // Only the receivers of makers who opt in know this type.
+                Source::Proposal(id)
+                    if cause.kind == NOT_BOOKED
+                        && self
+                            .node
+                            .controls()
+                            .proposal(id)
+                            .is_none_or(|it| it.request.wait.is_disclosed()) =>
+                {
+                    None
+                }
                 Source::Proposal(id) => {
                     let maker = self.node.controls().proposal(id).map(|it| it.maker);
                     self.proposal_subject(request, Some(id), maker)

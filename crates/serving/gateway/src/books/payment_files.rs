@@ -267,7 +267,7 @@ impl Gateway {
         });
         let mut receipts = self.await_read(request.deadline, read).await?;
         for it in &mut receipts {
-            self.resolve_waiting(request, &mut it.receipt).await?;
+            self.resolve_waiting(request, it).await?;
         }
         Ok(Filtered(receipts))
     }
@@ -285,7 +285,7 @@ impl Gateway {
         let document = document.ok_or(AuthError::NotFound("receipt"))?;
         let only_from = (!filter.shows_all_records()).then(|| request.caller.actor_id());
         let mut receipt = read_receipt(&self.node, query.id, &document, None)?.ok_or(AuthError::Internal)?;
-        let outcomes = self.resolve_waiting(request, &mut receipt.receipt).await?;
+        let outcomes = self.resolve_waiting(request, &mut receipt).await?;
         let receipt = Some(receipt).filter(|it| only_from.is_none_or(|only| only.0 == it.receipt.actor));
         let attachment = self
             .await_read(request.deadline, self.node.attachment(document.timestamp))

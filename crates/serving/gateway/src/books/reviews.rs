@@ -1,16 +1,15 @@
 //! Makes the payments of a caller who has opted in wait for review. [`crate::review_task`] ends the wait.
 
 use super::writes::WriteOptions;
-use super::{PaymentOutcome, Payments, Receipt};
 use crate::approvals::proposer_of;
 use crate::review_task::waiting_findings;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
-use controls::compliance::{Finding, Target};
+use controls::compliance::Finding;
 use controls::{REVIEWS_SINCE, Reason, WaitKind};
-use ledger::{EventMetadata, Events, Transfer, TransferId};
-use node::{Preconditions, Proposer, RequestBody, SubmitError, TransferRecord};
-use std::collections::{BTreeMap, BTreeSet};
+use ledger::{Events, Transfer, TransferId};
+use node::{Preconditions, Proposer, RequestBody, SubmitError};
+use std::collections::BTreeSet;
 
 fn waits_as(proposal: u64) -> SubmitError {
     SubmitError::ApprovalRequired {
@@ -27,12 +26,6 @@ pub(super) fn without_reason(error: AuthError) -> AuthError {
         }) => waits_as(id).into(),
         other => other,
     }
-}
-
-/// Whether an import would suspect one payment of repeating the other, if that were booked.
-fn looks_alike(one: &Transfer, other: &Transfer) -> bool {
-    let parties = |it: &Transfer| (it.debit_account_id, it.credit_account_id, it.amount);
-    parties(one) == parties(other)
 }
 
 impl Gateway {
@@ -93,96 +86,54 @@ impl Gateway {
         Err(waits_as(id).into())
     }
 
-    /// Makes each payment of a file's batch that has a hit a review of its own. Returns the ids of those that wait.
-    ///
-    /// An import finds duplicates only among booked payments, so one that resembles a waiting payment of an earlier batch does not wait.
-    #[boxed]
-    pub async fn hold_file_payments(
+    /// Gives the repeat of a request that waits, or was rejected, the same response as before, whether or not it opts in.
+    pub(super) fn check_repeated_review(
         &self,
         request: Request<'_>,
-        payments: Payments,
-    ) -> Result<BTreeSet<TransferId>, AuthError> {
-        self.require_may_book(request, &payments.events).await?;
-        let (screened, _) = self
-            .screen_transfers(request, &payments, &payments.texts, false)
-            .await?;
-        let mut hits = BTreeMap::<TransferId, Vec<Finding>>::new();
-        for finding in screened.unwrap_or_default().findings {
-            if let Target::Payment(id) = finding.target {
-                hits.entry(TransferId(id)).or_default().push(finding);
-            }
-        }
-        let (earlier, mut waiting) = (self.transfers_in_review(), BTreeSet::new());
-        for text in &payments.metadata {
-            let transfer = payments.events[text.index as usize];
-            let Some(findings) = hits.get(&transfer.id) else {
-                continue;
-            };
-            if earlier
-                .get(&transfer.id)
-                .is_some_and(|it| looks_alike(it, &transfer))
-            {
-                waiting.insert(transfer.id);
-            } else if !earlier.values().any(|it| looks_alike(it, &transfer)) {
-                let single = Events {
-                    events: vec![transfer],
-                    metadata: vec![EventMetadata {
-                        index: 0,
-                        sealed: text.sealed.clone(),
-                    }],
-                };
-                match self
-                    .hold_for_review(request, &single, &WriteOptions::default(), findings)
-                    .await
-                {
-                    Ok(()) | Err(AuthError::ProposalRejected { .. }) => {}
-                    Err(AuthError::Submit(SubmitError::ApprovalRequired { .. })) => {
-                        waiting.extend([transfer.id])
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-        }
-        Ok(waiting)
-    }
-
-    fn transfers_in_review(&self) -> BTreeMap<TransferId, Transfer> {
-        let controls = self.node.controls();
-        let requests = controls
-            .open_reviews(self.node.ledger_time())
-            .filter_map(|it| it.request.content.transfers());
-        requests
-            .flat_map(|it| &it.events)
-            .map(|it| (it.id, *it))
-            .collect()
-    }
-
-    /// Updates a receipt's counts, and returns what has become of each payment that waited.
-    pub(super) async fn resolve_waiting(
-        &self,
-        request: Request<'_>,
-        receipt: &mut Receipt,
-    ) -> Result<BTreeMap<u128, PaymentOutcome>, AuthError> {
-        let mut outcomes = BTreeMap::new();
-        if receipt.counts.remove(&PaymentOutcome::Waiting).is_none() {
-            return Ok(outcomes);
-        }
-        // A review ends after its booking, so it must be read first.
-        let in_review = self.transfers_in_review();
-        let ids: Vec<TransferId> = receipt.waiting.iter().copied().map(TransferId).collect();
-        for (id, record) in ids
-            .iter()
-            .zip(self.transfer_records(request.deadline, &ids).await?)
+        transfers: &Events<Transfer>,
+    ) -> Result<(), AuthError> {
+        match self
+            .node
+            .controls()
+            .review_of(request.caller.actor().map_or(0, |it| it.number), transfers)
         {
-            let outcome = match record {
-                TransferRecord::Applied(..) => PaymentOutcome::Paid,
-                TransferRecord::Scheduled(_) => PaymentOutcome::Scheduled,
-                TransferRecord::Unused if in_review.contains_key(id) => PaymentOutcome::Waiting,
-                TransferRecord::Unused | TransferRecord::Failed { .. } => PaymentOutcome::Refused,
-            };
-            *receipt.counts.entry(outcome).or_default() += 1;
-            outcomes.insert(id.0, outcome);
+            Some(it) if it.rejection().is_some() || it.is_open(self.node.ledger_time()) => {
+                Err(self.with_proposal_status(waits_as(it.id)))
+            }
+            _ => Ok(()),
         }
-        Ok(outcomes)
+    }
+
+    /// Refuses to cancel a transfer that waits, because it would seem not to exist and then be booked.
+    pub(super) fn require_not_waiting(
+        &self,
+        request: Request<'_>,
+        ids: &[TransferId],
+    ) -> Result<(), AuthError> {
+        let (controls, now) = (self.node.controls(), self.node.ledger_time());
+        let ids = BTreeSet::from_iter(ids);
+        for proposal in controls
+            .proposals()
+            .filter(|it| !it.request.wait.is_disclosed() && it.is_open(now))
+        {
+            let mut transfers = proposal
+                .request
+                .content
+                .transfers()
+                .into_iter()
+                .flat_map(|it| &it.events);
+            if let Some(transfer) = transfers.find(|it| ids.contains(&it.id))
+                && self.may_see(request.caller, proposal)
+            {
+                return Err(AuthError::invalid_field(
+                    "/ids",
+                    format!(
+                        "transfer {} waits as proposal {}; withdraw that with `shanraq approval reject`",
+                        transfer.id, proposal.id
+                    ),
+                ));
+            }
+        }
+        Ok(())
     }
 }

@@ -170,6 +170,7 @@ impl Gateway {
         let permissions = self
             .authorizer
             .permissions(&self.node.access(), caller, action, None)?;
+        self.require_not_waiting(request, &ids)?;
         if !permissions.is_all() {
             let inspected = self
                 .inspect_transfers(deadline, &self.write_result_filter(caller), &ids)

@@ -11,6 +11,7 @@ use crate::authorizer::Permissions;
 use crate::compliance_work::needs_approval;
 use crate::probed::has_only_probe_ids;
 use crate::{Action, AuthError, Gateway, Request};
+use controls::compliance::Finding;
 use ledger::{ACCEPTANCE_ORDER_SINCE, SCHEDULED_SINCE, TransferFlags};
 use node::{Preconditions, SubmitError};
 use std::time::Instant;
@@ -193,17 +194,29 @@ impl<'a> Admission<'a> {
     }
 
     /// Turns a request with a hit into a review, and then fails with the number of its proposal.
-    async fn hold_for_review(&self) -> Result<(), AuthError> {
-        match (&self.write, &self.preconditions.screened) {
-            (Write::Transfers(payments), Some(screened))
-                if self.may_wait() && !screened.findings.is_empty() =>
-            {
-                self.gateway
-                    .hold_for_review(self.request, payments, &self.options, &screened.findings)
-                    .await
-            }
-            _ => Ok(()),
+    async fn hold_for_review(&mut self) -> Result<(), AuthError> {
+        let (gateway, may_wait) = (self.gateway, self.may_wait());
+        let Write::Transfers(payments) = &self.write else {
+            return Ok(());
+        };
+        let is_import = self.options.import_lock_holder.is_some();
+        if !is_import && (self.options.is_refund || !payments.metadata.is_empty()) {
+            gateway.check_repeated_review(self.request, payments)?;
         }
+        match &mut self.preconditions.screened {
+            Some(screened) if may_wait && !screened.findings.is_empty() => {
+                gateway
+                    .hold_for_review(self.request, payments, &self.options, &screened.findings)
+                    .await?
+            }
+            // An import that runs outside the node knows no reviews, and could pay a waiting payment again.
+            Some(screened) if is_import && gateway.has_open_reviews() => {
+                let repeats = gateway.compare_with_reviews(payments)?.into_keys();
+                screened.findings.extend(repeats.map(|id| Finding::refusal(id.0)));
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Hands the write to the sequencer, which enforces approval, freezes and limits. Returns `None` if it was outdated.

@@ -47,6 +47,15 @@ fn wait(bank: &mut Bank, customer: usize, amount: u64, payee: &str) -> (Value, S
 #[ignore = "slow: runs the binary"]
 fn a_review_looks_like_an_approval_and_bypasses_no_control() {
     let bank = &mut Bank::start(1);
+    let emptied = bank.model.customers[2];
+    let withdrawal = Payment {
+        debit: emptied,
+        ..bank.own_payment(bank.available(emptied))
+    };
+    bank.book(withdrawal);
+    // A teller's payment can need approval only below the teller's own maximum.
+    bank.model.approval_limit = 1_500;
+    bank.lower_approval_limit();
     let (listed, large) = (bank.model.listed_names[0].clone(), bank.model.approval_limit + 1);
     let waits = [
         wait(bank, 0, 5, &listed),

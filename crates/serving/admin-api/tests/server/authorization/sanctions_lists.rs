@@ -1,6 +1,6 @@
 //! Named lists, what an import removes, and hits on identifiers and addresses.
 
-use super::approvals::{enable_approval, proposal_of};
+use super::approvals::enable_approval;
 use super::bank::{Bank, transfer};
 use super::compliance::{LISTED, cases, import_list};
 use super::payment_files::{FILES, bank_with_mapping, outcomes, send_file};
@@ -78,5 +78,11 @@ async fn own_lists_coexist_and_an_import_shows_what_it_removes() {
     );
 
     enable_approval(&bank).await;
-    proposal_of(&send_file(&bank.server, key, FRAUD, shorter).await);
+    let imported = send_file(&bank.server, key, FRAUD, shorter).await.ok();
+    assert_eq!(imported["imports"][0]["proposal"], "1");
+    let still_listed = json!({ "metadata": { "creditor_agent": "QUELDEFF500" } });
+    assert_ne!(
+        bank.book(key, &[transfer(3, 1, 2, 5, still_listed)]).await,
+        "created"
+    );
 }

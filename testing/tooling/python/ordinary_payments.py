@@ -26,19 +26,86 @@ TRADITIONS = {
     "East Asian": ("zh_CN ja_JP vi_VN id_ID", ""),
     "African": ("en_NG en_KE sw", ""),
 }
-MARKETS = "en_GB en_US de_DE de_CH fr_FR es_ES it_IT nl_NL pt_PT pl_PL".split()
+MARKETS = ["en_GB", "en_US", "de_DE", "de_CH", "fr_FR", "es_ES", "it_IT", "nl_NL", "pt_PT", "pl_PL"]
 # These three lists are model-written.
-BRANDS = "Nordic Alpine Atlantic Global United Central Royal Star Green Blue Euro Delta Prime City Golden First Metro Orient".split()
-TRADES = (
-    "Media,Import Export,Trading,Logistics,Consulting,Bau,Software,Foods,Energy,Capital,Shipping,Engineering,Holding,Pharma,"
-    "Textile,Motors,Immobilien,Services,Electronics,Travel,Steel,Construction,Medical,Security,Agro,Transport,Marine,Design"
-).split(",")
-PURPOSES = (
-    "Invoice {n};Rent {m};Salary {m} 2026;Order {n} {w};Rechnung {n} vom 3. Mai;Miete {m};Facture {n};Factura {n} alquiler;"
-    "Deposit for {w};Refund of {w} {w};Membership fee {m};Insurance premium policy {n};Electricity and gas {m};Loan repayment {n};"
-    "Consulting services {m};Birthday present;School fees spring term;Transfer to savings;Contract {n} {w} delivery;"
-    "Оплата по счету {n};Hotel booking {t};Freight charges {t};Tax payment Q3;Family support;Car repair, thank you;INV-2026-{n}"
-).split(";")
+BRANDS = [
+    "Nordic",
+    "Alpine",
+    "Atlantic",
+    "Global",
+    "United",
+    "Central",
+    "Royal",
+    "Star",
+    "Green",
+    "Blue",
+    "Euro",
+    "Delta",
+    "Prime",
+    "City",
+    "Golden",
+    "First",
+    "Metro",
+    "Orient",
+]
+TRADES = [
+    "Media",
+    "Import Export",
+    "Trading",
+    "Logistics",
+    "Consulting",
+    "Bau",
+    "Software",
+    "Foods",
+    "Energy",
+    "Capital",
+    "Shipping",
+    "Engineering",
+    "Holding",
+    "Pharma",
+    "Textile",
+    "Motors",
+    "Immobilien",
+    "Services",
+    "Electronics",
+    "Travel",
+    "Steel",
+    "Construction",
+    "Medical",
+    "Security",
+    "Agro",
+    "Transport",
+    "Marine",
+    "Design",
+]
+PURPOSES = [
+    "Invoice {n}",
+    "Rent {m}",
+    "Salary {m} 2026",
+    "Order {n} {w}",
+    "Rechnung {n} vom 3. Mai",
+    "Miete {m}",
+    "Facture {n}",
+    "Factura {n} alquiler",
+    "Deposit for {w}",
+    "Refund of {w} {w}",
+    "Membership fee {m}",
+    "Insurance premium policy {n}",
+    "Electricity and gas {m}",
+    "Loan repayment {n}",
+    "Consulting services {m}",
+    "Birthday present",
+    "School fees spring term",
+    "Transfer to savings",
+    "Contract {n} {w} delivery",
+    "Оплата по счету {n}",
+    "Hotel booking {t}",
+    "Freight charges {t}",
+    "Tax payment Q3",
+    "Family support",
+    "Car repair, thank you",
+    "INV-2026-{n}",
+]
 
 
 @cache

@@ -64,6 +64,8 @@ def word_flags(scowl: Path) -> Iterator[tuple[str, str]]:
             common = COMMON_NAME_PERCENT * (4 if flag == "g" else 1)
             if float(percent) >= KNOWN_NAME_PERCENT:
                 yield name.lower(), flag.upper() if float(percent) >= common else flag
+            if flag == "g" and COMMON_NAME_PERCENT <= float(percent) < common:
+                yield name.lower(), "f"
     for pattern, flag in (("first_.*names|given_names", "g"), ("last_.*names", "s")):
         for word, languages in faker_words("person", pattern).items():
             yield word, flag.upper() if languages >= COMMON_NAME_LANGUAGES else flag

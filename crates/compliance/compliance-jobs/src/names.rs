@@ -466,19 +466,19 @@ mod tests {
         for (json, expected) in [
             (
                 r#"{"creditor_agent":"A","swiftCode":"B"}"#,
-                [Identifier, Identifier],
+                &[Identifier, Identifier][..],
             ),
             (
                 r#"{"account":{"number":7,"balance":8},"ibans":["A"]}"#,
-                [Identifier, Identifier],
+                &[Identifier, Identifier],
             ),
             (
                 r#"{"payee":{"address":{"line1":"A","city":"B","name":"C"}}}"#,
-                [TextKind::Name, Address],
+                &[TextKind::Name, Address, TextKind::Place],
             ),
             (
                 r#"{"address_lines":["A"],"town_name":"B","email_address":"C"}"#,
-                [Address, Address],
+                &[Address, Address],
             ),
         ] {
             let found = find(json.as_bytes(), &BTreeSet::new()).unwrap();

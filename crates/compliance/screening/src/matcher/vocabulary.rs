@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 /// The letters of the table in the order of their bits: given name, surname, everyday word and place. A capital means a common one.
-/// The last letter marks any other word that is frequent in English books.
-const FLAGS: &str = "gswpGSWPn";
+/// The last two letters mark any other word that is frequent in English books, and a fairly common given name.
+const FLAGS: &str = "gswpGSWPnf";
 
 /// What a word is known as. An unknown word has no use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ static TABLE: LazyLock<HashMap<&str, Uses>> = LazyLock::new(|| {
 impl Uses {
     pub const PERSONAL_NAME: Self = Self(0b0011_0011);
     pub const COMMON_NAME: Self = Self(0b0011_0000);
-    pub const COMMON_GIVEN_NAME: Self = Self(0b0001_0000);
+    pub const COMMON_GIVEN_NAME: Self = Self(0b10_0001_0000);
     pub const EVERYDAY: Self = Self(0b0100_0100);
     pub const COMMON_WORD: Self = Self(0b0100_0000);
     pub const PLACE: Self = Self(0b1000_1000);

@@ -503,9 +503,33 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: The sanctions list {{ $labels.source }} was last replaced more than 30 days ago.
+          summary: The sanctions list {{ $labels.source }} was last known to be current more than 30 days ago.
           runbook_url: docs/runbooks/compliance.md
           cause_url: https://192.0.2.1:7482/alerts/SanctionsListIsOld?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: ReviewIsOverdue
+        expr: |-
+          (max(shanraq_oldest_review_seconds) > 86400)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ReviewIsOverdue", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: A payment has waited for review for more than a day. It expires after 7 days.
+          runbook_url: docs/runbooks/compliance.md
+          cause_url: https://192.0.2.1:7482/alerts/ReviewIsOverdue?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: ManyCasesAreOpen
+        expr: |-
+          (max(shanraq_compliance_open_cases) >= 50000 or max(shanraq_open_reviews) >= 5000)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="ManyCasesAreOpen", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 0s
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The open compliance cases or the payments in review have reached half of their cap.
+          runbook_url: docs/runbooks/compliance.md
+          cause_url: https://192.0.2.1:7482/alerts/ManyCasesAreOpen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: TransactionMonitoringIsIncomplete
         expr: |-
           (max(increase(shanraq_aml_forgotten_payments_total[1h])) > 0 or max(increase(shanraq_aml_truncated_searches_total[1h])) > 0)

@@ -125,14 +125,15 @@ fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
         bank.write("hits.csv", &file)
     );
     let [first, repeated] = [(); 2].map(|()| bank.admin.run(&upload));
+    let receipt = |stdout: &str| serde_json::from_str::<Value>(stdout).unwrap();
     let outcomes =
         |page: &Value| Value::from_iter(items(&page["payments"]).iter().map(|it| it["outcome"].clone()));
     assert_eq!(
-        (first.code, outcomes(&first.json())),
+        (first.code, outcomes(&receipt(&first.stdout))),
         (2, json!(["waiting", "waiting", "paid"]))
     );
     assert_eq!(
-        outcomes(&repeated.json()),
+        outcomes(&receipt(&repeated.stdout)),
         json!(["waiting", "waiting", "already_paid"])
     );
 
@@ -146,14 +147,14 @@ fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
             bank.write("corrected.csv", &corrected)
         ));
         assert_eq!(
-            items(&outcomes(&output.json()))[..2],
+            items(&outcomes(&receipt(&output.stdout)))[..2],
             ["refused"; 2],
             "{output:?}"
         );
     }
 
     let [cleared, confirmed] = [0, 1].map(|row| {
-        let id = first.json()["payments"][row]["transfer_id"].take();
+        let id = receipt(&first.stdout)["payments"][row]["transfer_id"].take();
         wait_for("the row's case", || {
             let list = bank.get("/v1/compliance/cases?open=true");
             let case = items(&list["cases"])
@@ -164,10 +165,13 @@ fn only_the_hits_of_a_file_wait(bank: &mut Bank, listed: &str) {
     });
     bank.clear_case(cleared);
     bank.confirm_case(&confirmed);
-    let show = format!("payment-file show --json {}", text(&first.json()["receipt_id"]));
-    eventually(|| outcomes(&bank.admin.run_ok(&show).json()) == json!(["paid", "refused", "paid"]));
+    let show = format!(
+        "payment-file show --json {}",
+        text(&receipt(&first.stdout)["receipt_id"])
+    );
+    eventually(|| outcomes(&receipt(&bank.admin.run(&show).stdout)) == json!(["paid", "refused", "paid"]));
     assert_eq!(
-        outcomes(&bank.admin.run(&upload).json()),
+        outcomes(&receipt(&bank.admin.run(&upload).stdout)),
         json!(["already_paid", "refused", "already_paid"])
     );
 }

@@ -178,7 +178,8 @@ impl RegionCluster {
 
     /// Waits until the archive has everything that the home has written, and verifies that timeline.
     pub(super) async fn verify_archive(&self, home: &str) -> Result<()> {
-        let written = number(&self.request(home, "GET", "/status", &Value::Null).await?["height"])?;
+        let status = async || self.request(home, "GET", "/status", &Value::Null).await;
+        let written = number(&eventually("the status", status).await?["height"])?;
         let from = format!("--from file://{}", self.local.directory().join(ARCHIVE).display());
         let timeline = eventually("the archive", async || {
             let listed = self.run(&format!("backup list {from} --json"))?;

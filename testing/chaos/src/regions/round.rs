@@ -63,7 +63,8 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
     let (home, partner) = cluster.wait_until_paired().await?;
     let load = Load::start(cluster, &home, &partner).await?;
     wait_for_state(&load, "Paired").await?;
-    let generation = load::number(&cluster.map(&home).await?["state"]["generation"])?;
+    let map = eventually("the regions", async || cluster.map(&home).await).await?;
+    let generation = load::number(&map["state"]["generation"])?;
     let (survivor, other) = if fault.moves_home() {
         (&partner, &home)
     } else {
@@ -109,7 +110,7 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
     let mut degraded_at = Duration::MAX;
     if matches!(fault.state(), "Alone" | "Failed over") {
         degraded_at = now();
-        cluster.follow_runbook("Let region ledgers write without the partner", &[])?;
+        repeat_runbook(cluster, "Let region ledgers write without the partner", &[]).await?;
         wait_for_state(&load, "Degraded").await?;
     }
     if fault.state() == "Failed over" && fault != Fault::Forced {
@@ -163,7 +164,7 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
         check_conservation(cluster, survivor, &history).await?;
         // The second time must book nothing.
         for _ in 0..2 {
-            cluster.follow_runbook("Book the lost writes", &values)?;
+            repeat_runbook(cluster, "Book the lost writes", &values).await?;
         }
     }
     check_totals(cluster, survivor, &history).await?;
@@ -188,6 +189,15 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
         loss_period: lost_times().max().unwrap_or_default() - lost_times().min().unwrap_or_default(),
         recovery,
     })
+}
+
+/// Repeats idempotent commands until they succeed, because a busy machine can cause a local failover at any time.
+async fn repeat_runbook(cluster: &RegionCluster, heading: &str, values: &[(&str, &str)]) -> Result<()> {
+    eventually(&format!("the runbook's step {heading:?}"), async || {
+        let result = cluster.follow_runbook(heading, values);
+        result.inspect_err(|error| eprintln!("repeating after: {error:#}"))
+    })
+    .await
 }
 
 /// Freezes one account before the fault and one after it. Returns those whose freeze was acknowledged.

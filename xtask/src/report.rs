@@ -18,7 +18,8 @@ pub struct StepOutcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
-    Failed,
+    /// The step ended with this error.
+    Failed(String),
     /// The step cannot run, for this reason.
     Skipped(String),
 }
@@ -51,7 +52,7 @@ impl fmt::Display for StepOutcome {
                 write!(out, "passed, over its budget")
             }
             Verdict::Passed => write!(out, "passed"),
-            Verdict::Failed => write!(out, "FAILED"),
+            Verdict::Failed(_) => write!(out, "FAILED"),
             Verdict::Skipped(reason) => write!(out, "SKIPPED: {reason}"),
         }
     }
@@ -73,7 +74,7 @@ pub fn run_timed(name: String, budget: Option<Duration>, step: impl FnOnce() -> 
         Ok(()) => Verdict::Passed,
         Err(error) => {
             println!("{name} failed: {error:#}");
-            Verdict::Failed
+            Verdict::Failed(format!("{error:#}"))
         }
     };
     StepOutcome {
@@ -86,6 +87,12 @@ pub fn run_timed(name: String, budget: Option<Duration>, step: impl FnOnce() -> 
 
 /// Prints one line per step. Fails if a step failed, or if one was skipped while `CI=true`.
 pub fn summarize(outcomes: &[StepOutcome], total: Duration) -> Result<()> {
+    // The end of a long log is often all that is kept.
+    for outcome in outcomes {
+        if let Verdict::Failed(error) = &outcome.verdict {
+            println!("\n{} failed: {error}", outcome.name);
+        }
+    }
     println!("\n==== Summary");
     for outcome in outcomes {
         println!("{outcome}");
@@ -104,7 +111,7 @@ fn judge(outcomes: &[StepOutcome], is_ci: bool) -> Result<()> {
             .collect()
     };
     let passed = names(|verdict| *verdict == Verdict::Passed);
-    let failed = names(|verdict| *verdict == Verdict::Failed);
+    let failed = names(|verdict| matches!(verdict, Verdict::Failed(_)));
     let skipped = names(|verdict| matches!(verdict, Verdict::Skipped(_)));
     println!(
         "steps: {} passed, {} failed, {} skipped",

@@ -141,9 +141,11 @@ fn custom_node_script(command: &str) -> String {
 /// Runs the examples in one shell and describes every mismatch.
 fn run_examples(examples: &[Example], address: &str, shanraq: &Path) -> Result<Vec<String>> {
     let folder = tempfile::tempdir()?;
-    let bin_directory = shanraq.parent().context("the binary has no parent directory")?;
+    // A supplied binary may have any name.
+    let bin_directory = tempfile::tempdir()?;
+    std::os::unix::fs::symlink(shanraq, bin_directory.path().join("shanraq"))?;
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let path = [bin_directory.to_owned()]
+    let path = [bin_directory.path().to_owned()]
         .into_iter()
         .chain(std::env::split_paths(&path));
     let script: String = examples

@@ -440,6 +440,8 @@ fn a_missing_surname_and_further_text_together_hide_nobody() {
             " Church Lane 4",
             " consulting fee",
             "TINWICK",
+            "ULM",
+            "DE",
         ] {
             assert_verdicts(
                 true,

@@ -7,16 +7,17 @@ use super::alignment::{Alignment, Pair, Relation};
 use super::explanation::explain;
 use super::key_table::KeyTable;
 use super::lexicon::LEXICON;
-use super::name::{Name, Segment, TOKENS_MAX, Token, tokenize};
+use super::listed_names::{EntryId, IndexedName, NameId, indexed_names, verbatim_names};
+use super::name::{Name, Segment, TOKENS_MAX, tokenize};
 use super::outline::Outline;
 use super::score::{CONTRADICTION, Match};
 use super::spans::{EXTRA_TOKENS_MAX, best_match};
 use super::spelling::{Distance, Joining, LETTERS_MAX, ONE_EDIT, Spelling, exact_key};
-use super::surnames::GivenNames;
 use super::verbatim::VerbatimNames;
+use super::vocabulary::Uses;
 use super::words::{Reading, Script, readings};
-use super::{Hit, Positions, range};
-use crate::list::{EntryKind, List};
+use super::{Hit, Positions};
+use crate::list::List;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -30,29 +31,10 @@ const CONTINUED_WORDS_MIN: u32 = 6;
 const EQUIVALENT_DISTANCE: Distance = 50;
 /// The fewest letters of a listed word inside a longer one, and of the text that is attached to it.
 const ATTACHED_LETTERS_MIN: usize = 4;
+/// The fewest attached letters where the whole is no known word. A single letter counts as a typing error.
+const UNKNOWN_ATTACHED_LETTERS_MIN: usize = 2;
 /// The size of the table that counts the links of each name. Names that share a counter only cause more work.
 const LINK_COUNTERS: usize = 1 << 14;
-
-/// Where a listed name comes from: the positions of its list and its entry.
-type EntryId = (usize, usize);
-
-/// A name as its list has it.
-#[derive(Clone, Copy, Default)]
-struct NameId {
-    entry: EntryId,
-    /// The position among the entry's names.
-    position: usize,
-}
-
-/// One form of a listed name.
-struct IndexedName {
-    name: Name,
-    entry: EntryId,
-    /// The position among the entry's names.
-    position: usize,
-    is_weak: bool,
-    is_entity: bool,
-}
 
 /// A spelling, and the places where listed names contain it.
 struct Term {
@@ -390,8 +372,11 @@ impl Index {
         if segment.joining != Joining::Single || segment.spelling.script != Script::Alphabet {
             return;
         }
-        for length in ATTACHED_LETTERS_MIN..=text.len().saturating_sub(ATTACHED_LETTERS_MIN).min(LETTERS_MAX)
-        {
+        let attached_min = match Uses::of(text).has(Uses::ANY) {
+            true => ATTACHED_LETTERS_MIN,
+            false => UNKNOWN_ATTACHED_LETTERS_MIN,
+        };
+        for length in ATTACHED_LETTERS_MIN..=text.len().saturating_sub(attached_min).min(LETTERS_MAX) {
             for (part, relation) in [
                 (&text[..length], Relation::TextAfter),
                 (&text[text.len() - length..], Relation::TextBefore),
@@ -433,120 +418,6 @@ fn overlap_for_long_name(listed: &Name, pairs: &[Pair]) -> usize {
     (slack + 1..TOKENS_MAX)
         .find(|&start| in_place[start].count_ones() > listed.required.count_ones() / 3)
         .map_or(0, |start| TOKENS_MAX - start + slack)
-}
-
-/// Every name but the weak aliases. A person's "Family, Given" is also added as "Given Family".
-fn verbatim_names(lists: &[Arc<List>]) -> VerbatimNames<NameId> {
-    let mut names = VerbatimNames::default();
-    for (list_position, list) in lists.iter().enumerate() {
-        for (entry_position, entry) in list.entries.iter().enumerate() {
-            for (position, listed) in entry.names.iter().enumerate().filter(|(_, it)| !it.is_weak) {
-                let id = NameId {
-                    entry: (list_position, entry_position),
-                    position,
-                };
-                names.add(&listed.text, entry.kind, id);
-                if let (EntryKind::Individual, Some((family, given))) =
-                    (entry.kind, listed.text.split_once(','))
-                {
-                    names.add(&format!("{given} {family}"), entry.kind, id);
-                }
-            }
-        }
-    }
-    names
-}
-
-fn indexed_names(lists: &[Arc<List>]) -> Vec<IndexedName> {
-    let mut names: Vec<IndexedName> = Vec::new();
-    for (list_position, list) in lists.iter().enumerate() {
-        let first = names.len();
-        for (entry_position, entry) in list.entries.iter().enumerate() {
-            for (position, listed) in entry.names.iter().enumerate() {
-                names.extend(
-                    forms(&listed.text, entry.kind)
-                        .into_iter()
-                        .map(|name| IndexedName {
-                            name,
-                            entry: (list_position, entry_position),
-                            position,
-                            is_weak: listed.is_weak,
-                            is_entity: entry.kind == EntryKind::Entity,
-                        }),
-                );
-            }
-        }
-        let mut given_names = GivenNames::default();
-        // Aliases often reorder the words.
-        for main in names[first..].iter().filter(|it| it.position == 0) {
-            given_names.learn(&main.name);
-        }
-        for IndexedName { name, .. } in &mut names[first..] {
-            name.may_have_two_surnames =
-                !name.is_organization && name.family == 0 && given_names.may_have_two_surnames(name);
-        }
-    }
-    names
-}
-
-/// The forms in which a listed name is indexed: whole, without a final remark in parentheses, and each side of a slash.
-fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
-    let mut texts = vec![text.to_owned()];
-    if let Some((before, _)) = text.strip_suffix(')').and_then(|text| text.split_once('(')) {
-        texts.push(before.to_owned());
-    }
-    if text.contains('/') && text.split('/').all(|side| side.trim().len() >= 8) {
-        // The slash in "Import/Export Corporation" separates no names.
-        let is_name = |side: &&str| {
-            let tokens = tokenize(&readings(side)[0].1);
-            tokens.len() > 3 || !tokens.iter().all(Token::is_everyday)
-        };
-        texts.extend(text.split('/').take(4).filter(is_name).map(str::to_owned));
-    }
-    let parse = |text: &str| -> Vec<Vec<Token>> {
-        let sound = readings(text)
-            .into_iter()
-            .filter(|(reading, _)| matches!(reading, Reading::Plain | Reading::Korean));
-        sound.map(|(_, words)| tokenize(&words)).collect()
-    };
-    let mut names = Vec::new();
-    for text in texts {
-        let mut parsed: Vec<Name> = parse(&text).iter().map(|tokens| Name::new(tokens)).collect();
-        let is_organization = kind != EntryKind::Individual || parsed[0].is_organization;
-        if let Some((family, given)) = text.split_once(',').filter(|_| !is_organization) {
-            parsed = parse(&format!("{given} {family}"))
-                .iter()
-                .map(|tokens| Name::new(tokens))
-                .collect();
-            let family_length = parse(family)[0].len();
-            for name in &mut parsed {
-                name.family = range(name.tokens.len().saturating_sub(family_length), name.tokens.len());
-            }
-        }
-        for name in parsed.iter_mut().filter(|it| it.family == 0 && !is_organization) {
-            name.family = capitalized_family(name);
-        }
-        names.extend(parsed.into_iter().map(|name| Name {
-            is_organization,
-            ..name
-        }));
-    }
-    names
-}
-
-/// The words in capitals at the end of a name that starts in mixed case, as in "Ana RUIZ SOTO".
-fn capitalized_family(name: &Name) -> Positions {
-    let is_capitalized = |it: &&Token| it.written.len() > 1 && it.written.chars().all(char::is_uppercase);
-    let start = name.tokens.len() - name.tokens.iter().rev().take_while(is_capitalized).count();
-    let has_given_name = name
-        .tokens
-        .first()
-        .is_some_and(|it| it.written.contains(char::is_lowercase));
-    if has_given_name {
-        range(start, name.tokens.len())
-    } else {
-        0
-    }
 }
 
 fn equivalents_of(spelling: &Spelling, joining: Joining) -> Option<u16> {

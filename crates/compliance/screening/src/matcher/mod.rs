@@ -16,6 +16,7 @@ mod explanation;
 mod index;
 mod key_table;
 mod lexicon;
+mod listed_names;
 mod name;
 mod outline;
 mod places;

@@ -173,6 +173,11 @@ impl Request<'_> {
     /// Adds the accounts of transfers that a person reads, so that `bulk_read` counts them. For other callers, the search
     /// resolves a transfer to its accounts.
     pub(crate) fn note_revealed<'t>(&self, transfers: impl Iterator<Item = &'t Transfer>) {
+        self.note_revealed_accounts(transfers.flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0]));
+    }
+
+    /// Adds the accounts that a response shows to a person, so that `bulk_read` counts them.
+    pub fn note_revealed_accounts(&self, accounts: impl Iterator<Item = u128>) {
         let Some(notes) = self
             .caller
             .audit_notes
@@ -182,7 +187,7 @@ impl Request<'_> {
             return;
         };
         let mut collected = notes.lock();
-        for id in transfers.flat_map(|it| [it.debit_account_id.0, it.credit_account_id.0]) {
+        for id in accounts {
             let subject = (SubjectKind::Account, id);
             if id != 0 && collected.subjects.first() != Some(&subject) && collected.revealed.insert(id) {
                 collected.subjects.push(subject);

@@ -346,12 +346,12 @@ fn a_file_keeps_every_part_of_an_address() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn a_list_of_transfers_counts_as_reading_their_accounts() {
+fn a_list_of_transfers_or_a_customer_counts_as_reading_their_accounts() {
     let bank = &mut Bank::start(1);
     let ids = 10_000..12_000_u128;
     let accounts = ids
         .clone()
-        .map(|id| json!({ "id": id.to_string(), "ledger": 1, "code": 1 }));
+        .map(|id| json!({ "id": id.to_string(), "ledger": 1, "code": 1, "user_data_128": "4711" }));
     bank.post("/v1/accounts", &json!({ "accounts": Vec::from_iter(accounts) }));
     let transfers = ids.step_by(2).map(|id| {
         Payment {
@@ -372,11 +372,15 @@ fn a_list_of_transfers_counts_as_reading_their_accounts() {
         "/v1/transfers/query",
         &json!({ "ledger": 1, "limit": 2_000 }),
     );
-    eventually(|| {
-        items(&bank.get("/v1/cases?open=true")["cases"])
-            .iter()
-            .any(|it| it["kind"] == "bulk_read" && it["subject"] == "clerk")
-    });
+    let analyst = bank.environment.add_person("analyst", "compliance_officer");
+    analyst.get("/v1/customers/4711");
+    for reader in ["clerk", "analyst"] {
+        eventually(|| {
+            items(&bank.get("/v1/cases?open=true")["cases"])
+                .iter()
+                .any(|it| it["kind"] == "bulk_read" && it["subject"] == reader)
+        });
+    }
 }
 
 #[test]

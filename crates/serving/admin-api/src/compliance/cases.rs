@@ -134,6 +134,8 @@ async fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, 
     let case = stored.as_deref().ok_or(ApiError::NotFound("case"))?;
     let evidence = evidence(service, case)?;
     let customers = super::customers::of_case(state, call, case).await?;
+    let accounts = case.observations.iter().flat_map(|it| &it.accounts);
+    call.auth_request().note_revealed_accounts(accounts.copied());
     let decimals = |ids: &[u128]| ids.iter().copied().map(Decimal).collect();
     let observations = case.observations.iter().map(|it| CaseObservation {
         timestamp: Uint64(it.at),
@@ -206,6 +208,8 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Complianc
         .take(limit)
         .map(summary)
         .collect::<Result<_, ApiError>>()?;
+    let accounts = cases.iter().filter_map(|it| Some(it.account_id.as_ref()?.0));
+    call.auth_request().note_revealed_accounts(accounts);
     let next_before = matching.next().and(cases.last()).map(|last| Uint64(last.id.0));
     json_response(&ComplianceCaseList { cases, next_before })
 }

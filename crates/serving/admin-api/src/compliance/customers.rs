@@ -92,6 +92,8 @@ async fn read_customer(state: &ApiState, call: &Call, owner: u128) -> Result<Cus
         .ok()
         .and_then(Result::ok)
         .map(|all| all.iter().map(|it| it.id.0).collect());
+    call.auth_request()
+        .note_revealed_accounts(accounts.iter().flatten().copied());
     let controls = state.gateway.controls(call.auth_request())?;
     let freeze = controls.compliance().customer_freeze(owner);
     if let (Some(_), Some(accounts)) = (freeze, &accounts) {
@@ -172,6 +174,7 @@ async fn list_frozen(state: ApiState, call: Call, input: Input) -> RestResult<Fr
     let (frozen, next_offset) = page(controls.compliance().customer_freezes(), offset.as_deref())?;
     let customers = frozen.into_iter().map(|(&owner, freeze)| {
         let own = accounts.remove(&Some(owner)).unwrap_or_default();
+        call.auth_request().note_revealed_accounts(own.iter().copied());
         customer_view(&access, owner, Some(freeze), Some(own))
     });
     json_response(&FrozenCustomerList {

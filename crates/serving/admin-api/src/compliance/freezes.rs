@@ -92,6 +92,8 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<FreezeLis
         .freezes()
         .filter(|(id, _)| account.is_none_or(|it| it == **id));
     let (freezes, next_offset) = page(matching, offset.as_deref())?;
+    call.auth_request()
+        .note_revealed_accounts(freezes.iter().map(|(id, _)| **id));
     let freezes = freezes
         .into_iter()
         .map(|(id, it)| account_freeze(&access, *id, Some(it)));

@@ -39,7 +39,7 @@ pub use lifetime_caps::UNCAPPED_SINCE;
 pub use proposals::{Decision, NewProposal, Proposal, ProposalStatus};
 pub use protection::{AmountRule, ApprovalRules, GuardedCommand, Permit, Reason};
 pub use refusal::{Refusal, is_approver};
-pub use reviews::{APPROVAL_REQUIRED, REVIEWS_SINCE, ReviewCases, WaitKind};
+pub use reviews::{APPROVAL_REQUIRED, REVIEWS_SINCE, WaitKind};
 pub use sharding::NotWithShards;
 pub use snapshot::RestoreError;
 pub use suspensions::{Suspended, Suspension};

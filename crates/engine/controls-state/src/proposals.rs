@@ -358,11 +358,7 @@ impl Controls {
             .cloned()
             .collect();
         for (age, proposal) in finished.iter().enumerate() {
-            let transfers = proposal
-                .request
-                .content
-                .transfers()
-                .map_or(&[][..], |it| &it.events);
+            let transfers = proposal.stored_transfers();
             for transfer in transfers {
                 if self
                     .approved_payments

@@ -1,7 +1,7 @@
 //! The checks that a command must pass before it is journaled, and again on replay.
 
 use crate::cases::CASES_MAX;
-use crate::compliance::ComplianceRefusal;
+use crate::compliance::{ComplianceAction, ComplianceRefusal};
 use crate::content::{is_invitation, new_approvers};
 use crate::privacy::PrivacyAction;
 use crate::privacy::PrivacyRefusal;
@@ -87,6 +87,12 @@ impl Controls {
             Action::Compliance(action) if self.compliance.is_retired(rules_version, action) => {
                 Some(Refusal::Compliance(ComplianceRefusal::RetiredClearing))
             }
+            // Earlier rules have no reserve for rescreens.
+            Action::Compliance(ComplianceAction::Record(findings))
+                if rules_version < crate::REVIEWS_SINCE && !self.compliance.has_room_for(findings) =>
+            {
+                Some(Refusal::Compliance(ComplianceRefusal::TooManyCases))
+            }
             _ => self.refusal(access, now, command),
         }
     }
@@ -130,6 +136,12 @@ impl Controls {
                 proposal,
                 is_released,
             } => self.check_review_end(now, *proposal, *is_released),
+            Action::Executed { proposal, refused }
+                if refused.contains_key(crate::APPROVAL_REQUIRED)
+                    && self.check_review_end(now, *proposal, true).is_ok() =>
+            {
+                Ok(())
+            }
             Action::Executed { proposal, .. } => {
                 let proposal = self.proposal(*proposal).filter(|it| it.is_deferred);
                 require(proposal.is_some(), Refusal::Duplicate)

@@ -4,7 +4,7 @@
 //! other request of their maker, and every control judges them again.
 
 use crate::compliance::CaseStatus;
-use crate::{Controls, DAY_NS, GuardedCommand, Proposal, ProposalStatus, Reason, Refusal};
+use crate::{Content, Controls, DAY_NS, GuardedCommand, Proposal, ProposalStatus, Reason, Refusal};
 use access::Access;
 use ledger::{ActorId, Events, TimestampNs, Transfer, TransferId};
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl WaitKind {
 
 /// What the cases of a review say. A later variant outranks an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReviewCases {
+enum ReviewCases {
     /// No case blocks a transfer.
     Clear,
     /// A case is open.
@@ -56,8 +56,14 @@ pub enum ReviewCases {
 }
 
 impl Proposal {
+    /// The transfers that it stores, if any.
+    #[must_use]
+    pub fn stored_transfers(&self) -> &[Transfer] {
+        self.request.content.transfers().map_or(&[], |it| &it.events)
+    }
+
     pub(crate) fn review_key(&self) -> Option<(u64, TransferId)> {
-        let first = self.request.content.transfers()?.events.first()?;
+        let first = self.stored_transfers().first()?;
         self.is_review().then_some((self.maker, first.id))
     }
 
@@ -67,11 +73,11 @@ impl Proposal {
         self.request.wait == WaitKind::Review
     }
 
-    /// Whether this is a review that no journal entry of its own has ended. Events derive from entries, so even one that has
-    /// expired or is outdated needs [`crate::Action::EndReview`].
+    /// Whether its maker has opted in, and no journal entry of its own has ended it. Events derive from entries, so even one
+    /// that has expired or is outdated needs [`crate::Action::EndReview`].
     #[must_use]
     pub fn awaits_end(&self) -> bool {
-        self.is_review()
+        !self.request.wait.is_disclosed()
             && !self.is_ended
             && self
                 .decision
@@ -103,7 +109,30 @@ impl Controls {
         is_same.then_some(review)
     }
 
-    /// Records the results of deferred transfers. A released review that needs an approver waits again.
+    /// Why the transfers of a review would need an approver if they were sent now.
+    #[must_use]
+    pub fn approval_needed_by(&self, access: &Access, now: TimestampNs, review: &Proposal) -> Option<Reason> {
+        let Content::Transfers { events, is_refund } = &review.request.content else {
+            return None;
+        };
+        let command = GuardedCommand::Transfers {
+            actor: ActorId(review.maker.into()),
+            events,
+            is_refund: *is_refund,
+        };
+        let Ok(reason) = self.requirement(access, now, command, |_| Ok::<_, Infallible>(true));
+        reason
+    }
+
+    /// Whether the transfer was in a review, and a confirmed case blocks it.
+    #[must_use]
+    pub fn is_confirmed_in_review(&self, id: TransferId) -> bool {
+        let has_it =
+            |it: &Arc<Proposal>| it.is_review() && it.stored_transfers().iter().any(|it| it.id == id);
+        self.cases_of(std::iter::once(id)) == ReviewCases::Confirmed && self.proposals().any(has_it)
+    }
+
+    /// Records the results of deferred transfers. A review that needs an approver waits again.
     pub(crate) fn record_execution(
         &mut self,
         access: &Access,
@@ -114,15 +143,8 @@ impl Controls {
         let reason = self
             .proposal(id)
             .filter(|_| refused.contains_key(APPROVAL_REQUIRED))
-            .and_then(|it| {
-                let command = GuardedCommand::Transfers {
-                    actor: ActorId(it.maker.into()),
-                    events: it.request.content.transfers()?,
-                    is_refund: false,
-                };
-                let Ok(reason) = self.requirement(access, now, command, |_| Ok::<_, Infallible>(true));
-                reason.or(Some(Reason::Review))
-            });
+            // The rules may have been relaxed since the attempt, so the next one can succeed.
+            .map(|it| self.approval_needed_by(access, now, it).unwrap_or(Reason::Review));
         self.edit_proposal(id, |proposal| {
             proposal.is_deferred = false;
             match reason {
@@ -140,16 +162,12 @@ impl Controls {
             .filter(move |it| it.is_review() && it.is_open(now))
     }
 
-    /// What the cases of a review say.
-    #[must_use]
-    pub fn review_cases(&self, review: &Proposal) -> ReviewCases {
-        let transfers = review
-            .request
-            .content
-            .transfers()
-            .into_iter()
-            .flat_map(|it| &it.events);
-        let cases = transfers.flat_map(|it| self.compliance.blocking_cases(it.id.0));
+    fn review_cases(&self, review: &Proposal) -> ReviewCases {
+        self.cases_of(review.stored_transfers().iter().map(|it| it.id))
+    }
+
+    fn cases_of(&self, transfers: impl Iterator<Item = TransferId>) -> ReviewCases {
+        let cases = transfers.flat_map(|id| self.compliance.blocking_cases(id.0));
         // Clearing removes a block, so a blocking case that has left the state was confirmed.
         let verdicts = cases.map(|id| match self.compliance.case(id).map(|it| it.status) {
             Some(CaseStatus::Open | CaseStatus::Escalated) => ReviewCases::Open,
@@ -165,6 +183,18 @@ impl Controls {
                 || self.review_cases(proposal) != ReviewCases::Clear)
     }
 
+    /// Whether a review that awaits its end must now be released or ended unpaid, or `None` if it waits on.
+    #[must_use]
+    pub fn due_review_end(&self, review: &Proposal, now: TimestampNs) -> Option<bool> {
+        match (review.status(now), self.review_cases(review)) {
+            (ProposalStatus::Pending, ReviewCases::Clear) => {
+                (review.request.reason == Reason::Review).then_some(true)
+            }
+            (ProposalStatus::Pending, ReviewCases::Open) => None,
+            _ => Some(false),
+        }
+    }
+
     pub(crate) fn check_review_end(
         &self,
         now: TimestampNs,
@@ -175,13 +205,7 @@ impl Controls {
             .proposal(id)
             .filter(|it| it.awaits_end())
             .ok_or(Refusal::Duplicate)?;
-        let is_due = match (review.status(now), self.review_cases(review)) {
-            (ProposalStatus::Pending, ReviewCases::Clear) => {
-                is_released && review.request.reason == Reason::Review
-            }
-            (ProposalStatus::Pending, ReviewCases::Open) => false,
-            _ => !is_released,
-        };
+        let is_due = self.due_review_end(review, now) == Some(is_released);
         is_due.then_some(()).ok_or(Refusal::AwaitsReview)
     }
 
@@ -221,10 +245,9 @@ impl Controls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Action, Command, Content, NewProposal};
+    use crate::{Action, Command, NewProposal};
 
-    #[test]
-    fn a_review_expires_after_a_week_and_can_then_only_be_ended() {
+    fn with_proposal(reason: Reason, wait: WaitKind) -> Controls {
         let (mut controls, access) = (Controls::default(), Access::default());
         let content = Content::Transfers {
             events: Events {
@@ -236,16 +259,36 @@ mod tests {
         let review = NewProposal {
             content,
             hash: String::new(),
-            reason: Reason::Review,
+            reason,
             api_key: None,
             approver_part: None,
-            wait: WaitKind::Review,
+            wait,
         };
         controls.apply(
             &access,
             TimestampNs(0),
             &Command::new(0, Action::Propose(review.into())),
         );
+        controls
+    }
+
+    #[test]
+    fn an_expired_approval_gets_an_end_if_its_maker_has_opted_in() {
+        for (wait, is_ended) in [(WaitKind::UndisclosedApproval, true), (WaitKind::Approval, false)] {
+            let controls = with_proposal(Reason::Amount, wait);
+            for is_released in [false, true] {
+                assert!(controls.check_review_end(TimestampNs(1), 1, is_released).is_err());
+            }
+            assert_eq!(
+                controls.check_review_end(TimestampNs(DAY_NS), 1, false).is_ok(),
+                is_ended
+            );
+        }
+    }
+
+    #[test]
+    fn a_review_expires_after_a_week_and_can_then_only_be_ended() {
+        let mut controls = with_proposal(Reason::Review, WaitKind::Review);
         let [last, expired] = [7 * DAY_NS - 1, 7 * DAY_NS].map(TimestampNs);
         assert_eq!(
             controls

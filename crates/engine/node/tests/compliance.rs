@@ -1,7 +1,7 @@
 //! Tests of what the sequencer does with freezes and hits.
 
 use crate::keys::{open, submit, transfers};
-use controls::compliance::{ComplianceAction, Finding, ListSummary};
+use controls::compliance::{ComplianceAction, Finding, ListSummary, Target};
 use ledger::{Account, AccountId, ActorId, Code, CreateTransferResult, Events, LedgerId};
 use node::{Node, Preconditions, Reply, Request, RequestBody, Screened, Share, SubmitError};
 use tempfile::TempDir;
@@ -69,7 +69,7 @@ async fn a_freeze_outdates_a_request_that_relies_on_its_absence() {
 }
 
 #[tokio::test]
-async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused() {
+async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused_and_a_rescreen_still_freezes() {
     let hit = |id: u128| Finding {
         key: id.to_string(),
         ..Finding::refusal(id)
@@ -116,4 +116,14 @@ async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused() {
         ]
     );
     assert_eq!(node.controls().compliance().open_case_count(), 100_000);
+
+    let holder = ComplianceAction::Record(vec![Finding {
+        target: Target::Holder(2),
+        ..hit(2)
+    }]);
+    let command = controls::Command::new(0, controls::Action::Compliance(holder));
+    submit(&node, RequestBody::Controls(command.into()), None)
+        .await
+        .unwrap();
+    assert!(node.controls().compliance().freeze(2).is_some());
 }

@@ -262,7 +262,8 @@ impl Gateway {
                     findings.push(finding);
                 }
             }
-            if !findings.is_empty() {
+            // Without room, the hits have no case until the approval screens the transfers again.
+            if !findings.is_empty() && controls.compliance().has_room_for(&findings) {
                 let action = controls::Action::Compliance(ComplianceAction::Record(findings));
                 self.act_as_system(request, action).await?;
             }

@@ -3,7 +3,7 @@
 use crate::{AuthError, Gateway};
 use compliance::FINDINGS_PER_COMMAND;
 use controls::compliance::{ComplianceAction, Finding, Target};
-use controls::{Action, Proposal, ProposalStatus, Reason, Refusal, ReviewCases};
+use controls::{APPROVAL_REQUIRED, Action, Proposal, Reason, Refusal};
 use ledger::{ActorId, TransferId};
 use node::{Node, ReadError, RequestBody, SubmitError, TransferRecord};
 use service::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Schedule};
@@ -63,11 +63,12 @@ impl Gateway {
         if !self.node.is_first_writer() {
             return Ok(());
         }
+        let now = self.node.ledger_time();
         let reviews: Vec<_> = self
             .node
             .controls()
             .proposals()
-            .filter(|it| it.is_review())
+            .filter(|it| it.awaits_end() || it.is_review() && it.is_payable(now))
             .cloned()
             .collect();
         let mut result = Ok(());
@@ -98,10 +99,9 @@ impl Gateway {
                 is_released,
             })
         };
-        match (review.status(now), self.node.controls().review_cases(review)) {
-            (ProposalStatus::Pending, ReviewCases::Open) => Ok(()),
-            (ProposalStatus::Pending, ReviewCases::Clear) if needs_approver => Ok(()),
-            (ProposalStatus::Pending, ReviewCases::Clear) => {
+        match self.node.controls().due_review_end(review, now) {
+            None => Ok(()),
+            Some(true) => {
                 // The lists may have grown, or a restore may have undone the clearance.
                 let screened = self.screen_proposal(review.id).await?;
                 if screened.is_none() && self.node.is_screening_on() {
@@ -111,10 +111,25 @@ impl Gateway {
                 if !findings.is_empty() {
                     return self.open_review_cases(findings).await;
                 }
+                // A release would announce an approval that nobody has given.
+                if self
+                    .node
+                    .controls()
+                    .approval_needed_by(&self.node.access(), now, review)
+                    .is_some()
+                {
+                    let refused = [(APPROVAL_REQUIRED.to_owned(), review.transfer_count as u32)].into();
+                    return self
+                        .submit_as_system(Action::Executed {
+                            proposal: review.id,
+                            refused,
+                        })
+                        .await;
+                }
                 end(true).await?;
                 self.book_proposal(review.id).await
             }
-            _ => end(false).await,
+            Some(false) => end(false).await,
         }
     }
 

@@ -31,6 +31,50 @@ fn reviews_and_their_outcomes_survive_a_kill_and_a_restore() {
     assert_caught(bank, "an uncleared payment was booked", Bank::check_reviews);
 }
 
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_replay_books_no_reviewed_payment_while_its_case_is_confirmed() {
+    let bank = &mut Bank::start(2);
+    bank.begin_review();
+    let (mark, payment) = (bank.model.marks.len() - 1, bank.model.in_review[0].payment);
+    bank.end_review("approved");
+    bank.mark();
+    bank.restore(mark, "");
+    let case = bank.open_case_of(payment.credit);
+    bank.confirm_case(&case);
+    assert_ne!(bank.replay().code, 0);
+    let payee = format!("/v1/accounts/{}", payment.credit);
+    assert_eq!(bank.get(&payee)["credits_posted"], "0");
+
+    let reopen = json!({ "step": "reopen", "note": "the money had left" });
+    bank.change("POST", &format!("/v1/compliance/cases/{case}/steps"), &reopen);
+    bank.admin.run_ok(&bank.replay_command());
+    assert_eq!(bank.get(&payee)["credits_posted"], "3");
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_review_that_comes_to_need_an_approver_is_announced_as_approved_once() {
+    let bank = &mut Bank::start(2);
+    let listed = bank.model.listed_names[0].clone();
+    let (response, path) = wait(bank, 0, 501, &listed);
+    bank.model.approval_limit = 1_500;
+    bank.lower_approval_limit();
+    let approvals = format!(
+        "/v1/events?types=proposal.approved&cursor={}",
+        text(&bank.get("/v1/events?cursor=now")["cursor"])
+    );
+    bank.clear_case(bank.open_case_of(bank.model.customers[0]));
+    eventually(|| bank.environment.approvers[0].get(&path)["reason"] == "amount");
+    bank.environment.approve(text(&response["proposal"]));
+    assert_eq!(bank.outcome_of(&path)["refused"], json!({}));
+    // The other approval is that of the clearing.
+    let count = wait_for("both approvals", || {
+        Some(items(&bank.get(&approvals)["events"]).len()).filter(|it| *it >= 2)
+    });
+    assert_eq!(count, 2);
+}
+
 /// Sends the teller's payment from a customer, and returns the response and the path of its proposal.
 fn wait(bank: &mut Bank, customer: usize, amount: u64, payee: &str) -> (Value, String) {
     let payment = Payment {

@@ -8,6 +8,8 @@ use std::fmt;
 
 /// Every snapshot holds the open cases. Beyond this many, a payment with a hit is refused without a case.
 const OPEN_CASES_MAX: usize = 100_000;
+/// A rescreen stops later, so that a flood of refused payments cannot keep it from freezing a listed customer.
+const OPEN_CASES_MAX_FOR_RESCREEN: usize = 150_000;
 /// Monitoring stops earlier, so that its alerts never crowd out sanctions hits.
 const OPEN_CASES_MAX_FOR_MONITORING: usize = 50_000;
 const COMMENTS_MAX: usize = 1_000;
@@ -57,7 +59,10 @@ impl Compliance {
                 Err(_) if *is_forced => require(!is_approval_on, Refusal::ForcedImportUnderApproval),
                 result => result,
             },
-            ComplianceAction::Record(findings) => require(self.has_room_for(findings), Refusal::TooManyCases),
+            ComplianceAction::Record(findings) => require(
+                self.has_room_for(findings) || self.has_reserve_for(findings),
+                Refusal::TooManyCases,
+            ),
             ComplianceAction::UpdateCase { case, step, .. } => {
                 let case = self.require_open(*case)?;
                 match step {
@@ -124,6 +129,12 @@ impl Compliance {
         };
         let count = findings.iter().filter(|it| it.opens_case()).count();
         count == 0 || self.open_case_count() + count <= limit
+    }
+
+    fn has_reserve_for(&self, findings: &[Finding]) -> bool {
+        let is_stored = |it: &Finding| matches!(it.target, Target::Holder(_) | Target::WaitingPayment(_));
+        findings.iter().all(is_stored)
+            && self.open_case_count() + findings.len() <= OPEN_CASES_MAX_FOR_RESCREEN
     }
 
     /// How many more cases monitoring may open.

@@ -12,8 +12,8 @@ use crate::replay::{Effect, KEY_REUSED, Step, StepResult};
 use crate::reply::ReplySender;
 use crate::{NodeError, Reply, SubmitError};
 use ledger::{
-    ActorId, Archive, CommandBody, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags,
-    TransferId, Used,
+    ActorId, Archive, CommandBody, Control, CreateTransferResult, Events, TimestampNs, Transfer,
+    TransferFlags, TransferId, Used,
 };
 use shards::Refusal;
 use state::{Command, Verdict};
@@ -126,6 +126,11 @@ impl<A: Archive> Sequencer<A> {
         {
             return Ok(differs(KEY_REUSED));
         }
+        if self.pays_confirmed_review(&step.effect)? {
+            return Ok(Plan::Answer(StepResult::Refused(
+                Control::Compliance.name().to_owned(),
+            )));
+        }
         let apply = |body, verdict| Plan::Apply(command_of(step, body, verdict));
         let usage = |id| ledger.find_id_usage(&self.history, id);
         Ok(match &step.effect {
@@ -173,6 +178,29 @@ impl<A: Archive> Sequencer<A> {
             Effect::Expired(id) => self.compare_with_expiry(now, *id)?,
             Effect::Labeled(..) | Effect::Numbered { .. } => unreachable!("it is written as a document"),
         })
+    }
+
+    /// A restore can undo the clearance that released a review. Its payment must not follow a confirmation of that case.
+    fn pays_confirmed_review(&self, effect: &Effect) -> Result<bool, NodeError> {
+        let (transfers, unpaid) = match effect {
+            Effect::Transfers { chain, .. } => (&chain.events[..], TransferFlags::SCHEDULED),
+            Effect::Executed(transfer) => (std::slice::from_ref(transfer), TransferFlags::empty()),
+            _ => return Ok(false),
+        };
+        let unpaid = unpaid | TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER;
+        let is_confirmed = |id| self.state.controls().is_confirmed_in_review(id);
+        for transfer in transfers.iter().filter(|it| !it.flags.intersects(unpaid)) {
+            if (is_confirmed(transfer.id) || is_confirmed(transfer.pending_id))
+                && self
+                    .state
+                    .ledger()
+                    .find_id_usage(&self.history, transfer.id)?
+                    .is_none()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn plan_execution(

@@ -116,13 +116,7 @@ impl Gateway {
             .proposals()
             .filter(|it| !it.request.wait.is_disclosed() && it.is_open(now))
         {
-            let mut transfers = proposal
-                .request
-                .content
-                .transfers()
-                .into_iter()
-                .flat_map(|it| &it.events);
-            if let Some(transfer) = transfers.find(|it| ids.contains(&it.id))
+            if let Some(transfer) = proposal.stored_transfers().iter().find(|it| ids.contains(&it.id))
                 && self.may_see(request.caller, proposal)
             {
                 return Err(AuthError::invalid_field(

@@ -54,6 +54,24 @@ async fn a_clearance_frees_only_its_party_and_a_confirmation_outranks_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_country_rule_needs_a_list_and_yields_to_a_clearance() {
+    let bank = Bank::with_accounts().await;
+    let rule = json!({ "reviewed_countries": ["IR"] });
+    assert_eq!(
+        bank.put(&bank.root_key, "/v1/screening", rule.clone())
+            .await
+            .status,
+        422
+    );
+    import_list(&bank, LISTED).await;
+    bank.put(&bank.root_key, "/v1/screening", rule).await.ok();
+    let number = Some("IR062960000000100324200001");
+    assert!(!pays(&bank, 1, 1, "Quellmar Oil", number).await);
+    take_step(&bank, &cases(&bank).await[0], "clear").await;
+    assert!(pays(&bank, 2, 1, "Quellmar Oil", number).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_freezes_the_holder_again_and_missing_names_are_counted() {
     let bank = Bank::with_accounts().await;
     let key = &bank.root_key;

@@ -60,19 +60,18 @@ fn a_review_that_comes_to_need_an_approver_is_announced_as_approved_once() {
     let (response, path) = wait(bank, 0, 501, &listed);
     bank.model.approval_limit = 1_500;
     bank.lower_approval_limit();
-    let approvals = format!(
-        "/v1/events?types=proposal.approved&cursor={}",
-        text(&bank.get("/v1/events?cursor=now")["cursor"])
-    );
     bank.clear_case(bank.open_case_of(bank.model.customers[0]));
     eventually(|| bank.environment.approvers[0].get(&path)["reason"] == "amount");
+    assert_eq!(count_events(bank, "proposal.approved", &response), 0);
     bank.environment.approve(text(&response["proposal"]));
     assert_eq!(bank.outcome_of(&path)["refused"], json!({}));
-    // The other approval is that of the clearing.
-    let count = wait_for("both approvals", || {
-        Some(items(&bank.get(&approvals)["events"]).len()).filter(|it| *it >= 2)
-    });
-    assert_eq!(count, 2);
+    eventually(|| count_events(bank, "proposal.approved", &response) == 1);
+}
+
+/// The number of events of one type about the proposal that a response names.
+fn count_events(bank: &Bank, kind: &str, response: &Value) -> usize {
+    let is_wanted = |it: &&Value| it["type"] == kind && it["data"]["proposal_id"] == response["proposal"];
+    bank.events().iter().filter(is_wanted).count()
 }
 
 /// Sends the teller's payment from a customer, and returns the response and the path of its proposal.
@@ -133,13 +132,9 @@ fn a_review_looks_like_an_approval_and_bypasses_no_control() {
     let customers = bank.model.customers.clone();
     bank.clear_case(bank.open_case_of(customers[2]));
     bank.freeze_account(customers[0]);
-    let failures = format!(
-        "/v1/events?types=proposal.failed&cursor={}",
-        text(&bank.get("/v1/events?cursor=now")["cursor"])
-    );
     bank.clear_case(bank.open_case_of(customers[0]));
     assert_eq!(bank.outcome_of(small)["refused_by"], json!(["compliance"]));
-    eventually(|| items(&bank.get(&failures)["events"]).len() == 1);
+    eventually(|| count_events(bank, "proposal.failed", &waits[0].0) == 1);
     assert_eq!(bank.get(both)["status"], "pending");
     assert_eq!(
         bank.environment.approve(text(&response["proposal"]))["refused"],

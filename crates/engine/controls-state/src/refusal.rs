@@ -87,7 +87,7 @@ impl Controls {
             Action::Compliance(action) if self.compliance.is_retired(rules_version, action) => {
                 Some(Refusal::Compliance(ComplianceRefusal::RetiredClearing))
             }
-            // Earlier rules have no reserve for rescreens.
+            // Earlier rules apply the cap to rescreens too.
             Action::Compliance(ComplianceAction::Record(findings))
                 if rules_version < crate::REVIEWS_SINCE && !self.compliance.has_room_for(findings) =>
             {

@@ -124,12 +124,10 @@ impl Controls {
         reason
     }
 
-    /// Whether the transfer was in a review, and a confirmed case blocks it.
+    /// Whether a confirmed case blocks the transfer, which waits in a review, as a hold or in the schedule.
     #[must_use]
-    pub fn is_confirmed_in_review(&self, id: TransferId) -> bool {
-        let has_it =
-            |it: &Arc<Proposal>| it.is_review() && it.stored_transfers().iter().any(|it| it.id == id);
-        self.cases_of(std::iter::once(id)) == ReviewCases::Confirmed && self.proposals().any(has_it)
+    pub fn is_blocked_by_confirmed_case(&self, id: TransferId) -> bool {
+        self.cases_of(std::iter::once(id)) == ReviewCases::Confirmed
     }
 
     /// Records the results of deferred transfers. A review that needs an approver waits again.

@@ -52,8 +52,8 @@ impl Records {
         self.insert_document(put.collection, put.key, document);
     }
 
-    /// The earlier versions of a label or of the mapping, newest first. An added shard has only the labels that were
-    /// replaced since it joined, without their actors.
+    /// The earlier versions of a label or of the mapping, newest first. An added shard has only the labels,
+    /// without their actors.
     pub fn earlier_versions(
         &self,
         collection: Collection,

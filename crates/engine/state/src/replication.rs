@@ -41,6 +41,8 @@ enum Update {
     Durabilities(Vec<(u128, EncryptedMetadata)>),
     /// To and from shard 0: accounts of frozen customers, each with its owner.
     FrozenAccounts(Vec<(u128, u128)>),
+    /// To a new shard: every version of the labels that were replaced, by time and account id.
+    LabelVersions(Vec<((TimestampNs, u128), EncryptedMetadata)>),
 }
 enum_codec! {
     Update {
@@ -53,6 +55,7 @@ enum_codec! {
         7 => Numbers(numbers),
         8 => Durabilities(settings),
         9 => FrozenAccounts(accounts),
+        10 => LabelVersions(versions),
     }
 }
 
@@ -233,11 +236,26 @@ impl State {
             .collect()
     }
 
+    /// Past payments show an account's name at their time, also on a shard that is added later.
+    fn label_history_updates(&self) -> Vec<Update> {
+        let mut versions = Vec::new();
+        for (id, label) in self.records.documents_after(Collection::AccountLabels, TimestampNs(0)) {
+            let mut earlier = self.records.earlier_versions(Collection::AccountLabels, id).peekable();
+            if earlier.peek().is_some() {
+                versions.push(((label.timestamp, id), label.value.clone()));
+                versions.extend(earlier.map(|it| ((it.written_at, id), it.value.into())));
+            }
+        }
+        versions.sort_unstable_by_key(|(key, _)| *key);
+        versions.chunks(DOCUMENTS_PER_COMMAND_MAX).map(|it| Update::LabelVersions(it.to_vec())).collect()
+    }
+
     /// Sends the current state to the shard that was just added.
     pub(crate) fn initialize_newest_shard(&mut self) {
         self.controls.enable_shards();
         let newest = self.placement().and_then(|it| it.shards().last());
         let mut updates: Vec<_> = self.ledger.descriptions().cloned().map(Update::Ledger).collect();
+        updates.extend(self.label_history_updates());
         let labels = self
             .records
             .documents_after(Collection::AccountLabels, TimestampNs(0));
@@ -319,6 +337,13 @@ impl State {
             }
             Update::Labels(labels) => {
                 self.apply_replicated_documents(now, documents_in(Collection::AccountLabels, labels));
+            }
+            Update::LabelVersions(versions) => {
+                for ((at, id), label) in versions {
+                    let documents = documents_in(Collection::AccountLabels, vec![(id, label)]);
+                    let command = records::Command { actor: ActorId(0), documents };
+                    self.records.apply_under(ledger::PARTIES_SINCE, at, &command);
+                }
             }
             Update::Durabilities(settings) => {
                 self.apply_replicated_documents(now, documents_in(Collection::LedgerDurability, settings));

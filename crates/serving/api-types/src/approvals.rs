@@ -138,7 +138,7 @@ pub struct StoredProposal {
     /// The sum of their amounts in each ledger.
     pub totals: Vec<ProposedTotal>,
     /// Present and true while approved transfers are not known to be booked, because a shard was unavailable. The
-    /// ledger retries until the proposal expires.
+    /// ledger retries until the proposal expires. Transfers that a restore has lost need a replay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaits_booking: Option<bool>,
     /// True while the change has not been made, if its maker must repeat the request after the approval.

@@ -30,6 +30,8 @@ pub struct VisibleProposal {
     pub shows_content: bool,
     /// Whether the caller may learn why it waits, and who decided.
     pub shows_reason: bool,
+    /// Whether its approved transfers are still to be sent or replayed.
+    pub awaits_booking: bool,
     /// Why the caller could not approve it, even with a fresh second factor.
     pub obstacle: Option<String>,
     /// The end of a new credential. Only its approver sees it.
@@ -352,6 +354,7 @@ impl Gateway {
         let encrypted = encrypted.and_then(|text| BASE64.decode(text.as_bytes()).ok());
         let approver_part = self.node.decrypt_metadata(encrypted.map(Into::into))?;
         Ok(VisibleProposal {
+            awaits_booking: proposal.is_deferred || self.awaits_replay(request, &proposal).await,
             approver_part: approver_part.and_then(|bytes| String::from_utf8(bytes).ok()),
             shows_reason: proposal.request.wait.is_disclosed()
                 || self.admit(caller, &GET_APPROVAL_RULES).is_ok(),

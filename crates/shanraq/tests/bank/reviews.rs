@@ -37,9 +37,11 @@ fn a_replay_books_no_reviewed_payment_while_its_case_is_confirmed() {
     let bank = &mut Bank::start(2);
     bank.begin_review();
     let (mark, payment) = (bank.model.marks.len() - 1, bank.model.in_review[0].payment);
+    let path = bank.model.in_review[0].path.clone();
     bank.end_review("approved");
     bank.mark();
     bank.restore(mark, "");
+    assert_eq!(bank.get(&path)["awaits_booking"], true);
     let case = bank.open_case_of(payment.credit);
     bank.confirm_case(&case);
     assert_ne!(bank.replay().code, 0);
@@ -50,6 +52,7 @@ fn a_replay_books_no_reviewed_payment_while_its_case_is_confirmed() {
     bank.change("POST", &format!("/v1/compliance/cases/{case}/steps"), &reopen);
     bank.admin.run_ok(&bank.replay_command());
     assert_eq!(bank.get(&payee)["credits_posted"], "3");
+    assert_eq!(bank.get(&path)["awaits_booking"], Value::Null);
 }
 
 #[test]

@@ -8,8 +8,6 @@ use std::fmt;
 
 /// Every snapshot holds the open cases. Beyond this many, a payment with a hit is refused without a case.
 const OPEN_CASES_MAX: usize = 100_000;
-/// A rescreen stops later, so that a flood of refused payments cannot keep it from freezing a listed customer.
-const OPEN_CASES_MAX_FOR_RESCREEN: usize = 150_000;
 /// Monitoring stops earlier, so that its alerts never crowd out sanctions hits.
 const OPEN_CASES_MAX_FOR_MONITORING: usize = 50_000;
 const COMMENTS_MAX: usize = 1_000;
@@ -52,6 +50,12 @@ fn require(condition: bool, refusal: Refusal) -> Result<(), Refusal> {
     condition.then_some(()).ok_or(refusal)
 }
 
+/// No cap applies to such a finding, because a listed customer could otherwise go on paying. The stored accounts and
+/// payments bound their number.
+fn stops_something_stored(finding: &Finding) -> bool {
+    matches!(finding.target, Target::Holder(_) | Target::WaitingPayment(_))
+}
+
 impl Compliance {
     pub(crate) fn check(&self, action: &ComplianceAction, is_approval_on: bool) -> Result<(), Refusal> {
         match action {
@@ -60,7 +64,7 @@ impl Compliance {
                 result => result,
             },
             ComplianceAction::Record(findings) => require(
-                self.has_room_for(findings) || self.has_reserve_for(findings),
+                self.has_room_for(findings) || findings.iter().all(stops_something_stored),
                 Refusal::TooManyCases,
             ),
             ComplianceAction::UpdateCase { case, step, .. } => {
@@ -129,12 +133,6 @@ impl Compliance {
         };
         let count = findings.iter().filter(|it| it.opens_case()).count();
         count == 0 || self.open_case_count() + count <= limit
-    }
-
-    fn has_reserve_for(&self, findings: &[Finding]) -> bool {
-        let is_stored = |it: &Finding| matches!(it.target, Target::Holder(_) | Target::WaitingPayment(_));
-        findings.iter().all(is_stored)
-            && self.open_case_count() + findings.len() <= OPEN_CASES_MAX_FOR_RESCREEN
     }
 
     /// How many more cases monitoring may open.

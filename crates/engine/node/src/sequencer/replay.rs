@@ -126,7 +126,7 @@ impl<A: Archive> Sequencer<A> {
         {
             return Ok(differs(KEY_REUSED));
         }
-        if self.pays_confirmed_review(&step.effect)? {
+        if self.pays_confirmed_hit(&step.effect)? {
             return Ok(Plan::Answer(StepResult::Refused(
                 Control::Compliance.name().to_owned(),
             )));
@@ -180,15 +180,15 @@ impl<A: Archive> Sequencer<A> {
         })
     }
 
-    /// A restore can undo the clearance that released a review. Its payment must not follow a confirmation of that case.
-    fn pays_confirmed_review(&self, effect: &Effect) -> Result<bool, NodeError> {
+    /// A restore can undo the clearance that released a waiting payment, which must not follow a confirmation of that case.
+    fn pays_confirmed_hit(&self, effect: &Effect) -> Result<bool, NodeError> {
         let (transfers, unpaid) = match effect {
             Effect::Transfers { chain, .. } => (&chain.events[..], TransferFlags::SCHEDULED),
             Effect::Executed(transfer) => (std::slice::from_ref(transfer), TransferFlags::empty()),
             _ => return Ok(false),
         };
         let unpaid = unpaid | TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER;
-        let is_confirmed = |id| self.state.controls().is_confirmed_in_review(id);
+        let is_confirmed = |id| self.state.controls().is_blocked_by_confirmed_case(id);
         for transfer in transfers.iter().filter(|it| !it.flags.intersects(unpaid)) {
             if (is_confirmed(transfer.id) || is_confirmed(transfer.pending_id))
                 && self

@@ -77,7 +77,7 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         transfer_count: shown.map_or(0, |it| it.transfer_count as u32),
         totals: shown.into_iter().flat_map(|it| &it.totals).map(total).collect(),
         awaits_repeat: (proposal.request.content.needs_repeat() && is_open).then_some(true),
-        awaits_booking: proposal.is_deferred.then_some(true),
+        awaits_booking: visible.awaits_booking.then_some(true),
         refused: shown.map(|it| it.refused.clone()).unwrap_or_default(),
         refused_by: visible.refused_by.iter().copied().map(str::to_owned).collect(),
         transfers: Vec::new(),

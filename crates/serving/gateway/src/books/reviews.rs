@@ -6,9 +6,9 @@ use crate::review_task::waiting_findings;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use controls::compliance::Finding;
-use controls::{REVIEWS_SINCE, Reason, WaitKind};
+use controls::{Proposal, ProposalStatus, REVIEWS_SINCE, Reason, WaitKind};
 use ledger::{Events, Transfer, TransferId};
-use node::{Preconditions, Proposer, RequestBody, SubmitError};
+use node::{Preconditions, Proposer, RequestBody, SubmitError, TransferRecord};
 use std::collections::BTreeSet;
 
 fn waits_as(proposal: u64) -> SubmitError {
@@ -102,6 +102,21 @@ impl Gateway {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether a restore has kept the outcome of this review, but not its transfers.
+    pub(crate) async fn awaits_replay(&self, request: Request<'_>, proposal: &Proposal) -> bool {
+        let is_released = proposal.is_review() && proposal.status(self.node.ledger_time()) == ProposalStatus::Approved;
+        if !is_released || self.node.controls().recovery().gaps().next().is_none() {
+            return false;
+        }
+        let ids = proposal.stored_transfers().iter().map(|it| it.id).collect();
+        // The decision must stay readable while a shard is down.
+        let Ok(records) = self.await_read(request.deadline, self.node.transfer_records(ids)).await else {
+            return true;
+        };
+        let unused = records.iter().filter(|it| **it == TransferRecord::Unused).count();
+        unused == records.len() && (proposal.refused.values().sum::<u32>() as usize) < proposal.transfer_count
     }
 
     /// Refuses to cancel a transfer that waits, because it would seem not to exist and then be booked.

@@ -16,7 +16,7 @@ use clap::{Args, ValueEnum};
 use population::{CLEARING_ACCOUNT, sanctions_list};
 use remote::admin_client::AdminClient;
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wire::v1 as proto;
@@ -27,7 +27,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1_800);
 // The flags that only this workload takes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct RealPaymentArgs {
-    /// A sanctions list for `real-payments`. Can be repeated. Default: an invented list.
+    /// A sanctions list for `real-payments`, or a directory with OFAC's CSV files. Can be repeated. Default: an invented list.
     #[arg(long = "list", value_name = "FILE")]
     lists: Vec<PathBuf>,
     /// Number of names on the invented list of `real-payments`. Default: 35,000, or none with `--list`.
@@ -156,6 +156,17 @@ async fn open_accounts(bench: &mut Bench<'_>, customers: u64) -> Result<()> {
     Ok(())
 }
 
+fn read_list(path: &Path) -> Result<Vec<u8>> {
+    if !path.is_dir() {
+        return Ok(std::fs::read(path)?);
+    }
+    let files: Vec<Vec<u8>> = path
+        .read_dir()?
+        .map(|entry| std::fs::read(entry?.path()))
+        .collect::<Result<_, _>>()?;
+    Ok(screening::read_list(&Vec::from_iter(files.iter().map(Vec::as_slice)))?.encode())
+}
+
 fn enable_controls(
     admin: &AdminClient,
     options: &RealPaymentArgs,
@@ -166,9 +177,7 @@ fn enable_controls(
         admin.put("/v1/screening", &json!({ "fields": ["remittance"] }))?;
     }
     for path in &options.lists {
-        let imported = std::fs::read(path)
-            .map_err(Into::into)
-            .and_then(|it| admin.post_file("/v1/screening/lists", &it));
+        let imported = read_list(path).and_then(|it| admin.post_file("/v1/screening/lists", &it));
         imported.with_context(|| format!("--list {}", path.display()))?;
     }
     if let Some(names) = options.list_names.or(options.lists.is_empty().then_some(35_000)) {

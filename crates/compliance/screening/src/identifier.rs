@@ -1,5 +1,7 @@
 //! BICs and account numbers: the form in which they are compared, and how publishers mention them in remarks.
 
+use std::borrow::Cow;
+
 /// The length of a BIC without its branch code.
 pub(crate) const BIC_CHARS: usize = 8;
 /// The most groups in which an IBAN is printed.
@@ -8,7 +10,10 @@ const IBAN_GROUPS_MAX: usize = 9;
 const MENTIONED_ACCOUNT_CHARS_MIN: usize = 6;
 
 /// Upper-case letters and digits, without leading zeros, the label `IBAN` or a BIC's head office code `XXX`.
-pub(crate) fn canonical(text: &str) -> String {
+pub(crate) fn canonical(text: &str) -> Cow<'_, str> {
+    if is_code(text) && !text.starts_with('0') && !text.starts_with("IBAN") && !text.ends_with("XXX") {
+        return text.into();
+    }
     let mut key = match text.is_ascii() {
         true => text.to_ascii_uppercase(),
         false => any_ascii::any_ascii(text).to_ascii_uppercase(),
@@ -20,13 +25,13 @@ pub(crate) fn canonical(text: &str) -> String {
     } else if &key[BIC_CHARS..] == "XXX" {
         key.truncate(BIC_CHARS);
     }
-    key
+    key.into()
 }
 
 /// The canonical form of a listed value, if it can be a BIC or an account number.
 pub(crate) fn parse(text: &str) -> Option<String> {
     // A spreadsheet turns a long number into one such as 4.07028E+19.
-    Some(canonical(text)).filter(|key| (is_bic(key) || has_digit(key)) && !text.contains("E+"))
+    Some(canonical(text).into_owned()).filter(|key| (is_bic(key) || has_digit(key)) && !text.contains("E+"))
 }
 
 fn is_code(text: &str) -> bool {

@@ -17,6 +17,7 @@
 #![deny(missing_docs)]
 
 mod birth;
+mod cache;
 mod canonical;
 mod countries;
 mod error;
@@ -28,6 +29,7 @@ mod matcher;
 mod offline;
 mod readers;
 mod retention;
+mod searcher;
 mod source;
 
 pub use birth::BirthDate;
@@ -39,6 +41,7 @@ pub use lookup::{Lookup, TextKind};
 pub use matcher::{Comparison, DEFAULT_THRESHOLD, Hit, Index, compare};
 pub use offline::{OutputFormat, Summary, check_names, compare_pairs, read_columns};
 pub use readers::{read_list, read_list_with_warnings};
+pub use searcher::Searcher;
 pub use source::{ListName, Source};
 
 /// The largest file that is read, before and after decompression.

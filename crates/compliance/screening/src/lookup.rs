@@ -3,7 +3,9 @@
 use crate::identifier::{BIC_CHARS, canonical, is_bic, is_iban};
 use crate::matcher::separate;
 use crate::{Entry, EntryKind, Hit, Index, Source};
-use std::collections::{BTreeSet, HashMap};
+use foldhash::HashMap;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// What introduces the addressee in an address line.
 const CARE_OF: [&str; 6] = ["c/o", "c/-", "℅", "care of ", "attn", "z.hd"];
@@ -27,6 +29,9 @@ pub enum TextKind {
 
 /// The positions of a list in an [`Index`], and of an entry in that list.
 type Position = (usize, usize);
+
+/// Matches a name, or returns `None` if it was cancelled.
+type NameSearch<'a> = &'a dyn Fn(&str) -> Option<Vec<Hit>>;
 
 /// The tables that complement one [`Index`].
 #[derive(Debug, Default)]
@@ -68,16 +73,30 @@ impl Lookup {
     /// # Panics
     /// May panic unless `index` is the one that was given to [`Lookup::new`].
     pub fn search(&self, index: &Index, kind: TextKind, text: &str, threshold: f32) -> Vec<Hit> {
+        self.search_with(index, kind, text, threshold, &|name| {
+            Some(index.search(name, threshold))
+        })
+        .expect("nothing cancels the search")
+    }
+
+    pub(crate) fn search_with(
+        &self,
+        index: &Index,
+        kind: TextKind,
+        text: &str,
+        threshold: f32,
+        search_name: NameSearch<'_>,
+    ) -> Option<Vec<Hit>> {
         let mut hits = self.identifier_hits(index, text);
         match kind {
             TextKind::Identifier | TextKind::Place => {}
-            TextKind::Name => hits.extend(index.search(text, threshold)),
-            TextKind::Address => hits.extend(self.address_hits(index, text, threshold)),
+            TextKind::Name => hits.extend(search_name(text)?),
+            TextKind::Address => hits.extend(self.address_hits(index, text, threshold, search_name)?),
         }
         hits.sort_by(|left, right| right.score.total_cmp(&left.score));
         let mut seen = BTreeSet::new();
         hits.retain(|hit| seen.insert((hit.source, hit.reference.clone())));
-        hits
+        Some(hits)
     }
 
     fn identifier_hits(&self, index: &Index, text: &str) -> Vec<Hit> {
@@ -94,7 +113,10 @@ impl Lookup {
                 let number = word.trim_matches(char::is_alphabetic);
                 [
                     word,
-                    if number == word || is_iban(word) {
+                    if number == word
+                        || self.listed_forms(&canonical(number)).next().is_none()
+                        || is_iban(word)
+                    {
                         ""
                     } else {
                         number
@@ -103,43 +125,57 @@ impl Lookup {
             })
             .filter(|word| (BIC_CHARS..text.len()).contains(&word.len()));
         let whole = canonical(text);
-        let ibans = self.possible_ibans(&whole);
-        let parts = without_scheme.into_iter().chain(words).map(canonical);
-        for key in [whole].into_iter().chain(parts).chain(ibans) {
-            // A listed institution includes its branches, but a listed branch stands only for itself.
-            let institution = (key.len() > BIC_CHARS && is_bic(&key)).then(|| &key[..BIC_CHARS]);
-            for listed in [key.as_str()].into_iter().chain(institution) {
-                for &(list, entry) in self.by_identifier.get(listed).into_iter().flatten() {
-                    let list = &index.lists()[list];
-                    hits.push(exact_hit(list.source, &list.entries[entry], listed));
+        let parts = without_scheme
+            .into_iter()
+            .chain(words)
+            .map(|part| canonical(part));
+        let ibans = self.possible_ibans(&whole).map(Cow::from);
+        [Cow::from(&*whole)]
+            .into_iter()
+            .chain(parts)
+            .chain(ibans)
+            .for_each(|key| {
+                for (listed, positions) in self.listed_forms(&key) {
+                    for &(list, entry) in positions {
+                        let list = &index.lists()[list];
+                        hits.push(exact_hit(list.source, &list.entries[entry], listed));
+                    }
                 }
-            }
-        }
+            });
         hits
     }
 
-    /// The parts of a canonical text that have the country and length of a listed IBAN, whatever surrounds them.
-    fn possible_ibans(&self, text: &str) -> Vec<String> {
-        let mut parts = Vec::new();
-        for (start, head) in text.as_bytes().windows(3).enumerate() {
-            if let [first @ b'A'..=b'Z', second @ b'A'..=b'Z', b'0'..=b'9'] = *head {
-                let country = [first, second];
-                let lengths = self.iban_lengths.range((country, 0)..(country, text.len()));
-                parts.extend(
-                    lengths
-                        .filter_map(|(_, length)| text.get(start..start + length))
-                        .map(str::to_owned),
-                );
-            }
-        }
-        parts
+    /// A listed institution includes its branches, but a listed branch stands only for itself.
+    fn listed_forms(&self, key: &str) -> impl Iterator<Item = (&String, &Vec<Position>)> {
+        let institution = (key.len() > BIC_CHARS && is_bic(key)).then(|| &key[..BIC_CHARS]);
+        std::iter::once(key)
+            .chain(institution)
+            .filter_map(|it| self.by_identifier.get_key_value(it))
     }
 
-    fn address_hits(&self, index: &Index, line: &str, threshold: f32) -> Vec<Hit> {
+    /// The parts of a canonical text that have the country and length of a listed IBAN, whatever surrounds them.
+    fn possible_ibans<'a>(&self, text: &'a str) -> impl Iterator<Item = &'a str> {
+        let heads = text.as_bytes().windows(3).enumerate();
+        heads
+            .filter(|(_, head)| matches!(head, [b'A'..=b'Z', b'A'..=b'Z', b'0'..=b'9']))
+            .flat_map(move |(start, head)| {
+                let country = [head[0], head[1]];
+                let lengths = self.iban_lengths.range((country, 0)..(country, text.len()));
+                lengths.filter_map(move |(_, length)| text.get(start..start + length))
+            })
+    }
+
+    fn address_hits(
+        &self,
+        index: &Index,
+        line: &str,
+        threshold: f32,
+        search_name: NameSearch<'_>,
+    ) -> Option<Vec<Hit>> {
         let (mut hits, mut words) = (Vec::new(), significant_words(line));
         words.extend(separate(line).iter().flat_map(|it| significant_words(it)));
         if words.len() > 1 {
-            hits = index.search(line, threshold);
+            hits = search_name(line)?;
             hits.retain(|hit| {
                 let (list, entry) = self.by_reference[&(hit.source, hit.reference.clone())];
                 is_named_by(&index.lists()[list].entries[entry], &words)
@@ -155,10 +191,10 @@ impl Lookup {
                 .iter()
                 .find_map(|mark| Some(lower.find(mark)? + mark.len()))
             {
-                hits.extend(index.search(&part[start..], threshold));
+                hits.extend(search_name(&part[start..])?);
             }
         }
-        hits
+        Some(hits)
     }
 }
 

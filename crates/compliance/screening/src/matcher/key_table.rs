@@ -1,37 +1,54 @@
 //! An immutable multimap from the keys of spellings to terms.
 
-use super::spelling::Joining;
+use super::bloom::BloomFilter;
 
-/// A key, the id of a term that has it, and how that term is joined.
-pub(super) type KeyEntry = (u32, u32, Joining);
+const BATCH: usize = 16;
 
 pub(super) struct KeyTable {
-    /// The entries, sorted by key, with single words first.
-    entries: Vec<KeyEntry>,
+    /// Each key with the id of a term that has it, sorted.
+    entries: Vec<(u32, u32)>,
     /// Where each equal share of the key space starts in `entries`. A binary search would miss the cache more often.
-    starts: Vec<usize>,
+    starts: Vec<u32>,
+    keys: BloomFilter,
 }
 
 impl KeyTable {
-    pub fn new(mut entries: Vec<KeyEntry>) -> Self {
-        entries.sort_unstable_by_key(|entry| (entry.0, entry.2 != Joining::Single));
+    pub fn new(mut entries: Vec<(u32, u32)>) -> Self {
+        entries.sort_unstable();
+        entries.dedup();
         entries.shrink_to_fit();
-        let count = entries.len() / 8 + 1;
-        let start = |index| entries.partition_point(|entry| bucket(entry.0, count) < index);
-        let starts = (0..=count).map(start).collect();
-        Self { entries, starts }
+        let mut keys = BloomFilter::with_capacity(entries.chunk_by(|left, right| left.0 == right.0).count());
+        let (count, mut starts) = (entries.len() / 4 + 1, Vec::new());
+        for (&(key, _), position) in entries.iter().zip(0..) {
+            keys.insert(key.into());
+            starts.resize(bucket(key, count) + 1, position);
+        }
+        starts.resize(count + 1, entries.len() as u32);
+        Self {
+            entries,
+            starts,
+            keys,
+        }
     }
 
-    /// The entries with this key. Single words precede joined ones.
-    pub fn get(&self, key: u32) -> impl Iterator<Item = KeyEntry> {
-        let index = bucket(key, self.starts.len() - 1);
-        let entries = &self.entries[self.starts[index]..self.starts[index + 1]];
-        // A frequent key makes its bucket long.
-        let start = entries.partition_point(|entry| entry.0 < key);
-        entries[start..]
-            .iter()
-            .copied()
-            .take_while(move |entry| entry.0 == key)
+    /// Adds the ids of the terms that have these keys. Each step covers many keys, so that their cache misses overlap.
+    pub fn find(&self, keys: &[u32], ids: &mut Vec<u32>) {
+        for keys in keys.chunks(BATCH) {
+            let (mut present, mut count) = ([0; BATCH], 0);
+            for &key in keys {
+                present[count] = key;
+                count += usize::from(self.keys.may_contain(key.into()));
+            }
+            let mut buckets = [&self.entries[..0]; BATCH];
+            for (entries, &key) in buckets.iter_mut().zip(&present[..count]) {
+                let index = bucket(key, self.starts.len() - 1);
+                *entries = &self.entries[self.starts[index] as usize..self.starts[index + 1] as usize];
+                std::hint::black_box(entries.first().copied());
+            }
+            for (entries, &key) in buckets.iter().zip(&present[..count]) {
+                ids.extend(entries.iter().filter(|entry| entry.0 == key).map(|entry| entry.1));
+            }
+        }
     }
 }
 

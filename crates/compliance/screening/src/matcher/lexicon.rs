@@ -2,10 +2,10 @@
 //!
 //! Words are in lower-case ASCII, and those of other scripts are written as `words` transliterates them.
 
-use super::spelling::Spelling;
+use super::spelling::{Sounds, Spelling};
 use super::vocabulary::Uses;
 use super::words::Script;
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashSet};
 use std::sync::LazyLock;
 
 const TITLES: &str = "\
@@ -115,8 +115,8 @@ pub(super) enum Frequency {
 
 pub(super) struct Lexicon {
     classes: HashMap<&'static str, Class>,
-    frequencies: HashMap<Vec<u8>, Frequency>,
-    very_common_consonants: HashSet<Vec<u8>>,
+    frequencies: HashMap<Sounds, Frequency>,
+    very_common_consonants: HashSet<Sounds>,
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
     pub legal_forms: Vec<(Vec<&'static str>, u16)>,

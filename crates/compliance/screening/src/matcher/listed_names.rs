@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(super) type EntryId = (usize, usize);
 
 /// A name as its list has it.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(super) struct NameId {
     pub entry: EntryId,
     /// The position among the entry's names.
@@ -31,7 +31,8 @@ pub(super) struct IndexedName {
 
 /// Every name but the weak aliases. A person's "Family, Given" is also added as "Given Family".
 pub(super) fn verbatim_names(lists: &[Arc<List>]) -> VerbatimNames<NameId> {
-    let mut names = VerbatimNames::default();
+    let entries = lists.iter().flat_map(|list| &list.entries);
+    let mut names = VerbatimNames::with_capacity(entries.map(|entry| entry.names.len()).sum());
     for (list_position, list) in lists.iter().enumerate() {
         for (entry_position, entry) in list.entries.iter().enumerate() {
             for (position, listed) in entry.names.iter().enumerate().filter(|(_, it)| !it.is_weak) {
@@ -105,12 +106,12 @@ fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
     };
     let mut names = Vec::new();
     for text in texts {
-        let mut parsed: Vec<Name> = parse(&text).iter().map(|tokens| Name::new(tokens)).collect();
+        let mut parsed: Vec<Name> = parse(&text).into_iter().map(Name::new).collect();
         let is_organization = kind != EntryKind::Individual || parsed[0].is_organization;
         if let Some((family, given)) = text.split_once(',').filter(|_| !is_organization) {
             parsed = parse(&format!("{given} {family}"))
-                .iter()
-                .map(|tokens| Name::new(tokens))
+                .into_iter()
+                .map(Name::new)
                 .collect();
             let family_length = parse(family)[0].len();
             for name in &mut parsed {

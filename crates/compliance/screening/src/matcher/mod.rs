@@ -1,16 +1,19 @@
 //! Matches a name against listed names.
 //!
 //! A name is split into words (`words`), which become tokens with a role and a weight (`name`). The index finds the
-//! listed tokens that are spelled like the query's (`index`, `spelling`). `alignment` pairs the tokens, and `score`
+//! listed tokens that are spelled like the query's (`terms`, `spelling`). `alignment` pairs the tokens, and `score`
 //! charges for every difference that remains. `spans` and `boundary` choose the part of the query that is scored.
 //! `chance` rules out the matches that everyday words explain (`vocabulary`).
 //! Independently of all that, `verbatim` gives a minimum score to each listed name that the query contains.
+//! `shortlist` and `ceiling` skip the names and spans that cannot reach the threshold, and change no result.
 //!
 //! A score depends only on the two names and the entry's kind, and on the given names of the entry's own list
 //! (`surnames`).
 
 mod alignment;
+mod bloom;
 mod boundary;
+mod ceiling;
 mod chance;
 mod explanation;
 mod index;
@@ -19,16 +22,21 @@ mod lexicon;
 mod listed_names;
 mod name;
 mod outline;
+mod partners;
 mod places;
 mod score;
+mod search;
+mod shortlist;
 mod spans;
 mod spelling;
 mod surnames;
+mod terms;
 mod verbatim;
 mod vocabulary;
 mod words;
 
 pub use index::Index;
+pub(crate) use shortlist::Shortlist;
 pub(crate) use verbatim::fold;
 pub(crate) use words::separate;
 

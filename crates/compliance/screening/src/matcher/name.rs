@@ -5,11 +5,14 @@ use super::spelling::{Joining, LETTERS_MAX, Spelling, typing_error};
 use super::vocabulary::Uses;
 use super::words::{Place, Script, Word};
 use super::{Positions, ends, positions, range};
+use smol_str::SmolStr;
+use std::borrow::Cow;
 
 /// The most tokens of a [`Name`]. A longer query is searched in overlapping parts.
 pub(super) const TOKENS_MAX: usize = 48;
 /// How many single letters in a row are a spaced-out word, and no longer initials.
 const SPACED_LETTERS_MIN: usize = 4;
+pub(super) const INITIAL_WEIGHT: f32 = 0.2;
 const ROMAN_NUMERALS: &[&str] = &[
     "ii", "iii", "iv", "vi", "vii", "viii", "ix", "xii", "xiii", "xiv", "xv",
 ];
@@ -32,10 +35,11 @@ pub(super) enum Role {
 
 #[derive(Clone, Debug)]
 pub(super) struct Token {
-    pub written: Box<str>,
+    pub written: SmolStr,
     pub spelling: Spelling,
     pub role: Role,
     pub uses: Uses,
+    pub is_patronymic: bool,
     /// How much a match of this token says about identity. An uncommon word has about 1.
     pub weight: f32,
     pub place: Place,
@@ -67,6 +71,10 @@ pub(super) struct Name {
     pub tokens: Vec<Token>,
     /// The words and generic words, whose absence from the other name matters.
     pub required: Positions,
+    /// The required tokens that are not generic.
+    pub words: Positions,
+    /// The tokens that are a conjunction, or follow its sign.
+    pub conjunctions: Positions,
     pub is_organization: bool,
     /// The tokens of a person's family name, if the list tells them apart.
     pub family: Positions,
@@ -76,10 +84,13 @@ pub(super) struct Name {
 
 impl Name {
     /// Takes the first [`TOKENS_MAX`] tokens.
-    pub fn new(tokens: &[Token]) -> Self {
+    pub fn new(mut tokens: Vec<Token>) -> Self {
+        tokens.truncate(TOKENS_MAX);
         let mut name = Self {
-            tokens: tokens[..tokens.len().min(TOKENS_MAX)].to_vec(),
+            tokens,
             required: 0,
+            words: 0,
+            conjunctions: 0,
             is_organization: false,
             family: 0,
             may_have_two_surnames: false,
@@ -90,6 +101,11 @@ impl Name {
             name.tokens.iter_mut().for_each(|token| token.role = Role::Word);
         }
         name.required = name.with_role(is_required);
+        name.words = name.with_role(|role| role == Role::Word);
+        for (position, token) in name.tokens.iter().enumerate() {
+            name.conjunctions |=
+                Positions::from(token.is_conjunction() || token.follows_conjunction_sign()) << position;
+        }
         name
     }
 
@@ -110,6 +126,11 @@ impl Name {
         positions(set).map(|position| &self.tokens[position])
     }
 
+    /// The first token of a set that is not empty.
+    pub fn first_at(&self, set: Positions) -> &Token {
+        &self.tokens[set.trailing_zeros() as usize]
+    }
+
     /// Whether punctuation, a number, a word such as "Invoice" or an end of the text separates the token at `position`
     /// from the one before.
     pub fn is_delimited_at(&self, position: usize) -> bool {
@@ -121,22 +142,31 @@ impl Name {
                 .any(|token| matches!(token.role, Role::Number | Role::Payment))
     }
 
-    /// The tokens worth looking up, and each run of up to `parts_max` tokens joined.
-    pub fn segments(&self, parts_max: usize) -> Vec<Segment> {
-        let count = self.tokens.len();
-        let searchable =
-            self.with_role(|role| matches!(role, Role::Word | Role::Generic | Role::Title | Role::Payment));
-        let single = |position: usize| Segment {
+    /// The tokens that are worth looking up alone.
+    pub fn searchable(&self) -> Positions {
+        self.with_role(|role| matches!(role, Role::Word | Role::Generic | Role::Title | Role::Payment))
+    }
+
+    pub fn single_segment(&self, position: usize) -> Segment {
+        Segment {
             positions: 1 << position,
             spelling: self.tokens[position].spelling.clone(),
             joining: Joining::Single,
-        };
-        let lengths = (2..=count).filter(|&length| length <= parts_max || length == count);
-        let runs = lengths.flat_map(|length| (0..=count - length).map(move |start| start..start + length));
-        positions(searchable)
-            .map(single)
-            .chain(runs.filter_map(|run| self.join(run, Joining::Loose)))
-            .collect()
+        }
+    }
+
+    /// Each run of up to `parts_max` tokens, and the whole name.
+    pub fn joined_segments(&self, parts_max: usize) -> impl Iterator<Item = Segment> {
+        let count = self.tokens.len();
+        let lengths = (2..=count).filter(move |&length| length <= parts_max || length == count);
+        let runs =
+            lengths.flat_map(move |length| (0..=count - length).map(move |start| start..start + length));
+        runs.filter_map(|run| self.join(run, Joining::Loose))
+    }
+
+    pub fn segments(&self, parts_max: usize) -> impl Iterator<Item = Segment> {
+        let singles = positions(self.searchable()).map(|position| self.single_segment(position));
+        singles.chain(self.joined_segments(parts_max))
     }
 
     /// The joined forms that skip or reorder words: the first and last word alone, and the last word first.
@@ -156,7 +186,8 @@ impl Name {
 
     fn join(&self, order: impl Iterator<Item = usize> + Clone, joining: Joining) -> Option<Segment> {
         let parts = || order.clone().map(|position| &self.tokens[position].spelling);
-        let text: String = parts().map(|part| &*part.text).collect();
+        let mut text = String::with_capacity(LETTERS_MAX);
+        text.extend(parts().map(|part| &*part.text));
         let script = parts().last()?.script;
         (text.len() <= LETTERS_MAX).then(|| Segment {
             positions: order.clone().map(|position| 1 << position).sum(),
@@ -193,8 +224,9 @@ pub(super) fn tokenize(words: &[Word]) -> Vec<Token> {
         };
         tokens.push(Token {
             uses,
-            written: word.written.into(),
-            weight: weight_of(&spelling, role),
+            is_patronymic: is_patronymic(&spelling.text),
+            written: word.written,
+            weight: weight_of(&spelling, role, uses),
             spelling,
             role,
             place: word.place,
@@ -205,12 +237,16 @@ pub(super) fn tokenize(words: &[Word]) -> Vec<Token> {
 }
 
 fn concatenate(words: &[Word], separator: &str) -> Word {
+    if let [word] = words {
+        return word.clone();
+    }
     Word {
         written: words
             .iter()
             .map(|word| word.written.as_str())
             .collect::<Vec<_>>()
-            .join(separator),
+            .join(separator)
+            .into(),
         ascii: words.iter().map(|word| word.ascii.as_str()).collect(),
         place: Place {
             end: words[words.len() - 1].place.end,
@@ -229,12 +265,15 @@ fn starts_with_care_of(words: &[Word]) -> bool {
 }
 
 /// Joins "N a m e" and "S.A.". A wider gap than the first one of a run starts the next word.
-fn join_spaced_letters(mut words: &[Word]) -> Vec<Word> {
+fn join_spaced_letters(mut words: &[Word]) -> Cow<'_, [Word]> {
     let is_letter = |word: &Word| {
         matches!(word.script, Script::Alphabet | Script::Consonantal)
             && word.written.chars().count() == 1
             && word.written.chars().all(char::is_alphabetic)
     };
+    if !words.windows(2).any(|pair| pair.iter().all(is_letter)) {
+        return words.into();
+    }
     let mut joined = Vec::with_capacity(words.len());
     let mut follows_spaced_word = false;
     while !words.is_empty() {
@@ -255,7 +294,12 @@ fn join_spaced_letters(mut words: &[Word]) -> Vec<Word> {
         let length = if is_numeral { 1 } else { length };
         let (run, rest) = words.split_at(length);
         let word = concatenate(run, "");
-        let is_legal_form = || LEXICON.legal_forms.iter().any(|(form, _)| *form == [&word.ascii]);
+        let is_legal_form = || {
+            LEXICON
+                .legal_forms
+                .iter()
+                .any(|(form, _)| *form == [word.ascii.as_str()])
+        };
         // Initials precede a name, so two letters at the start are not "SA" or "AG".
         let is_abbreviation = (length > 2 || length == 2 && !joined.is_empty()) && is_legal_form();
         follows_spaced_word = length >= SPACED_LETTERS_MIN || follows_spaced_word && length > 1;
@@ -266,7 +310,7 @@ fn join_spaced_letters(mut words: &[Word]) -> Vec<Word> {
         }
         words = rest;
     }
-    joined
+    joined.into()
 }
 
 /// The number of words and the row of the legal form that starts at `position`.
@@ -315,11 +359,12 @@ fn role_of(word: &Word, is_first: bool, is_last: bool) -> Role {
     }
 }
 
-fn weight_of(spelling: &Spelling, role: Role) -> f32 {
+fn weight_of(spelling: &Spelling, role: Role, uses: Uses) -> f32 {
     let length = spelling.text.len();
     match role {
         Role::Particle => 0.1,
-        Role::Initial | Role::LegalForm(_) => 0.2,
+        Role::Initial => INITIAL_WEIGHT,
+        Role::LegalForm(_) => 0.2,
         Role::Number if length >= 4 => 0.8,
         Role::Number | Role::Title | Role::Payment => 0.3,
         Role::Generic => 0.4,
@@ -330,9 +375,7 @@ fn weight_of(spelling: &Spelling, role: Role) -> f32 {
             (Frequency::VeryCommon, _) => 0.45,
             (_, ..=3) => 0.5,
             (Frequency::Common, _) => 0.6,
-            _ if Uses::of(&spelling.text).has(Uses::COMMON_WORD) && spelling.script == Script::Alphabet => {
-                0.7
-            }
+            _ if uses.has(Uses::COMMON_WORD) => 0.7,
             (_, 4) => 0.7,
             (_, 5..=6) => 1.0,
             _ => 1.2,

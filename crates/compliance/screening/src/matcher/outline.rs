@@ -14,9 +14,9 @@ pub(super) struct Outline {
     /// The required tokens that are short enough to pair with a minor token, such as a particle.
     short: Positions,
     /// The initials and numbers, which help one word to identify a party.
-    marks: Positions,
-    is_organization: bool,
-    fills_line: bool,
+    pub marks: Positions,
+    pub is_organization: bool,
+    pub fills_line: bool,
     initials: u8,
     other_minor_tokens: u8,
 }
@@ -27,7 +27,7 @@ impl Outline {
         let count = |is_wanted: fn(Role) -> bool| name.with_role(is_wanted).count_ones() as u8;
         Self {
             required: name.required,
-            words: name.with_role(|role| role == Role::Word),
+            words: name.words,
             fills_line: name
                 .tokens
                 .last()
@@ -43,21 +43,6 @@ impl Outline {
                 matches!(role, Role::Particle | Role::LegalForm(_) | Role::Number)
             }),
         }
-    }
-
-    /// Whether the `linked` tokens of this listed name can be enough for any query without initials.
-    pub fn may_be_found_by(&self, linked: Positions) -> bool {
-        let lenient = Self {
-            fills_line: true,
-            initials: 0,
-            other_minor_tokens: 1,
-            ..*self
-        };
-        lenient.may_match(self, linked)
-    }
-
-    pub fn has_initials(&self) -> bool {
-        self.initials > 0
     }
 
     /// Whether the `linked` tokens of `listed` and the minor tokens of this query can cover enough of it.

@@ -111,8 +111,8 @@ pub(super) fn detach_places(words: &[Word]) -> Option<Vec<Word>> {
         let next = words[position + 1..].iter().map(|it| it.ascii.as_str());
         if let Some(start) = (2..text.len() - 1).find(|&start| is_place(&text[start..], &next)) {
             let part = |letters: &str, place| Word {
-                written: letters.to_owned(),
-                ascii: letters.to_owned(),
+                written: letters.into(),
+                ascii: letters.into(),
                 script: word.script,
                 place,
             };

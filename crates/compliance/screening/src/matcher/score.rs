@@ -2,10 +2,12 @@
 //!
 //! Every difference between the names has a cost. The scale falls as the weight of the paired tokens rises, so a
 //! distinctive name tolerates more differences than a common one. A penalty applies regardless of the weight.
+//! `ceiling` bounds this score from above, and must follow any change that lowers a cost.
 
 use super::alignment::{Alignment, Pair, Relation};
-use super::lexicon::{is_lineage_particle, is_patronymic};
+use super::lexicon::is_lineage_particle;
 use super::name::{Name, Role, Token};
+use super::spelling::Distance;
 use super::vocabulary::Uses;
 use super::words::Script;
 use super::{Positions, ends, positions, span};
@@ -13,16 +15,27 @@ use super::{Positions, ends, positions, span};
 /// The penalty for names that contradict each other, or that share too little to be compared.
 pub(super) const CONTRADICTION: f32 = 0.3;
 /// The paired weight at which the scale is 1. A common given name and an uncommon family name have about this much.
-const TYPICAL_WEIGHT: f32 = 1.75;
+pub(super) const TYPICAL_WEIGHT: f32 = 1.75;
 /// The most that any amount of text costs around a name that does not stand alone.
-const SURROUNDING_TEXT: f32 = 0.1;
+pub(super) const SURROUNDING_TEXT: f32 = 0.1;
 /// The most that the words cost which a person's short name omits. Two common names alone cannot afford it.
-const SHORT_NAME: f32 = 0.14;
+pub(super) const SHORT_NAME: f32 = 0.14;
 /// The same for a joint account, whose name rarely has room for middle names.
-const JOINT_SHORT_NAME: f32 = 0.08;
+pub(super) const JOINT_SHORT_NAME: f32 = 0.08;
 /// The cost of all that the limit of a field cut off.
-const CUT_OFF: f32 = 0.05;
-const WEAK_ALIAS: f32 = 0.13;
+pub(super) const CUT_OFF: f32 = 0.05;
+pub(super) const WEAK_ALIAS: f32 = 0.13;
+/// The cost of each unit by which the paired weight of an inexact match is below 1.
+pub(super) const LOW_WEIGHT: f32 = 0.2;
+pub(super) const SCALE_MIN: f32 = 0.65;
+pub(super) const SCALE_MAX: f32 = 2.0;
+pub(super) const TRUNCATED: f32 = 0.15;
+pub(super) const ATTACHED_TEXT: f32 = 0.1;
+pub(super) const EQUIVALENT: f32 = 0.06;
+pub(super) const INITIAL: f32 = 0.08;
+/// What a person's first or last name costs more than another missing word.
+pub(super) const MISSING_END: f32 = 0.04;
+pub(super) const EXTRA_WORD: f32 = 0.09;
 
 /// How the order of the paired words differs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,7 +66,7 @@ impl Match<'_> {
         let spelling: f32 = self.alignment.pairs.iter().map(|pair| self.pair_cost(pair)).sum();
         let mut cost = spelling + self.missing_cost() + self.extra_cost() + self.order_cost();
         if cost > 0.0 {
-            cost += 0.2 * (1.0 - weight).max(0.0);
+            cost += LOW_WEIGHT * (1.0 - weight).max(0.0);
         }
         if self.cut_off.is_some() {
             cost += CUT_OFF;
@@ -61,7 +74,7 @@ impl Match<'_> {
         if self.is_weak {
             cost += WEAK_ALIAS;
         }
-        let scale = (TYPICAL_WEIGHT / weight).clamp(0.65, 2.0);
+        let scale = (TYPICAL_WEIGHT / weight).clamp(SCALE_MIN, SCALE_MAX);
         let penalty = if self.has_conflict() || self.is_too_partial() {
             CONTRADICTION
         } else {
@@ -221,18 +234,9 @@ impl Match<'_> {
                 0.0
             };
         let difference = match pair.relation {
-            Relation::Spelling(distance) => {
-                let per_edit = match pair.letters {
-                    _ if pair.listed & self.listed.required == 0 => 0.08,
-                    ..=3 => 0.16,
-                    4 => 0.14,
-                    5..=7 => 0.12,
-                    _ => 0.11,
-                };
-                per_edit * f32::from(distance) / 100.0
-            }
+            Relation::Spelling(distance) => spelling_cost(self.listed, pair, distance),
             Relation::Truncated if self.cut_off.is_some() => 0.0,
-            Relation::Truncated => 0.15,
+            Relation::Truncated => TRUNCATED,
             // Text that is attached to a short name must not add up with the missing words.
             Relation::TextAfter | Relation::TextBefore
                 if self.missing() != 0
@@ -241,10 +245,10 @@ impl Match<'_> {
             {
                 0.01
             }
-            Relation::TextAfter | Relation::TextBefore => 0.1,
-            Relation::Equivalent => 0.06,
+            Relation::TextAfter | Relation::TextBefore => ATTACHED_TEXT,
+            Relation::Equivalent => EQUIVALENT,
             Relation::Initial if self.is_organization() => 0.15,
-            Relation::Initial => 0.08,
+            Relation::Initial => INITIAL,
             Relation::SameLegalForm => 0.01,
             Relation::OtherLegalForm => 0.07,
             Relation::OtherNumber => 0.12,
@@ -255,26 +259,15 @@ impl Match<'_> {
     /// The cost of the listed tokens that the query lacks.
     fn missing_cost(&self) -> f32 {
         let is_organization = self.is_organization();
-        let is_single_word = self.listed.required.count_ones() == 1;
-        let cost = |token: &Token| match token.role {
-            Role::Word if is_organization => 0.12 + 0.14 * token.weight,
-            Role::Word if is_patronymic(&token.spelling.text) => 0.03,
-            Role::Word => 0.04 + 0.04 * token.weight,
-            Role::Generic | Role::Payment => 0.08,
-            Role::Number => 0.15,
-            Role::Initial | Role::Title if is_organization => 0.1,
-            Role::Initial | Role::Title if is_single_word => 0.12,
-            Role::Initial => 0.03,
-            Role::Title | Role::Particle | Role::LegalForm(_) => 0.015,
-        };
+        let cost = |token| missing_token_cost(self.listed, token, is_organization);
         // People omit their middle names far more often than their first or last one.
         let missing_ends = if is_organization {
             0
         } else {
             self.missing() & ends(self.listed.required)
         };
-        let total =
-            self.listed.at(self.missing()).map(cost).sum::<f32>() + 0.04 * missing_ends.count_ones() as f32;
+        let total = self.listed.at(self.missing()).map(cost).sum::<f32>()
+            + MISSING_END * missing_ends.count_ones() as f32;
         let is_joint = self.scope != span(self.scope);
         if !is_organization && self.is_short_name() {
             total.min(if is_joint { JOINT_SHORT_NAME } else { SHORT_NAME })
@@ -285,15 +278,7 @@ impl Match<'_> {
 
     /// Whether the query has a person's first given name and first family name.
     pub fn is_short_name(&self) -> bool {
-        let required = self.listed.required;
-        let is_paired = |position: usize| self.alignment.listed >> position & 1 == 1;
-        let has_family_name = match positions(required & self.listed.family).next() {
-            Some(first) => is_paired(first),
-            None => positions(required)
-                .skip(required.count_ones().max(3) as usize - 2)
-                .any(is_paired),
-        };
-        has_family_name && positions(required).next().is_some_and(is_paired)
+        is_short_name(self.listed, self.alignment.listed)
     }
 
     /// The cost of the query's tokens that the listed name lacks.
@@ -311,7 +296,7 @@ impl Match<'_> {
         let cost = |token: &Token, is_inside: bool| match token.role {
             // A word between an organization's name and its legal form makes it another registered name.
             Role::Word | Role::Number if is_organization && is_inside => 0.3,
-            Role::Word => 0.09,
+            Role::Word => EXTRA_WORD,
             Role::Generic => 0.08,
             Role::Initial | Role::Number => 0.03,
             Role::Title | Role::Particle | Role::Payment | Role::LegalForm(_) => 0.015,
@@ -349,4 +334,43 @@ impl Match<'_> {
             Order::Shuffled => 0.05,
         }
     }
+}
+
+pub(super) fn spelling_cost(listed: &Name, pair: &Pair, distance: Distance) -> f32 {
+    let per_edit = match pair.letters {
+        _ if pair.listed & listed.required == 0 => 0.08,
+        ..=3 => 0.16,
+        4 => 0.14,
+        5..=7 => 0.12,
+        _ => 0.11,
+    };
+    per_edit * f32::from(distance) / 100.0
+}
+
+pub(super) fn missing_token_cost(listed: &Name, token: &Token, is_organization: bool) -> f32 {
+    let is_single_word = listed.required.is_power_of_two();
+    match token.role {
+        Role::Word if is_organization => 0.12 + 0.14 * token.weight,
+        Role::Word if token.is_patronymic => 0.03,
+        Role::Word => 0.04 + 0.04 * token.weight,
+        Role::Generic | Role::Payment => 0.08,
+        Role::Number => 0.15,
+        Role::Initial | Role::Title if is_organization => 0.1,
+        Role::Initial | Role::Title if is_single_word => 0.12,
+        Role::Initial => 0.03,
+        Role::Title | Role::Particle | Role::LegalForm(_) => 0.015,
+    }
+}
+
+/// Whether the `paired` tokens include a person's first given name and first family name.
+pub(super) fn is_short_name(listed: &Name, paired: Positions) -> bool {
+    let required = listed.required;
+    let is_paired = |position: usize| paired >> position & 1 == 1;
+    let has_family_name = match positions(required & listed.family).next() {
+        Some(first) => is_paired(first),
+        None => positions(required)
+            .skip(required.count_ones().max(3) as usize - 2)
+            .any(is_paired),
+    };
+    has_family_name && positions(required).next().is_some_and(is_paired)
 }

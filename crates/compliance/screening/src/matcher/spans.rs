@@ -3,11 +3,14 @@
 //! A span is scored as if it were the whole query, so the text around it costs nothing. The exception is a span that
 //! is probably a fragment of another name: see [`stands_alone`].
 
-use super::alignment::{Alignment, Pair, Relation, minor_partners};
+use super::alignment::{Alignment, Pair, Relation};
 use super::boundary::stands_alone;
-use super::name::{Name, Role, TOKENS_MAX};
+use super::ceiling::Ceiling;
+use super::name::{Name, Role};
+use super::partners::{Layout, Partners};
 use super::score::{Match, Order};
 use super::{Positions, positions, range, span};
+use std::cell::LazyCell;
 
 /// How many more tokens than the listed name a span may have.
 pub(super) const EXTRA_TOKENS_MAX: usize = 5;
@@ -22,26 +25,46 @@ const LINE_CHARS: usize = 35;
 /// The fewest characters of a name that fills a line, allowing for punctuation and a prefix such as "1/".
 pub(super) const FULL_LINE_CHARS: usize = 31;
 
-/// The best match of the whole query or a span of it. `unaligned` names the two sides, and `pairs` are sorted by rank.
-/// A span is tried only if `is_promising` accepts the listed tokens that it could pair.
+/// The best match of the whole query or a span of it. `unaligned` names the two sides. A span is tried only if
+/// `is_promising` accepts the listed tokens that it could pair. A match that scores below `floor` may be missed.
 pub(super) fn best_match<'a>(
     unaligned: &Match<'a>,
+    layout: &Layout,
     pairs: &[Pair],
+    floor: Option<f32>,
     is_promising: impl Fn(Positions) -> bool,
-) -> (f32, Match<'a>) {
+) -> Option<(f32, Match<'a>)> {
     let (query, listed) = (unaligned.query, unaligned.listed);
+    let partners = Partners::new(query, layout, listed, pairs);
+    let ranked = LazyCell::new(|| {
+        let mut ranked = pairs.to_vec();
+        ranked.sort_by_key(Pair::rank);
+        ranked
+    });
     let align = |window| Match {
-        alignment: Alignment::new(query, listed, pairs, window),
+        alignment: Alignment::new(query, listed, &ranked, window),
         ..*unaligned
     };
-    let whole = align(query.all());
-    let mut best = (whole.score(), whole);
-    if best.0 >= 1.0 {
-        return best;
-    }
-    for window in windows(query, listed, pairs, is_promising) {
-        if best.0 >= 1.0 {
+    let may_beat = |score: f32, window: Positions, reach| {
+        floor.is_none_or(|floor| {
+            let ceiling = Ceiling {
+                listed,
+                is_weak: unaligned.is_weak,
+                floor: floor.max(score),
+            };
+            ceiling.allows(pairs.iter().filter(|pair| pair.query & !window == 0), reach)
+        })
+    };
+    let needs_cut = !may_beat(0.0, query.all(), partners.reach_of_any());
+    let mut best =
+        (!needs_cut && may_beat(0.0, query.all(), partners.reach_of_whole())).then(|| align(query.all()));
+    let mut best_score = best.as_ref().map_or(0.0, Match::score);
+    for window in windows(query, listed, &partners, needs_cut, is_promising) {
+        if best_score >= 1.0 {
             break;
+        }
+        if !may_beat(best_score, window, partners.reach_of(window)) {
+            continue;
         }
         let found = align(window);
         if span(found.alignment.query) != window {
@@ -52,32 +75,37 @@ pub(super) fn best_match<'a>(
                 found.scope = span(found.alignment.query) & !co_holder(&found);
             }
             let score = found.score();
-            if score > best.0 {
-                best = (score, found);
+            if score > best_score {
+                (best_score, best) = (score, Some(found));
             }
         }
     }
-    best
+    Some((best_score, best?))
 }
 
-/// The spans whose first and last token can both be paired.
+/// The spans whose first and last token can both be paired. With `needs_cut`, only those that may be cut off matter.
 fn windows(
     query: &Name,
     listed: &Name,
-    pairs: &[Pair],
+    partners: &Partners<'_>,
+    needs_cut: bool,
     is_promising: impl Fn(Positions) -> bool,
 ) -> Vec<Positions> {
-    let (mut partners, mut joined) = ([0; TOKENS_MAX], 0);
-    for pair in pairs {
-        positions(pair.query).for_each(|position| partners[position] |= pair.listed);
-        joined |= pair.query & pair.query << 1;
-    }
-    let linked = pairs.iter().fold(0, |set, pair| set | pair.query);
-    let mut pairable = 0;
-    for (position, token) in query.tokens.iter().enumerate() {
-        partners[position] |= minor_partners(token, listed);
-        pairable |= Positions::from(partners[position] != 0) << position;
-    }
+    let is_exhaustive = listed.tokens.len() <= EXHAUSTIVE_TOKENS_MAX;
+    let wanted_ends = |start| {
+        if needs_cut && is_exhaustive {
+            partners.cut_ends(start)
+        } else {
+            Positions::MAX
+        }
+    };
+    let &Partners {
+        all: ref partners,
+        pairable,
+        linked,
+        joined,
+        ..
+    } = partners;
     let mut windows = Vec::new();
     for start in positions(pairable) {
         let limit = query
@@ -85,21 +113,25 @@ fn windows(
             .len()
             .min(start + listed.tokens.len() + EXTRA_TOKENS_MAX);
         let (mut covered, mut is_linked) = (0, false);
-        for end in positions(pairable & range(start, limit)) {
+        let ends = pairable & range(start, limit) & wanted_ends(start);
+        for end in positions(pairable & span(ends | 1 << start)) {
+            covered |= partners[end];
+            is_linked |= linked >> end & 1 == 1;
+            if ends >> end & 1 == 0 || !is_linked || !is_promising(covered) {
+                continue;
+            }
             // Skipping a token whose partners are all taken bounds the work on repetitive text.
             let rivals = partners[start..end]
                 .iter()
                 .filter(|&&other| other == partners[end])
                 .count();
             let has_partner = rivals < partners[end].count_ones() as usize + (joined >> end & 1) as usize;
-            covered |= partners[end];
-            is_linked |= linked >> end & 1 == 1;
-            if has_partner && is_linked && is_promising(covered) {
+            if has_partner {
                 windows.push((range(start, end + 1), covered));
             }
         }
     }
-    if listed.tokens.len() > EXHAUSTIVE_TOKENS_MAX {
+    if !is_exhaustive {
         windows.sort_by_key(|(window, covered)| window.count_ones() + 2 * covered.count_zeros());
         windows.truncate(LONG_NAME_SPANS_MAX);
     }
@@ -187,20 +219,25 @@ fn fragment_at(query: &Name, start: usize, listed: &Name, position: usize) -> Op
 /// Whether the paired span, which ends before the token `end`, may have reached the limit of a field.
 fn fills_field(found: &Match<'_>, end: usize) -> bool {
     let (query, paired) = (found.query, found.alignment.query);
-    let offset = query.tokens[end - 1].place.end;
-    let width = offset - query.tokens[paired.trailing_zeros() as usize].place.start;
     if query.at(paired).all(|token| token.role != Role::Word) && !query.is_delimited_at(end) {
         // Many unrelated names start with "Joint Stock Company Scientific Research".
         return false;
     }
-    let ends_line = matches!((offset + 1) % LINE_CHARS, 0 | 1) && query.is_delimited_at(end);
-    // Text can follow a cut name without a delimiter only where a line ends. A particle belongs to the next word.
     let is_particle = query.tokens[end - 1].role == Role::Particle
         && found
             .alignment
             .pairs
             .last()
             .is_some_and(|pair| pair.relation != Relation::Truncated);
+    may_fill_field(query, paired.trailing_zeros() as usize, end, is_particle)
+}
+
+/// Whether the place of the tokens from `start` to `end` fits the limit of a field. `is_particle` describes the last.
+pub(super) fn may_fill_field(query: &Name, start: usize, end: usize, is_particle: bool) -> bool {
+    let offset = query.tokens[end - 1].place.end;
+    let width = offset - query.tokens[start].place.start;
+    let ends_line = matches!((offset + 1) % LINE_CHARS, 0 | 1) && query.is_delimited_at(end);
+    // Text can follow a cut name without a delimiter only where a line ends. A particle belongs to the next word.
     let may_end_here = query.is_delimited_at(end) || matches!(width % LINE_CHARS, 0 | 33..) && !is_particle;
     width >= FULL_LINE_CHARS && may_end_here || ends_line && width >= 20
 }

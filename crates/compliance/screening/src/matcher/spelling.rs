@@ -1,7 +1,11 @@
 //! The distance between two spellings of a word, and the keys under which similar spellings meet in the index.
 
 use super::words::Script;
-use std::sync::LazyLock;
+use smallvec::SmallVec;
+use smol_str::SmolStr;
+
+/// One symbol for each sound of a word.
+pub(super) type Sounds = SmallVec<[u8; 23]>;
 
 /// A distance in hundredths of one arbitrary typing error.
 pub(super) type Distance = u16;
@@ -48,15 +52,42 @@ const SOUNDS: &[(&str, &str)] = &[
     ("y", "i"),
 ];
 
-static SOUNDS_BY_FIRST_BYTE: LazyLock<[Vec<(&str, &str)>; 256]> = LazyLock::new(|| {
-    std::array::from_fn(|byte| {
-        SOUNDS
-            .iter()
-            .copied()
-            .filter(|(group, _)| usize::from(group.as_bytes()[0]) == byte)
-            .collect()
-    })
-});
+/// For each letter, the bits of the letters that may follow it in one of the [`SOUNDS`].
+const CONTINUATIONS: [u32; 256] = {
+    let (mut table, mut row) = ([0; 256], 0);
+    while row < SOUNDS.len() {
+        let group = SOUNDS[row].0.as_bytes();
+        table[group[0] as usize] |= if group.len() > 1 {
+            letter_bit(group[1])
+        } else {
+            u32::MAX
+        };
+        row += 1;
+    }
+    table[b'j' as usize] |= letter_bit(0);
+    table
+};
+
+pub(super) const fn letter_bit(letter: u8) -> u32 {
+    1 << (letter % 32)
+}
+
+/// For each sound, the symbol of its family of similar consonants, or 0 if a skeleton omits it.
+const FAMILIES: [u8; 256] = {
+    let (mut table, mut sound) = ([0; 256], 0);
+    while sound < 128 {
+        table[sound as usize] = match sound {
+            b'a' | b'e' | b'i' | b'o' | b'u' | b'v' | b'h' => 0,
+            b'g' | b'j' => b'k',
+            b'S' | b'C' | b'c' | b'z' => b's',
+            b'd' => b't',
+            b'b' | b'f' => b'p',
+            other => other,
+        };
+        sound += 1;
+    }
+    table
+};
 
 /// Sounds that languages and romanizations exchange, with the cost of doing so.
 const SIMILAR_SOUNDS: &[(&[u8; 2], u8)] = &[
@@ -127,31 +158,33 @@ pub(super) enum Joining {
 /// A word, or several words written together, in lower-case ASCII.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Spelling {
-    pub text: Box<str>,
+    pub text: SmolStr,
     /// The text with one symbol per sound, and without doubled letters.
-    sounds: Box<[u8]>,
+    sounds: Sounds,
     pub script: Script,
 }
 
 impl Spelling {
     pub fn new(text: &str, script: Script) -> Self {
-        let mut sounds = Vec::with_capacity(text.len());
+        let (mut sounds, mut last) = (Sounds::new(), 0);
         let mut rest = text.as_bytes();
         while let Some(&first) = rest.first() {
-            let group = SOUNDS_BY_FIRST_BYTE[usize::from(first)]
-                .iter()
-                .find(|(group, _)| rest.iter().take(group.len()).eq(group.as_bytes()));
-            let (length, sound) = match (group, rest) {
+            let next = rest.get(1).copied().unwrap_or(0);
+            let (length, sound) = match rest {
+                _ if CONTINUATIONS[usize::from(first)] & letter_bit(next) == 0 => (1, &rest[..1]),
                 // At the start of a word, "x" is the "sh" of pinyin.
-                (_, [b'x', b'i' | b'u', ..]) if sounds.is_empty() => (1, &b"S"[..]),
-                (Some((group, sound)), _) => (group.len(), sound.as_bytes()),
-                (None, b"j") if script == Script::Alphabet => (1, &b"i"[..]),
-                (None, _) => (1, &rest[..1]),
+                [b'x', b'i' | b'u', ..] if sounds.is_empty() => (1, &b"S"[..]),
+                b"j" if script == Script::Alphabet => (1, &b"i"[..]),
+                _ => SOUNDS
+                    .iter()
+                    .find(|(group, _)| group.as_bytes()[0] == first && rest.starts_with(group.as_bytes()))
+                    .map_or((1, &rest[..1]), |(group, sound)| (group.len(), sound.as_bytes())),
             };
             for &symbol in sound {
-                if sounds.last() != Some(&symbol) || symbol.is_ascii_digit() {
+                if last != symbol || symbol.is_ascii_digit() {
                     sounds.push(symbol);
                 }
+                last = symbol;
             }
             rest = &rest[length..];
         }
@@ -161,23 +194,23 @@ impl Spelling {
         }
         Self {
             text: text.into(),
-            sounds: sounds.into(),
+            sounds,
             script,
         }
     }
 
     /// The sounds, with "e" as "i" and "o" as "u". Most spellings of one name share this form.
-    pub fn broad_sounds(&self) -> Vec<u8> {
-        let merge = |&sound| match sound {
-            b'e' => b'i',
-            b'o' => b'u',
-            other => other,
-        };
-        self.sounds.iter().map(merge).collect()
+    pub fn broad_sounds(&self) -> Sounds {
+        self.rewrite(|_, sound| {
+            (
+                sound + u8::from(sound == b'e') * (b'i' - b'e') + u8::from(sound == b'o') * (b'u' - b'o'),
+                true,
+            )
+        })
     }
 
     /// The sounds, without the distinctions on which romanizations of Korean disagree.
-    fn korean_sounds(&self) -> Vec<u8> {
+    fn korean_sounds(&self) -> Sounds {
         let merge = |&sound| match sound {
             b'C' => b'j',
             b'S' => b's',
@@ -192,42 +225,50 @@ impl Spelling {
     }
 
     /// The sounds that a consonantal script and its romanizations have in common.
-    pub fn consonants(&self) -> Vec<u8> {
-        let mut consonants = self.sounds.to_vec();
-        consonants.retain(|&sound| !is_vowel(sound) && sound != b'v');
-        consonants
+    pub fn consonants(&self) -> Sounds {
+        self.rewrite(|_, sound| (sound, (FAMILIES[usize::from(sound)] != 0) | (sound == b'h')))
     }
 
     /// The consonants, with each family of similar consonants as one symbol.
-    fn skeleton(&self) -> Vec<u8> {
-        let family = |sound| match sound {
-            b'h' => None,
-            b'g' | b'j' => Some(b'k'),
-            b'S' | b'C' | b'c' | b'z' => Some(b's'),
-            b'd' => Some(b't'),
-            b'b' | b'f' => Some(b'p'),
-            other => Some(other),
-        };
-        let mut skeleton: Vec<u8> = self.consonants().into_iter().filter_map(family).collect();
-        skeleton.dedup();
-        skeleton
+    fn skeleton(&self) -> Sounds {
+        self.rewrite(|last, sound| {
+            let family = FAMILIES[usize::from(sound)];
+            (family, (family != 0) & (family != last))
+        })
+    }
+
+    /// Maps and filters the sounds without a branch. `rule` gets the last symbol that was kept and a sound, and returns
+    /// a symbol and whether to keep it.
+    fn rewrite(&self, rule: impl Fn(u8, u8) -> (u8, bool)) -> Sounds {
+        let mut sounds = Sounds::from_slice(&self.sounds);
+        let (symbols, mut length, mut last) = (&mut sounds[..], 0, 0);
+        for &sound in &self.sounds {
+            let (symbol, is_kept) = rule(last, sound);
+            symbols[length] = symbol;
+            length += usize::from(is_kept);
+            last = std::hint::select_unpredictable(is_kept, symbol, last);
+        }
+        sounds.truncate(length);
+        sounds
     }
 
     /// The key under which a word is found by its beginning, if that is long enough to be searched for.
     pub fn prefix_key(&self) -> Option<u32> {
-        Some(hash(3, self.text.as_bytes().get(..5)?.iter()))
+        Some(hash(3, self.text.as_bytes().get(..5)?))
     }
 
     /// The index keys. Two words are compared only if they share one, which they do if their skeletons are equal,
-    /// or if their letters, their sounds or their long skeletons differ by one edit.
+    /// or if their letters, their sounds or their long skeletons differ by one edit. The [`exact_key`] comes first.
     pub fn keys(&self, joining: Joining) -> Vec<u32> {
         let mut keys = Vec::with_capacity(LETTERS_MAX);
         let mut add = |kind: u8, form: &[u8], with_deletions: bool| {
-            keys.push(hash(kind, form.iter()));
+            keys.push(hash(kind, form));
             if with_deletions && form.len() <= LETTERS_MAX {
-                keys.extend(
-                    (0..form.len()).map(|gap| hash(kind, form[..gap].iter().chain(&form[gap + 1..]))),
-                );
+                let mut prefix = hash(kind, &[]);
+                for gap in 0..form.len() {
+                    keys.push(extend_hash(prefix, &form[gap + 1..]));
+                    prefix = extend_hash(prefix, &form[gap..=gap]);
+                }
             }
         };
         let is_single = joining == Joining::Single;
@@ -244,13 +285,11 @@ impl Spelling {
                 add(2, &consonants, is_single && consonants.len() >= 5);
             }
         }
-        keys.sort_unstable();
-        keys.dedup();
         keys
     }
 
-    /// The distance to `other`, or `None` if they are different words.
-    pub fn distance(&self, other: &Self) -> Option<Distance> {
+    /// The distance to `other`, or `None` if they are different words. One beyond `wanted` may be wrong or missing.
+    pub fn distance(&self, other: &Self, wanted: Distance) -> Option<Distance> {
         if self.text == other.text {
             return Some(0);
         }
@@ -280,7 +319,7 @@ impl Spelling {
                     5..=7 => 140,
                     _ => 170,
                 };
-                let by_sound = sound_distance(&self.sounds, &other.sounds, limit - SAME_SOUND);
+                let by_sound = sound_distance(&self.sounds, &other.sounds, wanted.min(limit) - SAME_SOUND);
                 by_sound
                     .map(|cost| cost + SAME_SOUND)
                     .into_iter()
@@ -293,13 +332,18 @@ impl Spelling {
 
 /// The one of [`Spelling::keys`] that stands for the unchanged letters.
 pub(super) fn exact_key(text: &str) -> u32 {
-    hash(0, text.as_bytes().iter())
+    hash(0, text.as_bytes())
 }
 
 /// FNV-1a. A collision only adds a candidate, which is then compared in full.
-fn hash<'a>(kind: u8, bytes: impl Iterator<Item = &'a u8>) -> u32 {
-    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    bytes.copied().fold(step(0x811c_9dc5, kind), step)
+fn hash(kind: u8, bytes: &[u8]) -> u32 {
+    extend_hash(extend_hash(0x811c_9dc5, &[kind]), bytes)
+}
+
+fn extend_hash(hash: u32, bytes: &[u8]) -> u32 {
+    bytes.iter().fold(hash, |hash, byte| {
+        (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)
+    })
 }
 
 /// The cost of the one insertion, deletion, substitution or transposition by which two words differ.

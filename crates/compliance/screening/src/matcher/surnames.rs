@@ -2,14 +2,15 @@
 
 use super::lexicon::{is_given_name, may_be_iberian};
 use super::name::Name;
-use std::collections::HashMap;
+use foldhash::HashMap;
+use smol_str::SmolStr;
 
 /// How many more of a list's names a word must start than end, to count as a given name.
 const LEAD_MIN: i32 = 2;
 
 /// For each word, how many more personal names of one list it starts than ends.
 #[derive(Default)]
-pub(super) struct GivenNames(HashMap<Box<str>, i32>);
+pub(super) struct GivenNames(HashMap<SmolStr, i32>);
 
 impl GivenNames {
     pub fn learn(&mut self, name: &Name) {

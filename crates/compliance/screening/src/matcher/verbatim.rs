@@ -3,13 +3,15 @@
 //! This is a substring search, so no surrounding word can hide a distinctive name. The surroundings matter only for a short
 //! name, which may lie inside another word, and for a ship that is named like a person or a thing.
 
+use super::bloom::BloomFilter;
 use super::lexicon::{Class, Frequency, LEXICON};
 use super::spelling::Spelling;
 use super::vocabulary::Uses;
-use super::words::{Script, is_ignored, script_of};
+use super::words::{Script, is_alphanumeric, is_composed_latin, is_ignored, script_of};
 use crate::EntryKind;
 use any_ascii::any_ascii_char;
-use std::collections::HashMap;
+use foldhash::HashMap;
+use smol_str::SmolStr;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
@@ -34,7 +36,7 @@ const SYLLABLE_LETTERS: usize = 2;
 const PREFIX_BYTES: [usize; 2] = [7, 2];
 
 struct Pattern<T> {
-    folded: Box<str>,
+    folded: SmolStr,
     /// By the number of attached ends.
     scores: [f32; 3],
     /// Whether it is a ship or an aircraft whose name is one known word.
@@ -121,17 +123,28 @@ impl<T> Contained<T> {
     }
 }
 
-/// Listed names, by their prefix.
-#[derive(Default)]
-pub(super) struct VerbatimNames<T>(HashMap<u64, Vec<Pattern<T>>>);
+pub(super) struct VerbatimNames<T> {
+    by_prefix: HashMap<u64, Vec<Pattern<T>>>,
+    /// The longest of each name's [`heads`].
+    heads: BloomFilter,
+}
 
 impl<T: Copy> VerbatimNames<T> {
+    pub fn with_capacity(names: usize) -> Self {
+        Self {
+            by_prefix: HashMap::default(),
+            heads: BloomFilter::with_capacity(names),
+        }
+    }
+
     pub fn add(&mut self, name: &str, kind: EntryKind, id: T) {
         let folded = fold(name);
         let Some(prefix) = prefixes(folded.as_bytes()).next() else {
             return;
         };
-        self.0.entry(prefix).or_default().push(Pattern {
+        self.heads
+            .insert(heads(folded.as_bytes()).last().unwrap_or_default());
+        self.by_prefix.entry(prefix).or_default().push(Pattern {
             scores: scores(&folded),
             is_namesake: matches!(kind, EntryKind::Vessel | EntryKind::Aircraft)
                 && only_word(&folded).is_some_and(|it| Uses::of(it).has(Uses::ANY)),
@@ -145,7 +158,10 @@ impl<T: Copy> VerbatimNames<T> {
         let is_letter = |byte: Option<&u8>| usize::from(byte.is_some_and(|it| *it != b' '));
         for start in 0..text.len() {
             let (before, rest) = text.as_bytes().split_at(start);
-            for pattern in prefixes(rest).filter_map(|it| self.0.get(&it)).flatten() {
+            if !heads(rest).fold(false, |is_known, it| is_known | self.heads.may_contain(it)) {
+                continue;
+            }
+            for pattern in prefixes(rest).filter_map(|it| self.by_prefix.get(&it)).flatten() {
                 if let Some(after) = rest.strip_prefix(pattern.folded.as_bytes()) {
                     let attached_ends = is_letter(before.last()) + is_letter(after.first());
                     found.push(Contained {
@@ -158,6 +174,15 @@ impl<T: Copy> VerbatimNames<T> {
         }
         found
     }
+}
+
+/// The first two to eight bytes.
+fn heads(text: &[u8]) -> impl Iterator<Item = u64> {
+    let append = |key: &mut u64, byte: &u8| {
+        *key = *key << 8 | u64::from(*byte);
+        Some(*key)
+    };
+    text.iter().take(8).scan(0, append).skip(1)
 }
 
 fn prefixes(text: &[u8]) -> impl Iterator<Item = u64> {
@@ -208,7 +233,7 @@ pub(crate) fn fold(text: &str) -> String {
     let mut push = |character: char| {
         if character.is_ascii_alphanumeric() {
             folded.push(character);
-        } else if !character.is_alphanumeric() {
+        } else if !is_alphanumeric(character) {
             if !folded.is_empty() && !folded.ends_with(' ') {
                 folded.push(' ');
             }
@@ -223,7 +248,7 @@ pub(crate) fn fold(text: &str) -> String {
         }
     };
     for character in text.chars().filter(|&it| !is_ignored(it)) {
-        match character.is_ascii() {
+        match is_composed_latin(character) {
             true => push(character),
             false => std::iter::once(character)
                 .nfkc()

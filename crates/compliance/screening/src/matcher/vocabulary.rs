@@ -1,6 +1,6 @@
 //! How words are used, according to public data. `NOTICE` names the sources of the table.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 use std::sync::LazyLock;
 
 /// The letters of the table in the order of their bits: given name, surname, everyday word and place. A capital means a common one.

@@ -2,6 +2,7 @@
 
 use super::places::detach_places;
 use any_ascii::any_ascii_char;
+use smol_str::{SmolStr, StrExt};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
@@ -34,8 +35,8 @@ pub(super) enum Reading {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Word {
     /// The word as written, for explanations.
-    pub written: String,
-    pub ascii: String,
+    pub written: SmolStr,
+    pub ascii: SmolStr,
     pub script: Script,
     pub place: Place,
 }
@@ -51,6 +52,9 @@ pub(super) struct Place {
     /// The last of those separators that can delimit a name.
     pub delimiter: Option<char>,
 }
+
+/// Greek starts here, and the other scripts follow it.
+const FIRST_NON_LATIN: char = '\u{370}';
 
 const LOOKALIKES: [(&str, &str); 3] = [
     ("АВЕКМНОРСТУХІЈЅԚԜҮҺӀ", "ABEKMHOPCTYXIJSQWYHI"),
@@ -97,7 +101,10 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
         (reading, words)
     };
     let mut readings = vec![read(Reading::Plain, &written)];
-    if !text.is_ascii() {
+    if written
+        .iter()
+        .any(|(word, _)| word.contains(|it| it >= FIRST_NON_LATIN))
+    {
         for reading in [Reading::Lookalike, Reading::Korean] {
             let other = read(reading, &written);
             if other.1 != readings[0].1 {
@@ -106,7 +113,7 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
         }
     }
     let is_reversed = |word: &str| word.starts_with(char::is_lowercase) && word.ends_with(char::is_uppercase);
-    if text.contains('\u{202e}') || written.iter().any(|(word, _)| is_reversed(word)) {
+    if !text.is_ascii() && text.contains('\u{202e}') || written.iter().any(|(word, _)| is_reversed(word)) {
         readings.push(read(
             Reading::Reversed,
             &split(&text.chars().rev().collect::<String>()),
@@ -120,6 +127,17 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
 /// Inserts a space where digits or a change of case show that words run together, as in "INV7Ann SmithLeeds".
 /// Returns `None` if none do. "McLeod", "GmbH" and "SW1A" stay whole, so that few texts are searched twice.
 pub(crate) fn separate(text: &str) -> Option<String> {
+    let has_one_case = |word: &str| {
+        word.bytes().all(|it| it.is_ascii_uppercase() || it == b'.')
+            || word == "GmbH"
+            || word
+                .chars()
+                .skip(1)
+                .all(|it| it.is_ascii_lowercase() || matches!(it, 'à'..='ÿ'))
+    };
+    if !text.contains(char::is_numeric) && text.split(' ').all(has_one_case) {
+        return None;
+    }
     let mut characters = Vec::with_capacity(text.len());
     characters.extend(text.chars().filter(|&it| !is_ignored(it)));
     let starts_word = |position: usize| match characters.split_at(position) {
@@ -153,7 +171,7 @@ pub(crate) fn separate(text: &str) -> Option<String> {
 fn split(text: &str) -> Vec<(String, Place)> {
     let visible = text.chars().filter(|&character| !is_ignored(character));
     let mut characters = Vec::with_capacity(text.len());
-    match text.is_ascii() {
+    match text.chars().all(is_composed_latin) {
         true => characters.extend(visible),
         false => characters.extend(visible.nfkc().filter(|&character| !is_ignored(character))),
     }
@@ -165,7 +183,7 @@ fn split(text: &str) -> Vec<(String, Place)> {
                 .get(position + 1)
                 .is_some_and(|next| next.is_alphabetic())
         };
-        let is_part = character.is_alphanumeric()
+        let is_part = is_alphanumeric(character)
             || is_open && is_combining_mark(character)
             || matches!(character, '@' | '$') && precedes_letter()
             || matches!(character, '!' | '?' | '*' | '\u{fffd}') && is_open && precedes_letter();
@@ -183,7 +201,9 @@ fn split(text: &str) -> Vec<(String, Place)> {
             }
             _ => {
                 (next.start, next.end) = (position, position + 1);
-                words.push((character.into(), std::mem::take(&mut next)));
+                let mut word = String::with_capacity(16);
+                word.push(character);
+                words.push((word, std::mem::take(&mut next)));
             }
         }
         is_open = is_part && !is_syllable;
@@ -191,8 +211,21 @@ fn split(text: &str) -> Vec<(String, Place)> {
     words
 }
 
+/// Whether a character is ASCII or a letter of Latin-1. Normalization does not change a text of these.
+pub(super) fn is_composed_latin(character: char) -> bool {
+    matches!(character, '\0'..='\x7f' | 'À'..='ÿ')
+}
+
+/// Like [`char::is_alphanumeric`], which is slow for accented letters.
+pub(super) fn is_alphanumeric(character: char) -> bool {
+    matches!(character, 'À'..='Ö' | 'Ø'..='ö' | 'ø'..='ɏ') || character.is_alphanumeric()
+}
+
 /// Apostrophes and invisible characters, which neither belong to a word nor end it.
 pub(super) fn is_ignored(character: char) -> bool {
+    if character.is_ascii_alphanumeric() {
+        return false;
+    }
     matches!(character,
         '\'' | '`' | '´' | '‘' | '’' | '′' | '׳' | '\u{2b9}'..='\u{2bf}' | '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{640}'
         | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}'
@@ -217,20 +250,23 @@ fn transliterate(written: &str, place: Place, reading: Reading, words: &mut Vec<
         delimiter: None,
         ..place
     };
-    let mut push = |written: &str, ascii: String, place| {
+    let mut push = |written: &str, ascii: SmolStr, place| {
         if !ascii.is_empty() {
             words.push(Word {
-                written: written.to_owned(),
+                written: written.into(),
                 ascii,
                 script,
                 place,
             });
         }
     };
+    if written.bytes().all(|it| it.is_ascii_alphabetic()) {
+        return push(written, written.to_ascii_lowercase_smolstr(), place);
+    }
     // Arabic attaches its article, which Latin spellings separate or omit.
     if let Some(stem) = written.strip_prefix("ال").filter(|stem| stem.chars().count() > 2) {
         push("ال", "al".into(), place);
-        return push(stem, to_ascii(stem, script), attached);
+        return push(stem, to_ascii(stem, script).into(), attached);
     }
     let stem = written.trim_end_matches(|character: char| character.is_ascii_digit());
     let digits = &written[stem.len()..];
@@ -254,6 +290,7 @@ fn to_ascii(word: &str, script: Script) -> String {
         '!' => ascii.push('i'),
         '\0'..='\x7f' => ascii.push(character),
         '\u{300}'..='\u{7ff}' | '\u{1ab0}'..='\u{20ff}' if is_combining_mark(character) => {}
+        ..FIRST_NON_LATIN => ascii.push_str(any_ascii_char(character)),
         _ => {
             let own = CONSONANTAL_LETTERS
                 .iter()
@@ -305,10 +342,10 @@ fn unify_script(word: &str, reading: Reading) -> String {
 }
 
 /// Reads the digits in a word that consists mostly of letters as the letters that they resemble.
-fn digits_as_letters(word: String) -> String {
+fn digits_as_letters(word: String) -> SmolStr {
     let digits = word.bytes().filter(u8::is_ascii_digit).count();
     if digits == 0 || word.len() < 4 || digits * 2 > word.len() {
-        return word;
+        return word.into();
     }
     let letter = |character: char| {
         character

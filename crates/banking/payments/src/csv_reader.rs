@@ -146,7 +146,8 @@ impl BatchGrouper {
         mapping: &Mapping,
         visitor: &mut Visitor<'_>,
     ) -> Result<(), PaymentsError> {
-        let matches_key = |(column, text): (&&str, &String)| row.get(column).unwrap_or("") == text;
+        let matches_key =
+            |(column, text): (&&str, &String)| row.get(column).map_or(text.is_empty(), |cell| cell == text);
         if !BATCH_COLUMNS.iter().zip(&self.key).all(matches_key) {
             self.end_batch(visitor)?;
             self.key = BATCH_COLUMNS.map(|column| row.get(column).unwrap_or("").to_owned());
@@ -265,13 +266,15 @@ fn parse_payment(row: &CsvRow<'_>, mapping: &Mapping) -> Payment {
 /// Returns the row's currency code, normalized to upper case only if that makes it match the mapping.
 pub(crate) fn row_currency(row: &CsvRow<'_>, mapping: &Mapping) -> Option<String> {
     let given = row.get_single_line("currency")?;
+    if mapping.currency(&given).is_some() {
+        return Some(given);
+    }
     let uppercase: String = strip_text_quoting(&given)
         .chars()
         .map(normalize_char)
         .flat_map(char::to_uppercase)
         .collect();
-    let is_known = |code: &str| mapping.currency(code).is_some();
-    Some(if !is_known(&given) && is_known(&uppercase) {
+    Some(if mapping.currency(&uppercase).is_some() {
         uppercase
     } else {
         given

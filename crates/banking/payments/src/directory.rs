@@ -1,8 +1,8 @@
 //! Asks the ledger's directory which accounts the numbers in a file name.
 
 use crate::import::check_result_count;
-use crate::walk::{PaymentFile, Visitor, WalkEvent};
-use crate::{AccountKind, AccountRef, Initiation, LedgerPort, Mapping, PaymentsError, account_id};
+use crate::walk::VisitedPayment;
+use crate::{AccountKind, AccountRef, LedgerPort, Mapping, PaymentsError, account_id};
 use ledger::AccountId;
 use std::collections::{HashMap, HashSet};
 
@@ -105,44 +105,34 @@ impl<'p> DirectoryReader<'p> {
         Ok(())
     }
 
+    /// Adds those of a payment's numbers that are the bank's own.
+    pub(crate) fn add_payment(
+        &mut self,
+        mapping: &Mapping,
+        visited: &VisitedPayment<'_>,
+    ) -> Result<(), PaymentsError> {
+        let Some(currency) = visited
+            .payment
+            .currency
+            .as_deref()
+            .and_then(|it| mapping.currency(it))
+        else {
+            return Ok(());
+        };
+        let accounts = [
+            &visited.batch.debtor_account.account,
+            &visited.payment.creditor_account.account,
+        ];
+        accounts
+            .into_iter()
+            .flatten()
+            .filter(|it| mapping.is_own(it))
+            .try_for_each(|account| self.add(AccountNumber::new(account, &currency.code)))
+    }
+
     pub(crate) fn finish(mut self) -> Result<Directory, PaymentsError> {
         self.flush()?;
         Ok(self.found)
-    }
-}
-
-/// Looks up the bank's own numbers while a file is walked for another purpose, which saves a pass over it.
-pub(crate) struct ResolvingFile<'a> {
-    pub(crate) file: &'a mut dyn PaymentFile,
-    pub(crate) mapping: &'a Mapping,
-    pub(crate) reader: DirectoryReader<'a>,
-}
-
-impl PaymentFile for ResolvingFile<'_> {
-    fn is_csv(&self) -> bool {
-        self.file.is_csv()
-    }
-
-    fn walk(&mut self, visitor: &mut Visitor<'_>) -> Result<Initiation, PaymentsError> {
-        let (mapping, reader) = (self.mapping, &mut self.reader);
-        self.file.walk(&mut |event| {
-            if let WalkEvent::Payment(visited) = &event
-                && let Some(currency) = visited
-                    .payment
-                    .currency
-                    .as_deref()
-                    .and_then(|it| mapping.currency(it))
-            {
-                let accounts = [
-                    &visited.batch.debtor_account.account,
-                    &visited.payment.creditor_account.account,
-                ];
-                for account in accounts.into_iter().flatten().filter(|it| mapping.is_own(it)) {
-                    reader.add(AccountNumber::new(account, &currency.code))?;
-                }
-            }
-            visitor(event)
-        })
     }
 }
 

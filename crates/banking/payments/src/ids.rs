@@ -3,7 +3,7 @@
 //! The byte layout must never change. It is described in `docs/reference/payment-files.md`.
 
 use crate::AccountRef;
-use aws_lc_rs::digest::{Context, SHA256};
+use aws_lc_rs::digest::SHA256;
 use ledger::{AccountId, TransferId};
 
 /// The purpose of an account. It is part of the account id, so that no external identifier can refer to one
@@ -40,13 +40,13 @@ impl AccountKind {
 
 /// SHA-256 over a domain and its parts, each prefixed with its length as four big-endian bytes.
 fn digest(domain: &str, parts: &[&str]) -> [u8; 32] {
-    let mut context = Context::new(&SHA256);
+    let mut bytes = Vec::with_capacity(128);
     for part in std::iter::once(&domain).chain(parts) {
-        context.update(&(part.len() as u32).to_be_bytes());
-        context.update(part.as_bytes());
+        bytes.extend((part.len() as u32).to_be_bytes());
+        bytes.extend_from_slice(part.as_bytes());
     }
     let mut out = [0; 32];
-    out.copy_from_slice(context.finish().as_ref());
+    out.copy_from_slice(aws_lc_rs::digest::digest(&SHA256, &bytes).as_ref());
     out
 }
 

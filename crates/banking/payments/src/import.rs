@@ -14,7 +14,7 @@
 use crate::calendar::Calendar;
 use crate::confirmation::Confirmation;
 use crate::corrected_rows::CorrectedRows;
-use crate::directory::{DirectoryReader, ResolvingFile};
+use crate::directory::DirectoryReader;
 use crate::findings::Findings;
 use crate::fingerprint::Fingerprint;
 use crate::mapping::{DuplicatePolicy, Mapping};
@@ -159,16 +159,12 @@ pub fn import_file(
     sink: &mut dyn ReportSink,
 ) -> Result<ImportReport, ImportFailure> {
     let calendar = Calendar::new(mapping, options.now);
-    let mut resolving = ResolvingFile {
-        file: &mut *file,
-        mapping,
-        reader: DirectoryReader::new(&mut *port),
-    };
-    let mut outline = FileOutline::read(mapping, &calendar, &mut resolving)?;
-    let mapping = &mapping.with_directory(resolving.reader.finish()?);
+    let mut directory = DirectoryReader::new(&mut *port);
+    let mut outline = FileOutline::read(mapping, &calendar, file, Some(&mut directory))?;
+    let mapping = &mapping.with_directory(directory.finish()?);
     if !mapping.directory.is_empty() {
         // The outline holds account ids, which the directory has changed.
-        outline = FileOutline::read(mapping, &calendar, file)?;
+        outline = FileOutline::read(mapping, &calendar, file, None)?;
     }
     let context = ImportContext {
         mapping,

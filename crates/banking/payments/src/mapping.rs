@@ -448,7 +448,7 @@ fn new_mapped_account(
     flags: AccountFlags,
 ) -> MappedAccount {
     let metadata_key = kind.metadata_key();
-    let json_string = |json_string: &str| serde_json::Value::from(json_string).to_string();
+    let json_string = |text: &str| serde_json::to_string(text).expect("a string serializes");
     let metadata = format!(
         "{{\"{metadata_key}\":{},\"currency\":{}}}",
         json_string(&account.to_string()),

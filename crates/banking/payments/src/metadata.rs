@@ -36,11 +36,10 @@ fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -
         fields.insert("references".to_owned(), Value::Array(references.clone()));
     }
     let remittance_lines = &view.payment.remittance;
-    let mut all_fields = fields.clone();
     if !remittance_lines.is_empty() {
-        all_fields.insert("remittance".to_owned(), remittance_lines.join("\n").into());
+        fields.insert("remittance".to_owned(), remittance_lines.join("\n").into());
     }
-    let text = Value::Object(all_fields).to_string();
+    let text = serde_json::to_string(&fields).expect("JSON values serialize");
     let has_long_name = [&view.batch.debtor, &view.payment.creditor]
         .iter()
         .filter_map(|party| party.name.as_ref())

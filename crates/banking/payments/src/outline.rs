@@ -4,6 +4,7 @@
 use crate::PaymentsError;
 use crate::branches::BranchOwners;
 use crate::calendar::{Calendar, Day};
+use crate::directory::DirectoryReader;
 use crate::identity::hash;
 use crate::mapping::{BankMatch, Mapping};
 use crate::model::{Batch, Initiation, Issue, Reason, SourceFormat};
@@ -187,15 +188,22 @@ fn find_repeated_rows(row_keys: Sorter<4>) -> io::Result<SortedRecords<3>> {
 }
 
 impl FileOutline {
+    /// `directory` looks up the numbers on the way, which saves a pass over the file.
     pub(crate) fn read(
         mapping: &Mapping,
         calendar: &Calendar,
         file: &mut dyn PaymentFile,
+        mut directory: Option<&mut DirectoryReader<'_>>,
     ) -> Result<Self, PaymentsError> {
         let (mut builder, is_csv) = (OutlineBuilder::default(), file.is_csv());
         let mut file = file.walk(&mut |event| {
             match event {
-                WalkEvent::Payment(visited) => builder.add_row(mapping, calendar, is_csv, &visited),
+                WalkEvent::Payment(visited) => {
+                    if let Some(directory) = &mut directory {
+                        directory.add_payment(mapping, &visited)?;
+                    }
+                    builder.add_row(mapping, calendar, is_csv, &visited);
+                }
                 WalkEvent::BatchEnd(index, batch) => builder.end_batch(mapping, is_csv, index, batch),
             }
             Ok(())

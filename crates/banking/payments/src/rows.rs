@@ -12,7 +12,7 @@ use crate::plan::{self, PaymentView, PlannedTransfer};
 use crate::report::{BatchReport, Outcome, OutcomeCounts, Suspicion, rejected_outcome};
 use crate::walk::{PaymentFile, WalkEvent};
 use ledger::TransferId;
-use std::rc::Rc;
+use std::sync::{Arc, mpsc};
 
 /// The maximum number of rows in a chunk.
 const CHUNK_ROWS: usize = 2_000;
@@ -23,7 +23,7 @@ const CHUNK_TEXT_BYTES: usize = 12 << 20;
 pub(crate) struct PaymentRow {
     /// The row's position in the file, from 1.
     pub(crate) number: u64,
-    pub(crate) batch: Rc<Batch>,
+    pub(crate) batch: Arc<Batch>,
     /// The row's position in its batch, from 0.
     pub(crate) index_in_batch: usize,
     pub(crate) payment: Payment,
@@ -129,8 +129,33 @@ impl PaymentRow {
     }
 }
 
-/// Visits all rows, in order.
+/// Visits all rows, in order. Another thread reads and plans the next chunk meanwhile.
 pub(crate) fn for_each_chunk(
+    context: &ImportContext<'_>,
+    outline: &FileOutline,
+    file: &mut dyn PaymentFile,
+    visit: &mut dyn FnMut(Vec<PaymentRow>) -> Result<(), PaymentsError>,
+) -> Result<(), PaymentsError> {
+    if outline.row_count <= CHUNK_ROWS as u64 {
+        return read_chunks(context, outline, file, visit);
+    }
+    std::thread::scope(|scope| {
+        let (sender, chunks) = mpsc::sync_channel(0);
+        // Sending fails only after `visit` has, whose error is the one that is returned.
+        let mut send = move |chunk| {
+            sender
+                .send(chunk)
+                .map_err(|_| PaymentsError::Read(std::io::ErrorKind::BrokenPipe.into()))
+        };
+        let reader = scope.spawn(move || read_chunks(context, outline, file, &mut send));
+        chunks.into_iter().try_for_each(visit)?;
+        reader
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn read_chunks(
     context: &ImportContext<'_>,
     outline: &FileOutline,
     file: &mut dyn PaymentFile,
@@ -138,7 +163,7 @@ pub(crate) fn for_each_chunk(
 ) -> Result<(), PaymentsError> {
     let mut repeats = outline.repeated_rows.reader()?;
     let (mut chunk, mut text_bytes, mut number) = (Vec::<PaymentRow>::new(), 0, 0);
-    let mut current_batch: Option<(Rc<Batch>, Vec<Issue>)> = None;
+    let mut current_batch: Option<(Arc<Batch>, Vec<Issue>)> = None;
     file.walk(&mut |event| {
         let visited = match event {
             WalkEvent::Payment(visited) => visited,
@@ -158,11 +183,11 @@ pub(crate) fn for_each_chunk(
         };
         if chunk.len() >= CHUNK_ROWS || text_bytes >= CHUNK_TEXT_BYTES {
             text_bytes = 0;
-            visit(std::mem::take(&mut chunk))?;
+            visit(std::mem::replace(&mut chunk, Vec::with_capacity(CHUNK_ROWS)))?;
         }
         let (batch, batch_issues) = current_batch.get_or_insert_with(|| {
             (
-                Rc::new(visited.batch.clone()),
+                Arc::new(visited.batch.clone()),
                 outline.issues_of_batch(context.mapping, visited.batch_index, visited.batch),
             )
         });

@@ -21,8 +21,8 @@ const CHUNK_BYTES: usize = 256 * 1024;
 pub(crate) const HEAD_BYTES: usize = 64 * 1024;
 
 /// A seekable source of bytes.
-trait ReadSeek: Read + Seek {}
-impl<T: Read + Seek> ReadSeek for T {}
+trait ReadSeek: Read + Seek + Send {}
+impl<T: Read + Seek + Send> ReadSeek for T {}
 
 /// A file that has been read and hashed once.
 pub(crate) struct VerifiedFile {

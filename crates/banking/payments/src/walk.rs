@@ -33,7 +33,7 @@ pub enum WalkEvent<'a> {
 pub type Visitor<'v> = dyn FnMut(WalkEvent<'_>) -> Result<(), PaymentsError> + 'v;
 
 /// A payment file that can be walked any number of times, always with the same result.
-pub trait PaymentFile {
+pub trait PaymentFile: Send {
     /// Whether this is a CSV file instead of an ISO 20022 message.
     fn is_csv(&self) -> bool;
 

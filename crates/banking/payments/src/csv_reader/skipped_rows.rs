@@ -60,7 +60,7 @@ fn is_remark(text: &str) -> bool {
 fn total_label<'r>(row: &'r CsvRow<'_>) -> Option<&'r str> {
     // `TOTAL-001` may be an account, while `Total 2026` is a label.
     let is_label = |text: &str| {
-        starts_with_total_label(text) && (text.contains(' ') || !text.contains(|c: char| c.is_ascii_digit()))
+        (text.contains(' ') || !text.contains(|c: char| c.is_ascii_digit())) && starts_with_total_label(text)
     };
     let is_account =
         |text: &&str| text.contains(char::is_alphanumeric) && !is_label(text) && !has_decimals(text);

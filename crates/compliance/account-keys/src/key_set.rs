@@ -14,8 +14,8 @@ use std::sync::{PoisonError, RwLock};
 const TREES: usize = 1 << (64 - HEIGHT);
 /// How many requests to the store run at once when a whole set is read or created.
 const CONCURRENT_REQUESTS_MAX: usize = 8;
-/// A key that is not cached costs 56 hashes.
-const CACHED_KEYS_MAX: usize = 1 << 20;
+/// A key that is not cached costs 56 hashes. This many fill a table of 200 MB.
+const CACHED_KEYS_MAX: usize = 3_500_000;
 
 /// The keys of all accounts, except the destroyed ones.
 pub struct KeySet {
@@ -172,6 +172,14 @@ impl KeySet {
         self.trees[index].is_punctured(leaf)
     }
 
+    /// Brings the keys of a batch into the CPU's cache, with overlapping misses.
+    pub fn prefetch(&self, accounts: impl Iterator<Item = u128>) {
+        let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);
+        for account in accounts {
+            std::hint::black_box(cache.get(&account).copied());
+        }
+    }
+
     pub(crate) fn key(&self, account: u128) -> Option<Seed> {
         let cached = self
             .cache
@@ -186,7 +194,9 @@ impl KeySet {
         let key = self.trees[index].derive(leaf);
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.len() >= CACHED_KEYS_MAX {
-            cache.clear();
+            // A seed is random, so this evicts a random quarter.
+            let victims = leaf as u8 % 4;
+            cache.retain(|_, seed| seed.is_some_and(|it| it[0] % 4 != victims));
         }
         cache.insert(account, key);
         key

@@ -142,6 +142,18 @@ impl Monitor {
         alerts
     }
 
+    /// Brings the accounts of the next payments into the CPU's cache, with overlapping misses. It changes nothing.
+    pub fn prefetch<'a>(&self, payments: impl Iterator<Item = (&'a Payment, OutsideParties, Customers)>) {
+        let parties = payments.flat_map(|(payment, outside, customers)| {
+            [
+                customers.payer.or(outside.payer).unwrap_or(payment.payer),
+                customers.payee.or(outside.payee).unwrap_or(payment.payee),
+            ]
+            .map(|id| (payment.ledger, id))
+        });
+        self.window.prefetch(&Vec::from_iter(parties));
+    }
+
     /// The totals since the monitor was created.
     #[must_use]
     pub fn counters(&self) -> Counters {
@@ -435,6 +447,10 @@ fn percent_of(amount: u128, percent: u32) -> u128 {
 fn push_bounded<T>(items: &mut Vec<T>, item: T, limit: u32) {
     if items.len() >= limit as usize {
         items.remove(0);
+    }
+    // Most outside parties have a single payment.
+    if items.capacity() == 0 {
+        items.reserve_exact(1);
     }
     items.push(item);
 }

@@ -58,11 +58,11 @@ pub struct Rules {
     /// Payments below this amount, in minor units, are ignored. The default is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_amount: Option<Decimal>,
-    /// The most payments to keep in memory. Busy accounts lose theirs first. The default is 1,000,000.
+    /// The most payments to keep in memory. Busy accounts lose theirs first. The default grows with the node's memory from 1,000,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_payments: Option<u32>,
     /// The most accounts and outside parties to keep in memory. Payments are dropped until they fit. The
-    /// default is 250,000.
+    /// default grows with the node's memory from 250,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_accounts: Option<u32>,
     /// An account sends or receives several payments just under a reporting threshold.

@@ -11,6 +11,10 @@ pub(crate) const DAY_S: u32 = 86_400;
 const WINDOW_RANGE_S: RangeInclusive<u32> = 1..=366 * DAY_S;
 /// The upper limit also bounds an alert's evidence and the work per payment.
 const COUNT_RANGE: RangeInclusive<u32> = 2..=100;
+const DEFAULT_MAX_PAYMENTS: u32 = 1_000_000;
+const DEFAULT_MAX_ACCOUNTS: u32 = 250_000;
+/// With half as many accounts, these take about a quarter of that memory.
+const PAYMENTS_PER_GIB: u64 = 500_000;
 const CAPACITY_RANGE: RangeInclusive<u32> = 2..=100_000_000;
 const MAX_SUM: u128 = 10_u128.pow(37);
 const MAX_CYCLE_LENGTH: u32 = 8;
@@ -82,8 +86,18 @@ impl Settings {
         let settings = Self {
             exempt_accounts: rules.exempt_accounts.iter().flatten().map(|id| id.0).collect(),
             min_amount: resolver.positive("min_amount", rules.min_amount.map_or(1, |amount| amount.0)),
-            max_payments: resolver.number("max_payments", rules.max_payments, 1_000_000, CAPACITY_RANGE),
-            max_accounts: resolver.number("max_accounts", rules.max_accounts, 250_000, CAPACITY_RANGE),
+            max_payments: resolver.number(
+                "max_payments",
+                rules.max_payments,
+                DEFAULT_MAX_PAYMENTS,
+                CAPACITY_RANGE,
+            ),
+            max_accounts: resolver.number(
+                "max_accounts",
+                rules.max_accounts,
+                DEFAULT_MAX_ACCOUNTS,
+                CAPACITY_RANGE,
+            ),
             structuring: resolver.structuring(rules.structuring.clone().unwrap_or_default(), &ledgers),
             fan_in: resolver.fan(Rule::FanIn, rules.fan_in.clone().unwrap_or_default()),
             fan_out: resolver.fan(Rule::FanOut, rules.fan_out.clone().unwrap_or_default()),
@@ -279,5 +293,19 @@ impl Resolver {
             max_search_steps: self.number("max_search_steps", rule.max_search_steps, 500, 10..=100_000),
             window_s: self.number("window_s", rule.window_s, 90 * DAY_S, WINDOW_RANGE_S),
         }
+    }
+}
+
+impl Rules {
+    /// Sizes the caps that are not stated by a node's memory. It is rounded, so that equal nodes agree.
+    #[must_use]
+    pub fn sized_for(mut self, memory_bytes: u64) -> Self {
+        let payments =
+            (memory_bytes.div_ceil(1 << 30) * PAYMENTS_PER_GIB).min((*CAPACITY_RANGE.end()).into()) as u32;
+        self.max_payments
+            .get_or_insert(payments.max(DEFAULT_MAX_PAYMENTS));
+        self.max_accounts
+            .get_or_insert((payments / 2).max(DEFAULT_MAX_ACCOUNTS));
+        self
     }
 }

@@ -36,6 +36,7 @@ use ledger::{AccountId, ActorId, Height, LedgerId};
 use node::{Node, ReadError, Request, RequestBody, SubmitError};
 use service::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Run, Schedule};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 
@@ -70,6 +71,10 @@ pub struct Service {
     /// The ledger of the synthetic probe, whose transfers are not monitored.
     probe_ledger: LedgerId,
     screener: Mutex<Option<Arc<Screener>>>,
+    /// For an import that is about to be journaled.
+    prepared_tables: std::sync::Mutex<Option<screener::Tables>>,
+    lanes: screener::Lanes,
+    is_monitor_live: AtomicBool,
     books: Mutex<books::Books>,
     booked_texts: monitoring::BookedTexts,
     wakeup: Arc<Notify>,
@@ -84,6 +89,9 @@ impl Service {
             node,
             probe_ledger,
             screener: Mutex::default(),
+            prepared_tables: std::sync::Mutex::default(),
+            lanes: screener::Lanes::default(),
+            is_monitor_live: AtomicBool::new(false),
             books: Mutex::default(),
             booked_texts: monitoring::BookedTexts::default(),
             wakeup: Arc::default(),

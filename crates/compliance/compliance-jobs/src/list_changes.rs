@@ -10,7 +10,12 @@ use screening::{List, Source};
 /// How many removed names a proposal shows.
 const NAMES_SHOWN_MAX: usize = 100;
 
-async fn decode(encoded: Vec<u8>) -> Result<List, ComplianceError> {
+/// The entries of a stored list that are screened.
+pub(crate) fn in_force(list: List, summary: &ListSummary) -> List {
+    list.in_force(summary.entries as usize, summary.retained.is_some())
+}
+
+pub(crate) async fn decode(encoded: Vec<u8>) -> Result<List, ComplianceError> {
     compute(move || List::decode(&encoded))
         .await?
         .or(Err(ComplianceError::Unreadable("a sanctions list")))
@@ -73,13 +78,7 @@ impl Service {
     }
 
     pub(crate) async fn list_in_force(&self, stored: &StoredList) -> Result<List, ComplianceError> {
-        let ListSummary {
-            entries, retained, ..
-        } = stored.summary;
-        Ok(self
-            .stored_list(stored)
-            .await?
-            .in_force(entries as usize, retained.is_some()))
+        Ok(in_force(self.stored_list(stored).await?, &stored.summary))
     }
 
     /// Appends to an encoded edition what it would remove from the list in force, and notes that in its summary.

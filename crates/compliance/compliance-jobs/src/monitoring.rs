@@ -3,6 +3,7 @@
 //! The monitor's memory is not stored. A new writer replays the longest window of history, and the stored cases
 //! say what is already reported. A refund would look like a cycle, so it is left out unless it names another party.
 
+mod backpressure;
 mod booked_texts;
 mod parties;
 
@@ -26,6 +27,7 @@ const ADDITIONS_PER_INTERVAL: usize = 32;
 const ADDITION_INTERVAL: Duration = Duration::from_secs(1);
 /// Ends the key of a case whose subject is a customer.
 const CUSTOMER_KEY_SUFFIX: &str = " customer";
+const PREFETCHED_PAYMENTS: usize = 32;
 const ALERTS_PER_COMMAND: usize = 256;
 /// A new monitor starts this much earlier than its rules need, because the previous writer's may have lagged.
 const REPLAY_MARGIN_NS: u64 = 3_600_000_000_000;
@@ -64,8 +66,12 @@ impl LiveMonitor {
         }
         self.monitor.cases().vacancies = compliance.room_for_patterns();
         let mut alerts = Vec::new();
-        for it in page {
-            alerts.extend(self.monitor.observe_for(it.payment, it.outside, it.customers));
+        for group in page.chunks(PREFETCHED_PAYMENTS) {
+            self.monitor
+                .prefetch(group.iter().map(|it| (&it.payment, it.outside, it.customers)));
+            for it in group {
+                alerts.extend(self.monitor.observe_for(it.payment, it.outside, it.customers));
+            }
         }
         if Instant::now() >= self.next_additions_at {
             self.next_additions_at = Instant::now() + ADDITION_INTERVAL;
@@ -199,11 +205,16 @@ impl Service {
             })
             .map(|(row, _)| row.transfer)
             .collect();
+        let is_for_live_monitor = texts.is_some();
         let texts = texts.map(|it| it.take_until(last.transfer.timestamp));
         let observed = parties
             .read(&self.node, &payments, texts.unwrap_or_default())
             .await?;
         filter.after = page.next_cursor;
+        // Under steady load, no page is ever empty.
+        if is_for_live_monitor && page.items.len() < EVENTS_PER_REQUEST_MAX {
+            self.is_monitor_live.store(true, Relaxed);
+        }
         Ok(Some(observed))
     }
 
@@ -225,7 +236,9 @@ impl Service {
     ) -> Result<(), ComplianceError> {
         let started_at = self.node.ledger_time();
         let result = self.catch_up(slot).await;
-        match result.is_ok() && slot.is_some() {
+        let is_live = result.is_ok() && slot.is_some();
+        self.is_monitor_live.store(is_live, Relaxed);
+        match is_live {
             // These arrived after the monitor had read their transfers.
             true => drop(self.booked_texts.take_until(started_at)),
             false => self.booked_texts.clear(),
@@ -301,6 +314,7 @@ impl Service {
     }
 
     async fn start_monitor(&self, rules_json: &str) -> Result<LiveMonitor, ComplianceError> {
+        self.is_monitor_live.store(false, Relaxed);
         let rules = parse_rules(rules_json)?;
         let newest = Filter {
             limit: 1,

@@ -9,7 +9,7 @@ mod kinds;
 mod siblings;
 
 pub(crate) use address_lines::{address_of, join_address_lines};
-pub(crate) use flat::FlatFinder;
+pub(crate) use flat::{FlatFinder, to_names};
 
 use payment_view::Fields;
 use screening::TextKind;

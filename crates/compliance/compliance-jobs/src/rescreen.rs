@@ -175,7 +175,7 @@ impl Service {
         let flagged = compute(move || {
             let mut search = searcher.start();
             for (target, transfer, json) in items {
-                search.screen(target, transfer.as_ref(), &json);
+                search.screen_whole(target, transfer.as_ref(), &json);
             }
             search.flagged
         });

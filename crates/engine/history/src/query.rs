@@ -145,6 +145,22 @@ pub(crate) fn query_rows(
     filter: &Filter,
     reference_hash: Option<u32>,
 ) -> Result<Matches<StoredRow>, HistoryError> {
+    matching_rows(view, filter, reference_hash, |number, row, blob| {
+        let metadata = blob.map(|blob| view.read_blob(blob)).transpose()?;
+        Ok(StoredRow {
+            number,
+            row,
+            metadata,
+        })
+    })
+}
+
+pub(crate) fn matching_rows<T>(
+    view: &View,
+    filter: &Filter,
+    reference_hash: Option<u32>,
+    item: impl Fn(RowNumber, Row, Option<crate::codec::BlobRef>) -> Result<T, HistoryError>,
+) -> Result<Matches<T>, HistoryError> {
     filter.validate()?;
     let mut groups = filter_postings(view, RecordKind::Rows, filter);
     if let Some(side) = filter.account {
@@ -179,12 +195,7 @@ pub(crate) fn query_rows(
                 has_more: true,
             });
         }
-        let metadata = blob.map(|blob| view.read_blob(blob)).transpose()?;
-        items.push(StoredRow {
-            number: RowNumber(number),
-            row,
-            metadata,
-        });
+        items.push(item(RowNumber(number), row, blob)?);
     }
     Ok(Matches {
         items,

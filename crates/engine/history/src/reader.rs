@@ -68,6 +68,19 @@ impl Reader {
         query::query_rows(&self.current_view.load_full(), filter, None)
     }
 
+    /// Like [`Self::query_transfers`], without reading any metadata.
+    ///
+    /// # Errors
+    /// [`HistoryError::Filter`], or the files cannot be read.
+    pub fn query_bare_rows(
+        &self,
+        filter: &Filter,
+    ) -> Result<Matches<(RowNumber, ledger::Row)>, HistoryError> {
+        query::matching_rows(&self.current_view.load_full(), filter, None, |number, row, _| {
+            Ok((number, row))
+        })
+    }
+
     /// Like [`Self::query_transfers`], among the rows that are indexed under this hash of a reference. Different
     /// references share a hash, so the caller must confirm each row.
     ///

@@ -118,10 +118,13 @@ async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused_and_a_resc
     assert_eq!(node.controls().compliance().open_case_count(), 100_000);
 
     // More findings than the cap itself.
-    let holder = ComplianceAction::Record(vec![Finding {
-        target: Target::Holder(2),
-        ..hit(2)
-    }; 100_001]);
+    let holder = ComplianceAction::Record(vec![
+        Finding {
+            target: Target::Holder(2),
+            ..hit(2)
+        };
+        100_001
+    ]);
     let command = controls::Command::new(0, controls::Action::Compliance(holder));
     submit(&node, RequestBody::Controls(command.into()), None)
         .await

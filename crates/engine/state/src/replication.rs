@@ -239,15 +239,24 @@ impl State {
     /// Past payments show an account's name at their time, also on a shard that is added later.
     fn label_history_updates(&self) -> Vec<Update> {
         let mut versions = Vec::new();
-        for (id, label) in self.records.documents_after(Collection::AccountLabels, TimestampNs(0)) {
-            let mut earlier = self.records.earlier_versions(Collection::AccountLabels, id).peekable();
+        for (id, label) in self
+            .records
+            .documents_after(Collection::AccountLabels, TimestampNs(0))
+        {
+            let mut earlier = self
+                .records
+                .earlier_versions(Collection::AccountLabels, id)
+                .peekable();
             if earlier.peek().is_some() {
                 versions.push(((label.timestamp, id), label.value.clone()));
                 versions.extend(earlier.map(|it| ((it.written_at, id), it.value.into())));
             }
         }
         versions.sort_unstable_by_key(|(key, _)| *key);
-        versions.chunks(DOCUMENTS_PER_COMMAND_MAX).map(|it| Update::LabelVersions(it.to_vec())).collect()
+        versions
+            .chunks(DOCUMENTS_PER_COMMAND_MAX)
+            .map(|it| Update::LabelVersions(it.to_vec()))
+            .collect()
     }
 
     /// Sends the current state to the shard that was just added.
@@ -341,7 +350,10 @@ impl State {
             Update::LabelVersions(versions) => {
                 for ((at, id), label) in versions {
                     let documents = documents_in(Collection::AccountLabels, vec![(id, label)]);
-                    let command = records::Command { actor: ActorId(0), documents };
+                    let command = records::Command {
+                        actor: ActorId(0),
+                        documents,
+                    };
                     self.records.apply_under(ledger::PARTIES_SINCE, at, &command);
                 }
             }

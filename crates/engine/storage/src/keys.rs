@@ -4,9 +4,11 @@
 //! printed.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce as AeadNonce, UnboundKey};
+use aws_lc_rs::hmac;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 /// The length of a nonce.
 pub const NONCE_BYTES: usize = 12;
@@ -23,6 +25,8 @@ pub struct KeyId(pub u32);
 pub struct DataKey {
     id: KeyId,
     key: LessSafeKey,
+    /// Most keys never compute a MAC.
+    mac_key: OnceLock<Box<hmac::Key>>,
     bytes: [u8; 32],
 }
 
@@ -103,6 +107,7 @@ impl DataKey {
         Self {
             id,
             key: LessSafeKey::new(unbound),
+            mac_key: OnceLock::new(),
             bytes,
         }
     }
@@ -163,12 +168,15 @@ impl DataKey {
             .or(Err(KeyError::Authentication(self.id.0)))
     }
 
+    fn mac_key(&self) -> &hmac::Key {
+        self.mac_key
+            .get_or_init(|| Box::new(hmac::Key::new(hmac::HMAC_SHA256, &self.bytes)))
+    }
+
     /// HMAC-SHA-256 of the bytes under this key.
     #[must_use]
     pub fn mac(&self, bytes: &[u8]) -> [u8; 32] {
-        use aws_lc_rs::hmac;
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.bytes);
-        hmac::sign(&key, bytes)
+        hmac::sign(self.mac_key(), bytes)
             .as_ref()
             .try_into()
             .expect("HMAC-SHA-256 gives 32 bytes")
@@ -178,10 +186,8 @@ impl DataKey {
     /// is unchanged.
     #[must_use]
     pub fn derive(&self, purpose: &[u8]) -> Self {
-        use aws_lc_rs::hmac;
         // One block of HKDF-Expand (RFC 5869) with the data key as the pseudorandom key.
-        let prk = hmac::Key::new(hmac::HMAC_SHA256, &self.bytes);
-        let mut context = hmac::Context::with_key(&prk);
+        let mut context = hmac::Context::with_key(self.mac_key());
         context.update(b"shanraq ");
         context.update(purpose);
         context.update(&[1]);

@@ -340,7 +340,9 @@ fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions:
         print_line("the change is made when its maker repeats the request after the approval");
     }
     if proposal.awaits_booking == Some(true) {
-        print_line("the transfers are not booked yet; the ledger retries until the proposal expires, and after a restore they need a replay");
+        print_line(
+            "the transfers are not booked yet; the ledger retries until the proposal expires, and after a restore they need a replay",
+        );
     }
     for (result, count) in &proposal.refused {
         print_line(&format!(

@@ -12,6 +12,7 @@ use super::sum::RunningSum;
 use crate::{Customers, OutsideParties, Payment, Rule};
 use foldhash::HashMap;
 use std::collections::{BTreeSet, VecDeque};
+use std::hint::black_box;
 
 /// A payment's sequence number.
 pub(super) type Sequence = u64;
@@ -161,6 +162,27 @@ impl Window {
         start
     }
 
+    /// `parties` are ledgers with ids.
+    pub fn prefetch(&self, parties: &[(u32, u128)]) {
+        let accounts: Vec<&Account> = parties
+            .iter()
+            .filter_map(|it| Some(self.account(*self.slots.get(it)?)))
+            .collect();
+        for account in &accounts {
+            let lengths =
+                [&account.incoming, &account.outgoing].map(|it| [it.links.len(), it.counterparties.len()]);
+            black_box((
+                lengths,
+                account.is_exempt,
+                account.latest,
+                account.forwarding.completed.len(),
+            ));
+        }
+        for flow in accounts.iter().flat_map(|it| [&it.incoming, &it.outgoing]) {
+            black_box([flow.links.back().copied(), flow.counterparties.first().copied()]);
+        }
+    }
+
     /// Appends a payment between two different accounts.
     pub fn push(
         &mut self,
@@ -193,7 +215,11 @@ impl Window {
             let account = self.account_mut(slot);
             account.latest = sequence;
             if !account.is_exempt {
-                account.flow_mut(direction).links.push_back(link);
+                let links = &mut account.flow_mut(direction).links;
+                if links.capacity() == 0 {
+                    links.reserve_exact(1);
+                }
+                links.push_back(link);
             }
         }
         self.entries.push_back(Entry {

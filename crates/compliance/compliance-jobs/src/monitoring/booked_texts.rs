@@ -8,7 +8,8 @@ use ledger::{TimestampNs, TransferId};
 use payment_view::StatedPayment;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-const BYTES_MAX: usize = 64 << 20;
+/// Two seconds of 100,000 typical payments each.
+const BYTES_MAX: usize = 160 << 20;
 /// Covers what a typical text needs besides its own bytes.
 const OVERHEAD_BYTES: usize = 400;
 

@@ -230,7 +230,10 @@ async fn stored_parties(
 
 /// An unkeyed id for the stated account, unless that is the intermediary's `own` number.
 fn outside_id(stated: &str, bank: Option<&str>, own: Option<&str>) -> Option<AccountId> {
-    let normalize = |text: &str| text.replace(|it: char| !it.is_alphanumeric(), "").to_uppercase();
+    let normalize = |text: &str| match text.bytes().all(|it| it.is_ascii_alphanumeric()) {
+        true => text.to_ascii_uppercase(),
+        false => text.replace(|it: char| !it.is_alphanumeric(), "").to_uppercase(),
+    };
     let id = normalize(stated);
     if id.is_empty() || own.is_some_and(|own| normalize(own) == id) {
         return None;

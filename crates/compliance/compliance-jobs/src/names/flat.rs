@@ -16,18 +16,38 @@ enum Content {
     PartOfName,
 }
 
+/// A member that is screened.
+pub(crate) struct FlatText<'a> {
+    key: &'a str,
+    pub text: &'a str,
+    pub kind: TextKind,
+}
+
+/// What [`super::find`] would return.
+pub(crate) fn to_names(texts: &[FlatText<'_>]) -> Vec<Name> {
+    let to_name = |it: &FlatText<'_>| Name {
+        field: it.key.to_owned(),
+        text: it.text.to_owned(),
+        kind: it.kind,
+    };
+    let mut names: Vec<Name> = texts.iter().map(to_name).collect();
+    names.sort_by_key(|it| !it.is_name());
+    super::address_lines::remove_copies(&mut names);
+    names
+}
+
 /// Use one finder with only one set of extra fields.
 #[derive(Default)]
 pub(crate) struct FlatFinder(HashMap<String, Content>);
 
 impl FlatFinder {
-    /// What [`super::find`] would return, or `None` if only that can tell.
-    pub(crate) fn find(
+    /// The screened members, or `None` if only [`super::find`] can tell.
+    pub(crate) fn find<'a>(
         &mut self,
-        stated: &StatedPayment,
+        stated: &'a StatedPayment,
         extra_fields: &BTreeSet<String>,
-    ) -> Option<Vec<Name>> {
-        let (mut found, mut name_count) = (Vec::with_capacity(8), 0);
+    ) -> Option<Vec<FlatText<'a>>> {
+        let mut found = Vec::with_capacity(8);
         for (key, text) in stated.flat()? {
             let content = match self.0.get(key) {
                 Some(content) => *content,
@@ -42,19 +62,11 @@ impl FlatFinder {
                     return None;
                 }
                 Content::Screened(kind) if !text.trim().is_empty() => {
-                    let name = Name {
-                        field: key.to_owned(),
-                        text: text.to_owned(),
-                        kind,
-                    };
-                    let position = if name.is_name() { name_count } else { found.len() };
-                    name_count += usize::from(name.is_name());
-                    found.insert(position, name);
+                    found.push(FlatText { key, text, kind });
                 }
                 Content::Screened(_) | Content::Unscreened => {}
             }
         }
-        super::address_lines::remove_copies(&mut found);
         Some(found)
     }
 }
@@ -97,9 +109,9 @@ mod tests {
             {
                 for text in ["Anna", " ", "Jürgen Berg", "A\u{fffd}b"] {
                     let json = format!(r#"{{"{first}":"{text}","{second}":"Berg"}}"#);
-                    if let found @ Some(_) = finder.find(&StatedPayment::read(json.clone()), &extra_fields) {
+                    if let Some(found) = finder.find(&StatedPayment::read(json.clone()), &extra_fields) {
                         assert_eq!(
-                            found,
+                            Some(to_names(&found)),
                             crate::names::find(json.as_bytes(), &extra_fields),
                             "{json}"
                         );

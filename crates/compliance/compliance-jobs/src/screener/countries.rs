@@ -15,6 +15,10 @@ pub(super) struct CountryRules {
 }
 
 impl CountryRules {
+    pub fn is_empty(&self) -> bool {
+        self.actions.is_empty()
+    }
+
     pub fn new(actions: &BTreeMap<String, CountryAction>) -> Self {
         Self {
             places: Places::new(actions.keys().cloned()),
@@ -27,7 +31,7 @@ impl Screener {
     /// One suspect for each party and place with a rule. A clearance covers that party's account number.
     pub(super) fn country_suspects(&self, found: &[Name]) -> Vec<Suspect> {
         let (rules, mut suspects, mut seen) = (&self.country_rules, Vec::new(), BTreeSet::new());
-        if rules.actions.is_empty() {
+        if rules.is_empty() {
             return suspects;
         }
         for text in found {

@@ -101,8 +101,11 @@ impl Screener {
     /// The hits of a name, best first. Each says whether it is cleared for some party, and confirmed for none.
     #[must_use]
     pub fn check(&self, compliance: &Compliance, name: &str) -> Vec<(Hit, bool)> {
-        let (hits, matches): (Vec<Hit>, Vec<String>) =
-            self.search_as(TextKind::Name, name).into_iter().unzip();
+        let (hits, matches): (Vec<Hit>, Vec<String>) = self
+            .search_as(TextKind::Name, name, &|| false)
+            .expect("nothing cancels the search")
+            .into_iter()
+            .unzip();
         if hits.is_empty() {
             return Vec::new();
         }

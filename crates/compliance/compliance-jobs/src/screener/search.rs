@@ -9,15 +9,33 @@ use ledger::Transfer;
 use payment_view::StatedPayment;
 use screening::{Hit, TextKind};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
 const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
 
+/// The hits of one text, each with its salted hash.
+type Hits = Vec<(Hit, String)>;
+
+/// How much work a search may do.
+pub(super) struct Budget<'a> {
+    pub chars_max: usize,
+    pub is_cancelled: &'a dyn Fn() -> bool,
+}
+
+/// Why a subject was not screened.
+#[derive(Debug)]
+pub(super) enum Stop {
+    TooLong,
+    Cancelled,
+    Undecryptable,
+}
+
 /// The search of a batch's texts in the lists.
-pub(crate) struct Search<'a> {
-    screener: &'a Screener,
+pub(crate) struct Search {
+    pub(super) screener: Arc<Screener>,
     /// All payments of a file have the same payer.
-    hits_by_name: HashMap<(TextKind, String), Vec<(Hit, String)>>,
+    hits_by_text: HashMap<String, (TextKind, Hits)>,
     flat_finder: names::FlatFinder,
     pub flagged: Vec<Flagged>,
 }
@@ -43,10 +61,10 @@ pub(super) struct Suspect {
 }
 
 impl Screener {
-    pub(crate) fn start(&self) -> Search<'_> {
+    pub(crate) fn start(self: &Arc<Self>) -> Search {
         Search {
-            screener: self,
-            hits_by_name: HashMap::default(),
+            screener: self.clone(),
+            hits_by_text: HashMap::default(),
             flat_finder: names::FlatFinder::default(),
             flagged: Vec::new(),
         }
@@ -64,30 +82,68 @@ impl Screener {
     }
 }
 
-impl Search<'_> {
+impl Search {
     /// Flags the subject if a name in its JSON text is a hit. Returns whether the text has any name.
-    pub(crate) fn screen(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) -> bool {
-        self.screen_names(
-            target,
-            transfer,
-            json,
-            names::find(json, &self.screener.extra_fields),
-        )
+    pub(super) fn screen(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        json: &[u8],
+        budget: &Budget<'_>,
+    ) -> Result<bool, Stop> {
+        let found = names::find(json, &self.screener.extra_fields);
+        self.screen_names(target, transfer, json, found, budget)
+    }
+
+    /// Like [`Self::screen`], however long it takes.
+    pub(crate) fn screen_whole(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) {
+        let budget = Budget {
+            chars_max: usize::MAX,
+            is_cancelled: &|| false,
+        };
+        self.screen(target, transfer, json, &budget)
+            .expect("the budget has no limit");
     }
 
     /// Like [`Self::screen`], for text that was read already.
-    pub(crate) fn screen_stated(
+    pub(super) fn screen_stated(
         &mut self,
         target: Target,
         transfer: Option<&Transfer>,
         stated: &StatedPayment,
-    ) -> bool {
-        let (json, extra_fields) = (stated.json().as_bytes(), &self.screener.extra_fields);
-        let found = self
-            .flat_finder
-            .find(stated, extra_fields)
-            .or_else(|| names::find(json, extra_fields));
-        self.screen_names(target, transfer, json, found)
+        budget: &Budget<'_>,
+    ) -> Result<bool, Stop> {
+        let json = stated.json().as_bytes();
+        let Some(found) = self.flat_finder.find(stated, &self.screener.extra_fields) else {
+            return self.screen(target, transfer, json, budget);
+        };
+        // Most payments are clean, and need no copy of their texts. Addresses and countries depend on several texts.
+        let mut is_clean =
+            self.screener.country_rules.is_empty() && found.iter().all(|it| it.kind != TextKind::Address);
+        for it in found.iter().filter(|it| it.kind != TextKind::Place) {
+            is_clean = is_clean && self.hits(it.kind, it.text, budget)?.is_empty();
+        }
+        if is_clean {
+            return Ok(found.iter().any(|it| it.kind == TextKind::Name));
+        }
+        self.screen_names(target, transfer, json, Some(names::to_names(&found)), budget)
+    }
+
+    fn hits(&mut self, kind: TextKind, text: &str, budget: &Budget<'_>) -> Result<Hits, Stop> {
+        if let Some((_, hits)) = self.hits_by_text.get(text).filter(|(known, _)| *known == kind) {
+            return Ok(hits.clone());
+        }
+        if text.len() > budget.chars_max && text.chars().count() > budget.chars_max {
+            return Err(Stop::TooLong);
+        }
+        let hits = self
+            .screener
+            .search_as(kind, text, budget.is_cancelled)
+            .ok_or(Stop::Cancelled)?;
+        if !hits.is_empty() {
+            self.hits_by_text.insert(text.to_owned(), (kind, hits.clone()));
+        }
+        Ok(hits)
     }
 
     /// `found` is `None` if the text cannot be read.
@@ -97,8 +153,9 @@ impl Search<'_> {
         transfer: Option<&Transfer>,
         json: &[u8],
         found: Option<Vec<names::Name>>,
-    ) -> bool {
-        let screener = self.screener;
+        budget: &Budget<'_>,
+    ) -> Result<bool, Stop> {
+        let screener = self.screener.clone();
         let (mut suspects, mut has_name) = (Vec::new(), false);
         if found.is_none() {
             let sha256 = storage::hex(digest(&SHA256, json).as_ref());
@@ -113,10 +170,7 @@ impl Search<'_> {
         let mut hit_in_address = BTreeSet::new();
         for (position, name) in found.into_iter().chain(joined).enumerate() {
             has_name |= name.is_name();
-            let hits = self
-                .hits_by_name
-                .entry((name.kind, name.text.clone()))
-                .or_insert_with(|| screener.search_as(name.kind, &name.text));
+            let hits = self.hits(name.kind, &name.text, budget)?;
             let known = hit_in_address.len();
             if name.kind == TextKind::Address {
                 let address = names::address_of(&name.field);
@@ -127,7 +181,7 @@ impl Search<'_> {
             }
             // Joined lines open no second case for what one of them hits alone.
             if !hits.is_empty() && (position < first_joined || hit_in_address.len() > known) {
-                let (hits, matches): (Vec<Hit>, Vec<String>) = hits.iter().cloned().unzip();
+                let (hits, matches): (Vec<Hit>, Vec<String>) = hits.into_iter().unzip();
                 suspects.push(Suspect {
                     field: name.field,
                     text: name.text,
@@ -148,6 +202,6 @@ impl Search<'_> {
                 suspects,
             });
         }
-        has_name
+        Ok(has_name)
     }
 }

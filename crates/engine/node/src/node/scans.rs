@@ -37,9 +37,9 @@ impl Node {
     #[boxed]
     pub async fn rows(&self, filter: Filter) -> Result<Vec<(RowNumber, Row)>, ReadError> {
         let matches = self
-            .scan_history(move |reader| reader.query_transfers(&filter))
+            .scan_history(move |reader| reader.query_bare_rows(&filter))
             .await?;
-        Ok(matches.items.into_iter().map(|it| (it.number, it.row)).collect())
+        Ok(matches.items)
     }
 
     /// The totals of the accounts with these numbers, after all entries with a timestamp at or before `at`.

@@ -56,7 +56,7 @@ fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules,
         ),
         other => invalid_field("rules", other.to_string()),
     })?;
-    Ok(rules.with_defaults())
+    Ok(rules.sized_for(state.config.memory_bytes).with_defaults())
 }
 
 fn status(state: &ApiState, call: &Call) -> RestResult<MonitoringStatus> {
@@ -66,7 +66,10 @@ fn status(state: &ApiState, call: &Call) -> RestResult<MonitoringStatus> {
         .monitoring_rules()?;
     json_response(&MonitoringStatus {
         enabled: in_force.is_some(),
-        rules: in_force.unwrap_or_default().with_defaults(),
+        rules: in_force
+            .unwrap_or_default()
+            .sized_for(state.config.memory_bytes)
+            .with_defaults(),
     })
 }
 

@@ -286,6 +286,10 @@ async fn replace(
         service.check_import(action)?;
         list.warnings.extend(edition_warnings(state, &list.summary));
     } else {
+        // If this fails or takes too long, the index is built after the import.
+        let time_left = call.deadline.saturating_duration_since(std::time::Instant::now());
+        let _prepared =
+            tokio::time::timeout(time_left / 2, service.prepare_import(&list.summary, &encoded)).await;
         state
             .gateway
             .record_compliance(call.auth_request(), action, encoded)

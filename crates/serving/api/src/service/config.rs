@@ -28,6 +28,8 @@ pub struct ApiConfig {
     pub max_request_bytes: usize,
     /// The maximum number of open connections. Further connections wait to be accepted.
     pub max_connections: usize,
+    /// The memory that this process may use, or 0 if it is unknown.
+    pub memory_bytes: u64,
     /// Load balancers that may send a PROXY protocol (version 2) header. From any other peer the header is a
     /// malformed request.
     pub load_balancers: Vec<IpAddr>,
@@ -106,6 +108,7 @@ impl Default for ApiConfig {
             settings: Arc::default(),
             is_draining: Arc::default(),
             max_request_bytes: wire::REQUEST_BYTES_MAX,
+            memory_bytes: 0,
             max_connections: 4_096,
             load_balancers: Vec::new(),
             tls: ServerTls::default(),

@@ -116,6 +116,14 @@ impl Gateway {
         references: Vec<(u32, String)>,
     ) -> Result<Payments, AuthError> {
         let set = self.node.key_set().ok().flatten();
+        if let Some(set) = &set {
+            set.prefetch(
+                stated
+                    .iter()
+                    .flat_map(|(index, _)| events[*index as usize].accounts())
+                    .map(|id| id.0),
+            );
+        }
         let (mut metadata, mut texts) = (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
         let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
         while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
@@ -162,7 +170,13 @@ impl Gateway {
         if reference.as_deref().is_some_and(card_numbers::contains) {
             self.found_card_number(field("reference"))?;
         }
-        let metadata = stated.map(|it| it.json().into());
+        let metadata = stated.map(|it| {
+            // The reference is appended before the encryption.
+            let mut json =
+                Vec::with_capacity(it.json().len() + reference.as_ref().map_or(0, |it| it.len() + 1));
+            json.extend_from_slice(it.json().as_bytes());
+            json
+        });
         Ok(PlainText { metadata, reference })
     }
 

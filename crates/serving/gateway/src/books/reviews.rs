@@ -106,13 +106,17 @@ impl Gateway {
 
     /// Whether a restore has kept the outcome of this review, but not its transfers.
     pub(crate) async fn awaits_replay(&self, request: Request<'_>, proposal: &Proposal) -> bool {
-        let is_released = proposal.is_review() && proposal.status(self.node.ledger_time()) == ProposalStatus::Approved;
+        let is_released =
+            proposal.is_review() && proposal.status(self.node.ledger_time()) == ProposalStatus::Approved;
         if !is_released || self.node.controls().recovery().gaps().next().is_none() {
             return false;
         }
         let ids = proposal.stored_transfers().iter().map(|it| it.id).collect();
         // The decision must stay readable while a shard is down.
-        let Ok(records) = self.await_read(request.deadline, self.node.transfer_records(ids)).await else {
+        let Ok(records) = self
+            .await_read(request.deadline, self.node.transfer_records(ids))
+            .await
+        else {
             return true;
         };
         let unused = records.iter().filter(|it| **it == TransferRecord::Unused).count();

@@ -38,6 +38,10 @@ impl Gateway {
         mut earlier_requests_done: Option<impl Future<Output = ()>>,
     ) -> Result<PendingWrite, AuthError> {
         request.note_write(&self.node, &write);
+        if let Some(delay) = self.compliance.delay_for_monitoring(write.transfers().len()) {
+            let time_left = request.deadline.saturating_duration_since(Instant::now());
+            tokio::time::sleep(delay.min(time_left / 4)).await;
+        }
         // Calls to other shards can overtake each other, so a stream has only one in flight.
         let must_wait = earlier_requests_done.is_some() && !self.node.owns_all(write.ids());
         let mut admission = Admission::new(self, request, write, options);

@@ -477,6 +477,7 @@ impl Config {
                 slow_read_ms: self.server.slow_read_ms,
             })),
             max_request_bytes: self.server.request_bytes_max,
+            memory_bytes: sizing::memory_bytes(),
             max_connections: self.server.connections_max,
             load_balancers: self.server.balancers.clone(),
             tls: self.loaded_tls.server_tls(callers),

@@ -6,10 +6,14 @@ use std::sync::LazyLock;
 
 const THREADS_MAX: usize = 1_024;
 
-/// Without a measurement, this is the smallest size.
-pub(super) fn block_cache_bytes() -> usize {
+/// Without a measurement, this is 0, which gives the smallest sizes.
+pub(super) fn memory_bytes() -> u64 {
     static MEMORY_BYTES: LazyLock<u64> = LazyLock::new(|| topology::available_memory_bytes().unwrap_or(0));
-    (*MEMORY_BYTES / 256).clamp(32 << 20, 1 << 30) as usize
+    *MEMORY_BYTES
+}
+
+pub(super) fn block_cache_bytes() -> usize {
+    (memory_bytes() / 256).clamp(32 << 20, 1 << 30) as usize
 }
 
 impl Config {

@@ -1,0 +1,153 @@
+//! Keeps the screener current. Each change of the lists, the settings or the erasures starts with empty caches.
+
+use super::{Screener, countries};
+use crate::list_changes::{decode, in_force};
+use crate::{ComplianceError, Service, compute, names};
+use boxed_async::boxed;
+use controls::compliance::{ListSummary, Screening};
+use screening::{Index, List, Lookup, Searcher};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+/// Half of this holds three to six million clean texts.
+const CACHE_BYTES: usize = 256 << 20;
+
+/// What depends on the lists alone, and takes about a second to build.
+#[derive(Clone)]
+pub(crate) struct Tables {
+    index: Arc<Index>,
+    lookup: Arc<Lookup>,
+}
+
+impl Tables {
+    /// Builds the tables, unless one of the `known` ones has the same lists.
+    async fn of(lists: Vec<Arc<List>>, known: Vec<Self>) -> Result<Self, ComplianceError> {
+        let tables = compute(move || {
+            known
+                .into_iter()
+                .find(|it| it.index.lists() == lists)
+                .unwrap_or_else(|| {
+                    let index = Arc::new(Index::new(lists));
+                    Self {
+                        lookup: Arc::new(Lookup::new(&index)),
+                        index,
+                    }
+                })
+        });
+        Ok(tables.await?)
+    }
+}
+
+impl Service {
+    /// The screener for the lists in force, or `None` while screening is off. After a change it is built from the
+    /// journal, which takes a moment.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if a list cannot be read.
+    pub async fn screener(&self) -> Result<Option<Arc<Screener>>, ComplianceError> {
+        let mut cached = self.screener.lock().await;
+        let controls = self.node.controls();
+        let (screening, privacy_revision) =
+            (controls.compliance().screening(), controls.privacy().revision());
+        let tables = match cached.as_ref().filter(|it| it.revision == screening.revision) {
+            Some(it) if it.privacy_revision == privacy_revision => return Ok(cached.clone()),
+            Some(it) => Ok(Some(it.tables.clone())),
+            None => self.load(screening, cached.as_deref()).await,
+        };
+        self.metrics
+            .cannot_screen
+            .store(tables.is_err(), Ordering::Relaxed);
+        if let Some(outdated) = cached.take() {
+            // Freeing the tables and caches would hold up the thread that serves requests.
+            tokio::spawn(compute(move || drop(outdated)));
+        }
+        *cached = tables?.map(|tables| Arc::new(Screener::new(screening, privacy_revision, tables)));
+        Ok(cached.clone())
+    }
+
+    /// Whether the last attempt to load the lists in force failed.
+    #[must_use]
+    pub fn cannot_load_lists(&self) -> bool {
+        self.metrics.cannot_screen.load(Ordering::Relaxed)
+    }
+
+    fn prepared_tables(&self) -> MutexGuard<'_, Option<Tables>> {
+        self.prepared_tables
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Builds the index that the import of this list will need, while payments continue against the lists in force.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if a list cannot be read.
+    #[boxed]
+    pub async fn prepare_import(&self, summary: &ListSummary, encoded: &[u8]) -> Result<(), ComplianceError> {
+        let current = self.screener().await?;
+        let lists = current.iter().flat_map(|it| it.tables.index.lists());
+        let mut lists: BTreeMap<String, _> = lists
+            .map(|it| (it.source.name().to_owned(), it.clone()))
+            .collect();
+        lists.insert(
+            summary.source.clone(),
+            Arc::new(in_force(decode(encoded.to_vec()).await?, summary)),
+        );
+        let tables = Tables::of(lists.into_values().collect(), Vec::new()).await?;
+        *self.prepared_tables() = Some(tables);
+        Ok(())
+    }
+
+    async fn load(
+        &self,
+        screening: &Screening,
+        previous: Option<&Screener>,
+    ) -> Result<Option<Tables>, ComplianceError> {
+        if !screening.is_on() {
+            return Ok(None);
+        }
+        let mut lists = Vec::new();
+        for stored in screening.lists.values() {
+            lists.push(Arc::new(self.list_in_force(stored).await?));
+        }
+        let mut known = Vec::from_iter(self.prepared_tables().take());
+        known.extend(previous.map(|it| it.tables.clone()));
+        Tables::of(lists, known).await.map(Some)
+    }
+}
+
+impl Screener {
+    fn new(screening: &Screening, privacy_revision: u64, tables: Tables) -> Self {
+        let settings = &screening.settings;
+        let threshold = settings
+            .threshold_percent
+            .map_or(screening::DEFAULT_THRESHOLD, |percent| f32::from(percent) / 100.0);
+        let mut secret = [0; 16];
+        aws_lc_rs::rand::fill(&mut secret).expect("the system's random generator works");
+        Self {
+            revision: screening.revision,
+            privacy_revision,
+            searcher: Searcher::new(
+                tables.index.clone(),
+                tables.lookup.clone(),
+                threshold,
+                secret,
+                CACHE_BYTES,
+            ),
+            tables,
+            extra_fields: settings
+                .fields
+                .iter()
+                .flat_map(|field| [field, field.trim_start_matches("metadata.")].map(names::fold))
+                .collect(),
+            salt: screening.salt.clone(),
+            country_rules: countries::CountryRules::new(&settings.countries),
+            dismisses_by_birth_date: settings.dismisses_by_birth_date,
+            lists: screening
+                .lists
+                .values()
+                .map(|list| list.summary.clone())
+                .collect(),
+        }
+    }
+}

@@ -76,3 +76,18 @@ fn the_longest_window_covers_only_enabled_rules() {
         14
     );
 }
+
+#[test]
+fn only_caps_that_are_not_stated_grow_with_memory() {
+    for (gib, payments, accounts) in [
+        (0, 1_000_000, 250_000),
+        (16, 8_000_000, 4_000_000),
+        (1_024, 100_000_000, 50_000_000),
+    ] {
+        let rules = aml::Rules::default().sized_for(gib << 30).sized_for(64 << 30);
+        assert_eq!(
+            (rules.max_payments, rules.max_accounts),
+            (Some(payments), Some(accounts))
+        );
+    }
+}

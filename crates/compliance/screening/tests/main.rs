@@ -8,3 +8,4 @@ mod matching;
 mod offline;
 mod readers;
 mod samples;
+mod searcher;

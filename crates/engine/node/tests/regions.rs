@@ -46,10 +46,14 @@ fn open_shards(first: &Path, added: &Path) -> [Node; 2] {
 }
 
 async fn store_durability(node: &Node, ledger: u128) {
+    store(node, Collection::LedgerDurability, ledger, 1).await;
+}
+
+async fn store(node: &Node, collection: Collection, key: u128, byte: u8) {
     let document = PutDocument {
-        collection: Collection::LedgerDurability,
-        key: ledger,
-        value: vec![1_u8; 64].into(),
+        collection,
+        key,
+        value: vec![byte; 64].into(),
         attachment: Default::default(),
     };
     let request = Request {
@@ -100,6 +104,32 @@ async fn added_shard_knows_each_durability_and_a_response_waits_for_a_later_bloc
     assert_eq!(first.release(Need::Region, None).await, None);
     copy_up_to(Height(u32::MAX.into()));
     assert_eq!(first.release(Need::Region, None).await, Some(Durability::Region));
+    for node in [&first, &added] {
+        tokio::task::block_in_place(|| node.stop());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn added_shard_knows_when_each_earlier_label_was_replaced() {
+    let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [first, added] = open_shards(directories[0].path(), directories[1].path());
+    let history = |node: &Node| {
+        let records = node.records();
+        Vec::from_iter(
+            records
+                .earlier_versions(Collection::AccountLabels, 7)
+                .map(|it| (it.replaced_at, it.value[0])),
+        )
+    };
+    for version in 1..=3 {
+        store(&first, Collection::AccountLabels, 7, version).await;
+    }
+    let expected = history(&first);
+    assert_eq!(expected.len(), 2);
+    first.add_shard(ShardId(1), 1).await.unwrap();
+    assert_eq!(history(&added), expected);
+    store(&first, Collection::AccountLabels, 7, 4).await;
+    assert_eq!(history(&added)[1..], expected);
     for node in [&first, &added] {
         tokio::task::block_in_place(|| node.stop());
     }

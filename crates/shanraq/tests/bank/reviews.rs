@@ -246,3 +246,26 @@ fn the_rust_client_reports_a_waiting_payment_while_approval_is_off() {
     admin.run_ok("compliance case clear 1 --note namesake");
     eventually(|| admin.get("/v1/accounts/2")["credits_posted"] == "5");
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn short_and_long_texts_of_one_request_each_get_their_own_verdict() {
+    let bank = &mut Bank::start(2);
+    for paddings in [&[0, 12][..], &[40, 0, 12, 40]] {
+        let (mut transfers, mut expected) = (Vec::new(), Vec::new());
+        for padding in paddings {
+            for name in ["Ottmar Quill", LISTED_NAME] {
+                let payee = format!("{}{name}", "repair, ".repeat(*padding));
+                transfers.push(bank.own_payment(1).with("metadata", json!({ "payee": payee })));
+                expected.push(name != LISTED_NAME);
+            }
+        }
+        let response = bank
+            .admin
+            .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
+        let booked = items(&response["results"])
+            .iter()
+            .map(|it| it["result"] == "created");
+        assert_eq!(Vec::from_iter(booked), expected, "{response}");
+    }
+}

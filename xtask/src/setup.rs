@@ -35,6 +35,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("python3-venv", "/usr/share/doc/python3-venv/copyright"),
     ("softhsm2", "softhsm2-util"),
     ("systemd", "systemd-analyze"),
+    ("valgrind", "valgrind"),
 ];
 
 pub const DNS_CLIENT: (&str, &str) = ("bind9-dnsutils", "dig");

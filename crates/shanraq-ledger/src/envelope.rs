@@ -115,7 +115,9 @@ impl<'a> Envelope<'a> {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> EncryptedMetadata {
-        let mut stored = Vec::new();
+        let header_bytes =
+            TRANSACTION_MARKER.len() + size_of::<u128>() + REFERENCE_MARKER.len() + size_of::<u32>();
+        let mut stored = Vec::with_capacity(header_bytes + self.ciphertext.map_or(0, <[u8]>::len));
         if let Some(id) = self.transaction_id {
             stored.extend_from_slice(TRANSACTION_MARKER);
             stored.extend_from_slice(&id.to_le_bytes());

@@ -16,7 +16,7 @@ pub struct Parts<'a> {
 /// Puts a reference before metadata, which may be empty. `None` if the reference has a line break.
 #[must_use]
 pub fn join(reference: &str, json: &str) -> Option<String> {
-    (!reference.contains('\n')).then(|| format!("{PREFIX}{reference}\n{json}"))
+    (!reference.contains('\n')).then(|| [PREFIX, reference, "\n", json].concat())
 }
 
 /// The inverse of [`join`]. Any other text is all metadata.

@@ -93,6 +93,24 @@ impl StatedPayment {
         self.members.is_some() || wire::metadata::is_readable_compact(&self.json)
     }
 
+    /// The account number and the bank of [`Self::party`]. Its other fields may be missing.
+    #[must_use]
+    pub fn account_of(&self, role: Role) -> Party {
+        let Some(members) = self.flat() else {
+            return self.party(role);
+        };
+        let mut party = Party::default();
+        for (key, text) in members {
+            let field = match key.strip_prefix(role.word()) {
+                Some("_account") => &mut party.account_number,
+                Some("_agent") => &mut party.bank,
+                _ => continue,
+            };
+            *field = (!text.trim().is_empty()).then(|| text.to_owned());
+        }
+        party
+    }
+
     /// The party as this text alone states it.
     #[must_use]
     pub fn party(&self, role: Role) -> Party {
@@ -136,6 +154,12 @@ mod tests {
                     );
                     for role in [Role::Debtor, Role::Creditor] {
                         assert_eq!(stated.party(role), Fields::parse(bytes).party(role), "{text}");
+                        let account = |party: Party| (party.account_number, party.bank);
+                        assert_eq!(
+                            account(stated.account_of(role)),
+                            account(stated.party(role)),
+                            "{text}"
+                        );
                     }
                 }
             }

@@ -6,17 +6,35 @@ use jiff::civil::{Date, Time, date};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
 use ledger::TimestampNs;
+use serde::{Deserialize, Serialize};
 
 /// German payment software uses this date to mean "execute immediately".
 pub(crate) const IMMEDIATE_DATE: Date = date(1999, 1, 1);
 
 /// A date as written in a file, with an optional time of day.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatedTime {
     pub date: Date,
     pub time: Option<Time>,
     /// The UTC offset of `time`. If absent, the bank's time zone applies.
+    #[serde(with = "offset_seconds")]
     pub offset: Option<Offset>,
+}
+
+mod offset_seconds {
+    use jiff::tz::Offset;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+
+    pub fn serialize<S: Serializer>(offset: &Option<Offset>, serializer: S) -> Result<S::Ok, S::Error> {
+        offset.map(Offset::seconds).serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Offset>, D::Error> {
+        Option::deserialize(deserializer)?
+            .map(Offset::from_seconds)
+            .transpose()
+            .map_err(Error::custom)
+    }
 }
 
 impl From<Date> for StatedTime {

@@ -141,12 +141,13 @@ impl Mapping {
     pub(crate) fn with_directory(&self, directory: Directory) -> Self {
         let mut mapping = self.clone();
         mapping.directory = directory;
+        mapping.ids = crate::ids::IdCache::enabled();
         mapping
     }
 
     /// The id of the account that one of the file's numbers names.
     pub(crate) fn own_account_id(&self, account: &AccountRef, currency: &str) -> AccountId {
-        let derived = account_id(AccountKind::Own, account, currency);
+        let derived = self.ids.account_id(AccountKind::Own, account, currency);
         match self.directory.get(&derived) {
             Some(NumberState::Assigned(id)) => *id,
             _ => derived,

@@ -9,10 +9,11 @@ mod normalize;
 pub use iban::{make_iban, parse_iban};
 pub(crate) use normalize::normalize_char;
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// An account identifier as given in a payment.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AccountRef {
     /// An IBAN in electronic format: upper case, no spaces, valid check digits.
     Iban(String),

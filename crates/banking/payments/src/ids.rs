@@ -5,6 +5,10 @@
 use crate::AccountRef;
 use aws_lc_rs::digest::SHA256;
 use ledger::{AccountId, TransferId};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const CACHED_IDS_MAX: usize = 4_096;
 
 /// The purpose of an account. It is part of the account id, so that no external identifier can refer to one
 /// of the bank's clearing or equity accounts.
@@ -38,42 +42,93 @@ impl AccountKind {
     }
 }
 
-/// SHA-256 over a domain and its parts, each prefixed with its length as four big-endian bytes.
-fn digest(domain: &str, parts: &[&str]) -> [u8; 32] {
-    let mut bytes = Vec::with_capacity(128);
-    for part in std::iter::once(&domain).chain(parts) {
+/// What is hashed: a domain and its parts, each prefixed with its length as four big-endian bytes.
+fn encode(domain: &str, parts: &[&str]) -> Vec<u8> {
+    let parts = std::iter::once(&domain).chain(parts);
+    let mut bytes = Vec::with_capacity(parts.clone().map(|it| 4 + it.len()).sum());
+    for part in parts {
         bytes.extend((part.len() as u32).to_be_bytes());
         bytes.extend_from_slice(part.as_bytes());
     }
-    let mut out = [0; 32];
-    out.copy_from_slice(aws_lc_rs::digest::digest(&SHA256, &bytes).as_ref());
-    out
+    bytes
+}
+
+fn digest(domain: &str, parts: &[&str]) -> [u8; 32] {
+    aws_lc_rs::digest::digest(&SHA256, &encode(domain, parts))
+        .as_ref()
+        .as_chunks()
+        .0[0]
 }
 
 /// The first 16 bytes of the digest, big-endian. Never 0 or the maximum, which are not valid ids.
+fn id_from(digest: [u8; 32]) -> u128 {
+    u128::from_be_bytes(digest.as_chunks().0[0]).clamp(1, u128::MAX - 1)
+}
+
 fn id128(domain: &str, parts: &[&str]) -> u128 {
-    let bytes = digest(domain, parts);
-    let mut head = [0; 16];
-    head.copy_from_slice(&bytes[..16]);
-    u128::from_be_bytes(head).clamp(1, u128::MAX - 1)
+    id_from(digest(domain, parts))
+}
+
+fn account_parts<'a>(kind: AccountKind, account: &'a AccountRef, currency: &'a str) -> [&'a str; 4] {
+    [kind.scheme(), account.scheme(), account.id(), currency]
 }
 
 /// The id of the ledger account for an identifier and a currency.
 #[must_use]
 pub fn account_id(kind: AccountKind, account: &AccountRef, currency: &str) -> AccountId {
-    AccountId(id128(
-        "account",
-        &[kind.scheme(), account.scheme(), account.id(), currency],
-    ))
+    IdCache::default().account_id(kind, account, currency)
+}
+
+/// Like [`account_id`] for each identifier, but faster.
+#[must_use]
+pub fn account_ids(kind: AccountKind, accounts: &[AccountRef], currency: &str) -> Vec<AccountId> {
+    let encoded: Vec<_> = accounts
+        .iter()
+        .map(|it| encode("account", &account_parts(kind, it, currency)))
+        .collect();
+    let digests = batch_hash::sha256_each(&Vec::from_iter(encoded.iter().map(|it| [&it[..], &[]])));
+    digests.into_iter().map(|it| AccountId(id_from(it))).collect()
 }
 
 /// The `user_data_128` shared by an identifier's accounts in all currencies.
 #[must_use]
 pub fn account_reference(kind: AccountKind, account: &AccountRef) -> u128 {
-    id128(
-        "account-reference",
-        &[kind.scheme(), account.scheme(), account.id()],
-    )
+    IdCache::default().account_reference(kind, account)
+}
+
+/// The ids of recent accounts, because most rows of a file share their debtor and clearing account. The default caches nothing.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct IdCache(Option<Arc<Mutex<IdsByInput>>>);
+
+type IdsByInput = HashMap<Vec<u8>, u128>;
+
+impl IdCache {
+    pub(crate) fn enabled() -> Self {
+        Self(Some(Arc::default()))
+    }
+
+    fn id128(&self, domain: &str, parts: &[&str]) -> u128 {
+        let Some(ids) = &self.0 else {
+            return id128(domain, parts);
+        };
+        let mut ids = ids.lock().unwrap_or_else(PoisonError::into_inner);
+        if ids.len() == CACHED_IDS_MAX {
+            ids.clear();
+        }
+        *ids.entry(encode(domain, parts))
+            .or_insert_with(|| id128(domain, parts))
+    }
+
+    pub(crate) fn account_id(&self, kind: AccountKind, account: &AccountRef, currency: &str) -> AccountId {
+        AccountId(self.id128("account", &account_parts(kind, account, currency)))
+    }
+
+    pub(crate) fn account_reference(&self, kind: AccountKind, account: &AccountRef) -> u128 {
+        self.id128(
+            "account-reference",
+            &[kind.scheme(), account.scheme(), account.id()],
+        )
+    }
 }
 
 /// The id of a payment's transfer.

@@ -19,6 +19,7 @@ use crate::findings::Findings;
 use crate::fingerprint::Fingerprint;
 use crate::mapping::{DuplicatePolicy, Mapping};
 use crate::outline::FileOutline;
+use crate::parsed_file::ParsedOnce;
 use crate::port::{LedgerPort, METADATA_BYTES_PER_CALL_MAX};
 use crate::progress::{Progress, Stage};
 use crate::report::{BatchReport, ImportReport, PaymentReport};
@@ -158,6 +159,7 @@ pub fn import_file(
     progress: &mut dyn FnMut(Progress),
     sink: &mut dyn ReportSink,
 ) -> Result<ImportReport, ImportFailure> {
+    let file = &mut ParsedOnce::new(file);
     let calendar = Calendar::new(mapping, options.now);
     let mut directory = DirectoryReader::new(&mut *port);
     let mut outline = FileOutline::read(mapping, &calendar, file, Some(&mut directory))?;

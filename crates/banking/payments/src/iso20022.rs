@@ -217,14 +217,22 @@ pub(crate) fn is_uetr(text: &str) -> bool {
 
 /// Formats a number in base 36. 128 bits take at most 25 characters, which fits a 35-character identifier.
 pub(crate) fn base36(mut number: u128) -> String {
-    let mut digits = Vec::new();
-    loop {
-        digits.push(char::from_digit((number % 36) as u32, 36).unwrap_or('0'));
-        number /= 36;
-        if number == 0 {
-            return digits.iter().rev().collect();
+    // Dividing 128 bits is slow, so the number is first cut into pieces of 12 digits.
+    const PIECE: u128 = 36_u128.pow(12);
+    let mut digits = [b'0'; 36];
+    for digits in digits.rchunks_mut(12) {
+        let mut piece = (number % PIECE) as u64;
+        number /= PIECE;
+        for digit in digits.iter_mut().rev() {
+            *digit = b"0123456789abcdefghijklmnopqrstuvwxyz"[(piece % 36) as usize];
+            piece /= 36;
         }
     }
+    let first = digits
+        .iter()
+        .position(|it| *it != b'0')
+        .unwrap_or(digits.len() - 1);
+    String::from_utf8_lossy(&digits[first..]).into_owned()
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ mod opening;
 mod outline;
 mod pain001;
 mod pain002;
+mod parsed_file;
 mod plan;
 mod port;
 mod postal_address;
@@ -72,7 +73,9 @@ pub use dry_run::DryRun;
 pub use error::{LocatedError, PaymentsError, PortError};
 pub use fuzz::{fuzz_csv, fuzz_mapping, fuzz_pain001, fuzz_payments};
 pub use identifiers::{AccountRef, IdentError, make_iban, parse_bic, parse_iban, primary_bic, same_bank};
-pub use ids::{AccountKind, account_id, account_reference, file_reference, payment_reference, transfer_id};
+pub use ids::{
+    AccountKind, account_id, account_ids, account_reference, file_reference, payment_reference, transfer_id,
+};
 pub use import::{
     FuturePaymentPolicy, ImportFailure, ImportOptions, ReportSink, import_collecting, import_file,
 };

@@ -63,6 +63,8 @@ pub struct Mapping {
     overdraft_accounts: BTreeSet<AccountRef>,
     /// Empty, except during an import.
     pub(crate) directory: crate::directory::Directory,
+    /// Enabled only during an import, so that no number outlives it.
+    pub(crate) ids: ids::IdCache,
 }
 
 /// The ledger account that an identifier maps to.
@@ -127,6 +129,7 @@ impl Mapping {
             currencies,
             overdraft_accounts,
             directory: Default::default(),
+            ids: Default::default(),
         })
     }
 
@@ -288,7 +291,7 @@ impl Mapping {
         }
         Ok(self.apply_directory(MappedAccount {
             opened_by_payments: rule.opened_by_payments,
-            ..new_mapped_account(AccountKind::Own, account, currency, rule.code, flags)
+            ..new_mapped_account(&self.ids, AccountKind::Own, account, currency, rule.code, flags)
         }))
     }
 
@@ -349,6 +352,7 @@ impl Mapping {
             id: opening.account.clone(),
         };
         new_mapped_account(
+            &self.ids,
             AccountKind::Opening,
             &account,
             currency,
@@ -375,6 +379,7 @@ impl Mapping {
             id: rule.account.clone(),
         };
         new_mapped_account(
+            &self.ids,
             AccountKind::Clearing,
             &account,
             currency,
@@ -441,6 +446,7 @@ fn account_flags(names: &[file::FlagName]) -> AccountFlags {
 }
 
 fn new_mapped_account(
+    ids: &ids::IdCache,
     kind: AccountKind,
     account: &AccountRef,
     currency: &Currency,
@@ -455,8 +461,8 @@ fn new_mapped_account(
         json_string(&currency.code)
     );
     let ledger_account = Account {
-        id: ids::account_id(kind, account, &currency.code),
-        user_data_128: ids::account_reference(kind, account),
+        id: ids.account_id(kind, account, &currency.code),
+        user_data_128: ids.account_reference(kind, account),
         user_data_32: kind as u32,
         ledger: currency.ledger,
         code: Code(code),

@@ -4,6 +4,7 @@ use crate::calendar::{Calendar, StatedTime};
 use crate::identifiers::AccountRef;
 use crate::money::Decimal;
 use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
 
 /// A supported pain.001 version: 001.03 to 001.13, or one of the two German variants of 001.03.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -134,7 +135,7 @@ impl Initiation {
 }
 
 /// The count and control sum declared in a header. Both are optional.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeclaredTotals {
     /// `NbOfTxs`.
     pub count: Option<u64>,
@@ -147,7 +148,7 @@ pub struct DeclaredTotals {
 }
 
 /// A person or company that takes part in a payment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
     /// `Nm`.
     pub name: Option<String>,
@@ -158,11 +159,11 @@ pub struct Party {
     /// The parts of `PstlAdr` that can name a party.
     pub address_lines: Vec<String>,
     /// Every part of `PstlAdr` in the file's order, each with its key in the metadata.
-    pub postal_address: Vec<(&'static str, String)>,
+    pub postal_address: Vec<(String, String)>,
 }
 
 /// A bank, which ISO 20022 calls an agent.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Agent {
     /// `BIC` or `BICFI`, validated and in upper case.
     pub bic: Option<String>,
@@ -173,7 +174,7 @@ pub struct Agent {
 }
 
 /// An account as given in a payment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatedAccount {
     /// `None` if missing or invalid. An invalid account also produces an issue.
     pub account: Option<AccountRef>,
@@ -184,7 +185,7 @@ pub struct StatedAccount {
 }
 
 /// An alias for an account.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proxy {
     /// `Tp`: `TELE`, `EMAL` and the like.
     pub kind: Option<String>,
@@ -193,7 +194,7 @@ pub struct Proxy {
 }
 
 /// `CdtrRefInf`: the creditor's reference, used to match invoices automatically.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreditorReference {
     /// `Tp/CdOrPrtry`: `SCOR`, `QRR` and the like.
     pub kind: Option<String>,
@@ -204,7 +205,7 @@ pub struct CreditorReference {
 }
 
 /// `Strd` with `RfrdDocInf` or `RfrdDocAmt`: a document that the payment settles, such as an invoice.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettledDocument {
     /// `RfrdDocInf/Nb`; several are joined by commas.
     pub number: Option<String>,
@@ -215,7 +216,7 @@ pub struct SettledDocument {
 }
 
 /// `PmtInf`: payments of one debtor.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
     /// The line on which the batch starts.
     pub line: u64,
@@ -267,7 +268,7 @@ impl Batch {
 }
 
 /// `CdtTrfTxInf`: one payment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
     /// The line on which the payment starts.
     pub line: u64,
@@ -308,7 +309,7 @@ pub struct Payment {
 }
 
 /// A problem that prevents a payment, batch or file from being booked.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Issue {
     /// The line number, from 1; 0 if no specific line applies.
     pub line: u64,
@@ -321,7 +322,7 @@ pub struct Issue {
 }
 
 /// Why a payment is rejected, as an ISO 20022 external status reason code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Reason {
     /// AC01: the account number is malformed.
     IncorrectAccountNumber,

@@ -3,6 +3,7 @@
 //! This module must not use floating point, round, or guess a separator.
 
 use ledger::Amount;
+use serde::{Deserialize, Serialize};
 
 /// Why a text is not a valid amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,7 +51,7 @@ pub enum AmountError {
 const DIGITS_MAX: usize = 30;
 
 /// An exact non-negative decimal: `digits` × 10^−`decimals`.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Decimal {
     digits: u128,
     decimals: u8,
@@ -58,7 +59,7 @@ pub struct Decimal {
 }
 
 /// How to treat decimals beyond the currency's scale, once the currency is known.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 enum ExcessDecimals {
     /// They are an error.
     #[default]

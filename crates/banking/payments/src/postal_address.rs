@@ -28,7 +28,9 @@ pub(crate) fn read(cursor: &mut Cursor<'_>, party: &mut Party) -> Result<(), Pay
             party.address_lines.push(text.clone());
         }
         let known = PARTS.iter().find(|(name, _)| *name == element);
-        party.postal_address.extend(known.map(|(_, key)| (*key, text)));
+        party
+            .postal_address
+            .extend(known.map(|(_, key)| ((*key).to_owned(), text)));
     })
 }
 

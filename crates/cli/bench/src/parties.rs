@@ -86,13 +86,23 @@ pub fn metadata(debtor: u64, creditor: u64, outside: Option<(&str, u64)>, invoic
     )
 }
 
+/// The last `N` decimal digits.
+pub fn digits<const N: usize>(mut number: u64) -> String {
+    let mut text = [b'0'; N];
+    for digit in text.iter_mut().rev() {
+        *digit += (number % 10) as u8;
+        number /= 10;
+    }
+    String::from_utf8(text.into()).expect("digits are ASCII")
+}
+
 pub fn dutch_iban(bank: &str, number: u64) -> String {
     let letters = bank
         .bytes()
         .fold(0, |digits, letter| digits * 100 + u64::from(letter - b'A') + 10);
     // 232100 stands for "NL00".
     let remainder = ((letters * 10_000_000_000 + number) % 97 * 1_000_000 + 232_100) % 97;
-    format!("NL{:02}{bank}{number:010}", 98 - remainder)
+    ["NL", &digits::<2>(98 - remainder), bank, &digits::<10>(number)].concat()
 }
 
 /// The sanctions list, as CSV.

@@ -49,6 +49,8 @@ enum Variant {
     Remittance,
     /// A list is imported as the reported half begins.
     ListUpdate,
+    /// In place of the second half, up to 10,000 payments are sent one at a time, in turns with bare transfers.
+    Single,
 }
 
 impl RealPaymentArgs {
@@ -96,7 +98,12 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
             updater.post_file("/v1/screening/lists?name=update", sanctions_list(10).as_bytes())
         })
     });
-    let mut outcome = send(&bench, &population, 1, payments.div_ceil(2)).await?;
+    let mut outcome = match options.variant {
+        Some(Variant::Single) => {
+            send_singly(&mut bench, &population, payments.div_ceil(2).min(10_000)).await?
+        }
+        _ => send(&bench, &population, 1, payments.div_ceil(2)).await?,
+    };
     let sent_after = bench.started_at.elapsed();
     if let Some(update) = update {
         update.await??;
@@ -232,6 +239,43 @@ async fn send(
     };
     let bar = progress_bar(transfers, if half == 0 { "first half" } else { "second half" });
     stream::closed_loop(endpoint, load, traffic, Arc::new(move |count| bar.inc(count))).await
+}
+
+/// Returns the result of the real payments, and reports the latency of bare transfers between the same accounts.
+async fn send_singly(
+    bench: &mut Bench<'_>,
+    population: &Arc<Population>,
+    transfers: u64,
+) -> Result<LoadResult> {
+    const TURNS: u64 = 20;
+    let load = ClosedLoop {
+        streams: 1,
+        max_in_flight: 1,
+        batch_size: 1,
+        transfers: transfers.div_ceil(TURNS),
+    };
+    let populations = [population.clone(), Arc::new(population.without_text())];
+    let mut results = [LoadResult::default(), LoadResult::default()];
+    for turn in 0..2 * TURNS {
+        let kind = turn as usize % 2;
+        let traffic = |_| {
+            bench
+                .args
+                .traffic(
+                    STREAMS as u64 + turn,
+                    AccountDistribution::Uniform,
+                    IdOrder::Random,
+                )
+                .with_population(populations[kind].clone())
+        };
+        results[kind]
+            .merge(stream::closed_loop(bench.server.endpoint(), load, traffic, Arc::new(drop)).await?);
+    }
+    let [real, bare] = results;
+    ensure!(bare.errors == 0, "{} bare transfers failed", bare.errors);
+    bench.add_result("bare_p50_us", bare.latencies.percentiles().p50_us);
+    bench.add_result("bare_p99_us", bare.latencies.percentiles().p99_us);
+    Ok(real)
 }
 
 fn metric(metrics: &str, name: &str) -> Option<f64> {

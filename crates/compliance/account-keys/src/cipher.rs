@@ -6,7 +6,7 @@
 //! once any account's key is destroyed.
 
 use crate::KeySet;
-use aws_lc_rs::{digest, hmac};
+use batch_hash::{HmacKey, sha256_each};
 use storage::{DataKey, KeyError, KeyId, NONCE_BYTES, Nonce, TAG_BYTES};
 
 const NONCE_AT: usize = 4;
@@ -50,10 +50,18 @@ impl<'a> Header<'a> {
     }
 }
 
+/// A text with the accounts to which it belongs.
+pub struct AccountText<'a> {
+    /// From 1 to [`ACCOUNTS_MAX`] ids.
+    pub accounts: &'a [u128],
+    /// What is encrypted.
+    pub plaintext: &'a [u8],
+}
+
 /// The subkeys of one data key.
 pub struct AccountCipher {
     derivation_key: DataKey,
-    nonce_key: hmac::Key,
+    nonce_key: HmacKey,
 }
 
 impl AccountCipher {
@@ -62,54 +70,62 @@ impl AccountCipher {
     pub fn new(data_key: &DataKey) -> Self {
         Self {
             derivation_key: data_key.derive(b"account text encryption"),
-            nonce_key: hmac::Key::new(hmac::HMAC_SHA256, data_key.derive(b"account text nonce").reveal()),
+            nonce_key: HmacKey::new(data_key.derive(b"account text nonce").reveal()),
         }
     }
 
-    /// The hash of all secrets, each of which has a fixed length.
-    fn key(&self, set: &KeySet, accounts: impl Iterator<Item = u128>) -> Option<DataKey> {
-        let (mut secrets, mut length) = ([0; 32 + 16 * ACCOUNTS_MAX], 32);
-        secrets[..length].copy_from_slice(self.derivation_key.reveal());
-        for account in accounts {
-            secrets[length..][..16].copy_from_slice(&set.key(account)?);
-            length += 16;
-        }
-        let hash = digest::digest(&digest::SHA256, &secrets[..length]);
-        Some(DataKey::new(
-            self.derivation_key.id(),
-            hash.as_ref().as_chunks().0[0],
-        ))
+    /// For each list of accounts, the hash of all secrets, each of which has a fixed length.
+    fn keys(&self, set: &KeySet, lists: &[&[u128]]) -> Vec<Option<[u8; 32]>> {
+        let seeds = set.keys(&lists.concat());
+        let bytes: Vec<_> = seeds.iter().map(|it| it.unwrap_or_default()).collect();
+        let ranges = lists.iter().scan(0, |end, list| {
+            *end += list.len();
+            Some(*end - list.len()..*end)
+        });
+        let secrets = ranges
+            .clone()
+            .map(|it| [self.derivation_key.reveal(), bytes[it].as_flattened()]);
+        let hashes = sha256_each(&Vec::from_iter(secrets));
+        ranges
+            .zip(hashes)
+            .map(|(it, hash)| seeds[it].iter().all(Option::is_some).then_some(hash))
+            .collect()
     }
 
-    /// Returns `None` if the key of any account is destroyed.
+    /// Returns `None` for a text if the key of any of its accounts is destroyed.
     ///
     /// # Panics
-    /// Unless there are 1 to [`ACCOUNTS_MAX`] accounts.
+    /// Unless each text has 1 to [`ACCOUNTS_MAX`] accounts.
     #[must_use]
-    pub fn encrypt(
-        &self,
-        set: &KeySet,
-        accounts: impl ExactSizeIterator<Item = u128> + Clone,
-        plaintext: &[u8],
-    ) -> Option<Vec<u8>> {
+    pub fn encrypt_each(&self, set: &KeySet, texts: &[AccountText<'_>]) -> Vec<Option<Vec<u8>>> {
+        let keys = self.keys(set, &Vec::from_iter(texts.iter().map(|it| it.accounts)));
+        let keyed_texts = keys.iter().zip(texts);
+        let messages = keyed_texts
+            .clone()
+            .map(|(key, text)| [key.as_slice().as_flattened(), text.plaintext]);
+        let macs = self.nonce_key.sign_each(&Vec::from_iter(messages));
+        keyed_texts
+            .zip(macs)
+            .map(|((key, text), mac)| key.map(|key| self.seal(set, key, mac.as_chunks().0[0], text)))
+            .collect()
+    }
+
+    fn seal(&self, set: &KeySet, key: [u8; 32], nonce: Nonce, text: &AccountText<'_>) -> Vec<u8> {
+        let AccountText { accounts, plaintext } = *text;
         assert!((1..=ACCOUNTS_MAX).contains(&accounts.len()));
-        let key = self.key(set, accounts.clone())?;
-        let mut mac = hmac::Context::with_key(&self.nonce_key);
-        mac.update(key.reveal());
-        mac.update(plaintext);
-        let nonce: Nonce = mac.sign().as_ref().as_chunks().0[0];
+        let key = DataKey::new(self.derivation_key.id(), key);
         let text_at = ACCOUNTS_AT + 16 * accounts.len();
         let mut encrypted = Vec::with_capacity(text_at + plaintext.len());
         encrypted.resize(KEYS_AT, 0);
         encrypted.extend(key.id().0.to_le_bytes());
         encrypted.extend(set.id().to_le_bytes());
         encrypted.push(accounts.len() as u8);
-        accounts.for_each(|id| encrypted.extend(id.to_le_bytes()));
+        accounts.iter().for_each(|id| encrypted.extend(id.to_le_bytes()));
         encrypted.extend_from_slice(plaintext);
         let tag = key.encrypt(nonce, &[], &mut encrypted[text_at..]);
         encrypted[NONCE_AT..TAG_AT].copy_from_slice(&nonce);
         encrypted[TAG_AT..KEYS_AT].copy_from_slice(&tag);
-        Some(encrypted)
+        encrypted
     }
 
     /// Returns `None` if the key of any account is destroyed.
@@ -118,9 +134,10 @@ impl AccountCipher {
     /// [`KeyError::Authentication`] if the ciphertext was modified, or needs other keys.
     pub fn decrypt(&self, set: &KeySet, encrypted: &[u8]) -> Result<Option<Vec<u8>>, KeyError> {
         let header = Header::parse(encrypted).ok_or(KeyError::Authentication(0))?;
-        let Some(key) = self.key(set, header.accounts()) else {
+        let Some(key) = self.keys(set, &[&Vec::from_iter(header.accounts())])[0] else {
             return Ok(None);
         };
+        let key = DataKey::new(self.derivation_key.id(), key);
         let nonce = encrypted[NONCE_AT..].as_chunks().0[0];
         let mut plaintext = encrypted[ACCOUNTS_AT + 16 * header.accounts.len()..].to_vec();
         key.decrypt(nonce, &[], &mut plaintext, &encrypted[TAG_AT..].as_chunks().0[0])?;
@@ -140,9 +157,14 @@ mod tests {
         let [cipher, other_cipher] =
             [7, 8].map(|byte| AccountCipher::new(&DataKey::new(KeyId(1), [byte; 32])));
         let pairs = [[1, 2], [2, 1], [1, 1], [2, 3]];
-        let encrypted = pairs.map(|pair| cipher.encrypt(&set, pair.into_iter(), b"Anna").unwrap());
+        let text = |accounts| AccountText {
+            accounts,
+            plaintext: b"Anna",
+        };
+        let encrypted = cipher.encrypt_each(&set, &pairs.each_ref().map(|pair| text(&pair[..])));
+        let encrypted: Vec<_> = encrypted.into_iter().flatten().collect();
         assert_eq!(
-            cipher.encrypt(&set, [1, 2].into_iter(), b"Anna").unwrap(),
+            cipher.encrypt_each(&set, &[text(&[1, 2])]).remove(0).unwrap(),
             encrypted[0]
         );
         assert_ne!(encrypted[0][NONCE_AT..TAG_AT], encrypted[1][NONCE_AT..TAG_AT]);
@@ -150,6 +172,8 @@ mod tests {
         set.destroy(&[1], &[], None, usize::MAX).unwrap();
         let decrypted = encrypted.map(|it| cipher.decrypt(&set, &it).unwrap());
         assert_eq!(decrypted, [None, None, None, Some(b"Anna".to_vec())]);
-        assert_eq!(cipher.encrypt(&set, [3, 2, 1].into_iter(), b"Anna"), None);
+        let mixed = cipher.encrypt_each(&set, &[text(&[3, 2, 1]), text(&[9])]);
+        assert_eq!(mixed[0], None);
+        assert_eq!(mixed[1..], cipher.encrypt_each(&set, &[text(&[9])]));
     }
 }

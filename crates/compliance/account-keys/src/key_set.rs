@@ -172,34 +172,38 @@ impl KeySet {
         self.trees[index].is_punctured(leaf)
     }
 
-    /// Brings the keys of a batch into the CPU's cache, with overlapping misses.
-    pub fn prefetch(&self, accounts: impl Iterator<Item = u128>) {
+    /// The key of each account, unless it is destroyed.
+    pub(crate) fn keys(&self, accounts: &[u128]) -> Vec<Option<Seed>> {
         let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);
-        for account in accounts {
-            std::hint::black_box(cache.get(&account).copied());
-        }
+        let cached: Vec<_> = accounts.iter().map(|id| cache.get(id).copied()).collect();
+        drop(cache);
+        let missing = accounts.iter().zip(&cached).filter(|(_, key)| key.is_none());
+        let missing: BTreeSet<u128> = missing.map(|(id, _)| *id).collect();
+        metrics::Cache::AccountKeys.count_many(accounts.len() - missing.len(), missing.len());
+        let derived = if missing.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.derive_and_cache(missing)
+        };
+        accounts
+            .iter()
+            .zip(cached)
+            .map(|(id, key)| key.unwrap_or_else(|| derived[id]))
+            .collect()
     }
 
-    pub(crate) fn key(&self, account: u128) -> Option<Seed> {
-        let cached = self
-            .cache
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&account)
-            .copied();
-        if let Some(key) = metrics::Cache::AccountKeys.count(cached) {
-            return key;
-        }
-        let (index, leaf) = self.locate(account);
-        let key = self.trees[index].derive(leaf);
+    fn derive_and_cache(&self, accounts: BTreeSet<u128>) -> BTreeMap<u128, Option<Seed>> {
+        let leaves = accounts.iter().map(|id| self.locate(*id));
+        let leaves: Vec<_> = leaves.map(|(index, leaf)| (&self.trees[index], leaf)).collect();
+        let derived: BTreeMap<_, _> = accounts.into_iter().zip(Tree::derive_each(&leaves)).collect();
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.len() >= CACHED_KEYS_MAX {
             // A seed is random, so this evicts a random quarter.
-            let victims = leaf as u8 % 4;
+            let victims = random::<1>()[0] % 4;
             cache.retain(|_, seed| seed.is_some_and(|it| it[0] % 4 != victims));
         }
-        cache.insert(account, key);
-        key
+        cache.extend(&derived);
+        derived
     }
 }
 

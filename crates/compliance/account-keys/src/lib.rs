@@ -16,7 +16,7 @@ mod objects;
 mod store;
 mod tree;
 
-pub use cipher::{ACCOUNTS_MAX, AccountCipher, Header, UNREADABLE};
+pub use cipher::{ACCOUNTS_MAX, AccountCipher, AccountText, Header, UNREADABLE};
 pub use key_set::KeySet;
 pub use loaded::AccountKeys;
 pub use store::{CredentialState, DirectoryStore, KeyStore, StoreError};

@@ -4,7 +4,7 @@
 //! subtrees. To puncture a leaf, its root is replaced with the siblings along the path to it, from which every other
 //! leaf can still be derived.
 
-use aws_lc_rs::digest::{SHA256, digest};
+use batch_hash::{Digest, sha256_each};
 use std::ops::Range;
 
 /// A tree has 2^56 leaves.
@@ -27,13 +27,13 @@ impl Subtree {
         self.first_leaf + (1 << self.height)
     }
 
-    /// The child that contains the leaf, and its sibling.
-    fn split(&self, leaf: u64) -> (Self, Self) {
-        let (hash, height) = (digest(&SHA256, &self.seed), self.height - 1);
+    /// The child that contains the leaf, and its sibling. `hash` is that of the seed.
+    fn split(&self, hash: &Digest, leaf: u64) -> (Self, Self) {
+        let height = self.height - 1;
         let child = |side: u64| Self {
             first_leaf: self.first_leaf + (side << height),
             height,
-            seed: hash.as_ref().as_chunks().0[side as usize],
+            seed: hash.as_chunks().0[side as usize],
         };
         let side = leaf >> height & 1;
         (child(side), child(1 - side))
@@ -62,13 +62,25 @@ impl Tree {
         self.position(leaf).is_none()
     }
 
-    /// The leaf's seed, unless it is punctured.
-    pub(crate) fn derive(&self, leaf: u64) -> Option<Seed> {
-        let mut node = self.0[self.position(leaf)?];
-        while node.height > 0 {
-            node = node.split(leaf).0;
+    /// The seed of each tree's leaf, unless it is punctured. The paths are hashed side by side.
+    pub(crate) fn derive_each(leaves: &[(&Self, u64)]) -> Vec<Option<Seed>> {
+        let root = |&(tree, leaf): &(&Self, u64)| Some((tree.0[tree.position(leaf)?], leaf));
+        let mut paths: Vec<_> = leaves.iter().map(root).collect();
+        for height in (1..=HEIGHT).rev() {
+            let nodes = paths.iter().flatten().filter(|(node, _)| node.height == height);
+            let hashes = sha256_each(&Vec::from_iter(nodes.map(|(node, _)| [&node.seed[..], &[]])));
+            let nodes = paths
+                .iter_mut()
+                .flatten()
+                .filter(|(node, _)| node.height == height);
+            for ((node, leaf), hash) in nodes.zip(&hashes) {
+                *node = node.split(hash, *leaf).0;
+            }
         }
-        Some(node.seed)
+        paths
+            .into_iter()
+            .map(|path| path.map(|(node, _)| node.seed))
+            .collect()
     }
 
     /// Returns false if the leaf was already punctured.
@@ -78,7 +90,7 @@ impl Tree {
         };
         let (mut node, mut siblings) = (self.0[index], Vec::new());
         while node.height > 0 {
-            let (child, sibling) = node.split(leaf);
+            let (child, sibling) = node.split(&sha256_each(&[[&node.seed, &[]]])[0], leaf);
             siblings.push(sibling);
             node = child;
         }
@@ -164,8 +176,8 @@ mod tests {
             let bytes = encoded(&tree);
             tree = Tree::decode(ALL_LEAVES, &bytes).unwrap();
             for (other_index, other) in leaves.iter().enumerate() {
-                let expected = intact.derive(*other).filter(|_| other_index > index);
-                assert_eq!(tree.derive(*other), expected);
+                let expected = Tree::derive_each(&[(&intact, *other)])[0].filter(|_| other_index > index);
+                assert_eq!(Tree::derive_each(&[(&tree, *other)])[0], expected);
             }
             let descend = |node: &Subtree| (node.height > 0).then(|| node.split(*leaf).0);
             for node in std::iter::successors(Some(intact.0[0]), descend) {

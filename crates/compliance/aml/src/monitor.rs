@@ -6,6 +6,7 @@
 mod cases;
 mod cycle;
 mod pass_through;
+mod rare;
 mod sum;
 mod window;
 
@@ -228,7 +229,7 @@ impl Monitor {
         // The search for a cycle has already considered all of its members.
         let is_due = rule == Rule::Cycle || !account.is_reported(rule, self.starts[rule as usize]);
         if is_due {
-            account.reported[rule as usize] = *self.evidence.last()?;
+            account.reported.make_mut()[rule as usize] = *self.evidence.last()?;
         }
         let is_admitted = match &mut self.cases {
             Some(cases) => cases.admit(&self.window, rule, subject, first, &self.evidence),
@@ -249,7 +250,7 @@ impl Monitor {
         if !account.is_customer() {
             return None;
         }
-        let sum = &mut account.flow_mut(direction).sum;
+        let sum = account.flow_mut(direction).sum.make_mut();
         sum.forget_before(self.starts[Rule::Sum as usize]);
         if !sum.add(sequence, payment.amount, threshold) {
             return None;
@@ -289,7 +290,7 @@ impl Monitor {
         if !account.is_customer() {
             return None;
         }
-        let latest = &mut account.flow_mut(direction).near_threshold;
+        let latest = account.flow_mut(direction).near_threshold.make_mut();
         push_bounded(latest, sequence, rule.min_payments);
         if latest.len() < rule.min_payments as usize || latest[0] < start {
             return None;
@@ -384,7 +385,7 @@ impl Monitor {
         };
         for &hop in &evidence {
             let member = self.window.entry(hop).payer;
-            let reported = &mut self.window.account_mut(member).reported[Rule::Cycle as usize];
+            let reported = &mut self.window.account_mut(member).reported.make_mut()[Rule::Cycle as usize];
             *reported = hop.max(*reported);
         }
         self.window.account_mut(origin).has_cycle_case = self.cases.is_some();

@@ -30,6 +30,12 @@ pub fn contains(text: &str) -> bool {
     text.len() >= number::DIGITS_MIN && fold::with_ascii(text.as_bytes(), Escapes::None, scan::contains)
 }
 
+/// A quick test that is false only if no part of the text [`contains`] a card number.
+#[must_use]
+pub fn may_contain(text: &str) -> bool {
+    fold::may_hold_card(text.as_bytes())
+}
+
 /// Replaces each card number, and the track data that follows it, with [`REDACTED`]. Borrows the text if it
 /// contains none.
 #[must_use]

@@ -64,7 +64,6 @@ impl LiveMonitor {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
             self.learn_case(compliance, &case);
         }
-        self.monitor.cases().vacancies = compliance.room_for_patterns();
         let mut alerts = Vec::new();
         for group in page.chunks(PREFETCHED_PAYMENTS) {
             self.monitor
@@ -282,6 +281,8 @@ impl Service {
             let before = live.monitor.counters();
             // This state is newer than the page, so it has every closing that preceded one of its payments.
             let current = self.node.controls();
+            live.monitor.cases().vacancies =
+                current.compliance().room_for_patterns(self.node.rules_version());
             let (mut live, alerts) = compute(move || {
                 let alerts = live.observe(current.compliance(), page);
                 (live, alerts)

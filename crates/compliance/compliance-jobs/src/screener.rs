@@ -11,6 +11,7 @@ mod search;
 
 pub(crate) use lanes::Lanes;
 pub(crate) use loading::Tables;
+pub(crate) use scope::compact;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::{ListSummary, Target};

@@ -35,8 +35,9 @@ pub(crate) fn parse(text: &str) -> Option<String> {
 }
 
 fn is_code(text: &str) -> bool {
-    text.bytes()
-        .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit())
+    text.bytes().fold(true, |all, it| {
+        all & (it.is_ascii_uppercase() | it.is_ascii_digit())
+    })
 }
 
 pub(crate) fn is_bic(text: &str) -> bool {

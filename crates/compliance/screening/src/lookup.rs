@@ -1,7 +1,7 @@
 //! Screens a text according to what it is: a name, a BIC or account number, or an address line.
 
 use crate::identifier::{BIC_CHARS, canonical, is_bic, is_iban};
-use crate::matcher::separate;
+use crate::matcher::{is_alphabetic, is_alphanumeric, separate};
 use crate::{Entry, EntryKind, Hit, Index, Source};
 use foldhash::HashMap;
 use std::borrow::Cow;
@@ -93,9 +93,11 @@ impl Lookup {
             TextKind::Name => hits.extend(search_name(text)?),
             TextKind::Address => hits.extend(self.address_hits(index, text, threshold, search_name)?),
         }
-        hits.sort_by(|left, right| right.score.total_cmp(&left.score));
-        let mut seen = BTreeSet::new();
-        hits.retain(|hit| seen.insert((hit.source, hit.reference.clone())));
+        if hits.len() > 1 {
+            hits.sort_by(|left, right| right.score.total_cmp(&left.score));
+            let mut seen = BTreeSet::new();
+            hits.retain(|hit| seen.insert((hit.source, hit.reference.clone())));
+        }
         Some(hits)
     }
 
@@ -104,44 +106,43 @@ impl Lookup {
         if self.by_identifier.is_empty() {
             return hits;
         }
-        let without_scheme = text.rsplit_once(':').map(|(_, number)| number);
-        // A shorter word may be a house number or a postcode.
-        let words = text
-            .split(|it: char| !it.is_alphanumeric())
-            .flat_map(|word| {
-                // A label or a currency may be attached to a number.
-                let number = word.trim_matches(char::is_alphabetic);
-                [
-                    word,
-                    if number == word
-                        || self.listed_forms(&canonical(number)).next().is_none()
-                        || is_iban(word)
-                    {
-                        ""
-                    } else {
-                        number
-                    },
-                ]
-            })
-            .filter(|word| (BIC_CHARS..text.len()).contains(&word.len()));
-        let whole = canonical(text);
-        let parts = without_scheme
-            .into_iter()
-            .chain(words)
-            .map(|part| canonical(part));
-        let ibans = self.possible_ibans(&whole).map(Cow::from);
-        [Cow::from(&*whole)]
-            .into_iter()
-            .chain(parts)
-            .chain(ibans)
-            .for_each(|key| {
-                for (listed, positions) in self.listed_forms(&key) {
-                    for &(list, entry) in positions {
-                        let list = &index.lists()[list];
-                        hits.push(exact_hit(list.source, &list.entries[entry], listed));
-                    }
+        let mut look_up = |key: &str| {
+            for (listed, positions) in self.listed_forms(key) {
+                for &(list, entry) in positions {
+                    let list = &index.lists()[list];
+                    hits.push(exact_hit(list.source, &list.entries[entry], listed));
                 }
-            });
+            }
+        };
+        let whole = canonical(text);
+        look_up(&whole);
+        let is_one_word = matches!(whole, Cow::Borrowed(_));
+        if !is_one_word && let Some((_scheme, number)) = text.rsplit_once(':') {
+            look_up(&canonical(number));
+        }
+        // A shorter word may be a house number or a postcode.
+        let is_part = |word: &str| (BIC_CHARS..text.len()).contains(&word.len());
+        let mut look_up_word = |word: &str| {
+            if is_part(word) {
+                look_up(&canonical(word));
+            }
+            // A label or a currency may be attached to a number.
+            let number = word.trim_matches(is_alphabetic);
+            if number.len() < word.len() && is_part(number) {
+                let number = canonical(number);
+                if self.listed_forms(&number).next().is_some() && !is_iban(word) {
+                    look_up(&number);
+                }
+            }
+        };
+        match is_one_word {
+            true => look_up_word(text),
+            false => text
+                .split(|it| !is_alphanumeric(it))
+                .filter(|it| it.len() >= BIC_CHARS)
+                .for_each(look_up_word),
+        }
+        self.possible_ibans(&whole).for_each(look_up);
         hits
     }
 
@@ -155,9 +156,11 @@ impl Lookup {
 
     /// The parts of a canonical text that have the country and length of a listed IBAN, whatever surrounds them.
     fn possible_ibans<'a>(&self, text: &'a str) -> impl Iterator<Item = &'a str> {
-        let heads = text.as_bytes().windows(3).enumerate();
+        let heads = text.as_bytes().array_windows().enumerate();
         heads
-            .filter(|(_, head)| matches!(head, [b'A'..=b'Z', b'A'..=b'Z', b'0'..=b'9']))
+            .filter(|(_, [first, second, third])| {
+                first.is_ascii_uppercase() & second.is_ascii_uppercase() & third.is_ascii_digit()
+            })
             .flat_map(move |(start, head)| {
                 let country = [head[0], head[1]];
                 let lengths = self.iban_lengths.range((country, 0)..(country, text.len()));

@@ -89,7 +89,8 @@ impl Controls {
             }
             // Earlier rules apply the cap to rescreens too.
             Action::Compliance(ComplianceAction::Record(findings))
-                if rules_version < crate::REVIEWS_SINCE && !self.compliance.has_room_for(findings) =>
+                if rules_version < crate::REVIEWS_SINCE
+                    && !self.compliance.has_room_under(rules_version, findings) =>
             {
                 Some(Refusal::Compliance(ComplianceRefusal::TooManyCases))
             }

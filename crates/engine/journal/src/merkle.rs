@@ -39,20 +39,17 @@ impl LeafBoundaries {
     /// Computes the Merkle root of `body` with these leaf boundaries.
     pub(crate) fn root(&self, body: &[u8]) -> [u8; 32] {
         let mut tree = Tree::default();
-        let mut start = 0;
-        for &end in self.ends.iter().chain(std::iter::once(&body.len())) {
-            tree.push(hash_leaf(&body[start..end]));
-            start = end;
+        let starts = [0].into_iter().chain(self.ends.iter().copied());
+        let ends = self.ends.iter().copied().chain([body.len()]);
+        let leaves: Vec<_> = starts
+            .zip(ends)
+            .map(|(start, end)| [&[0], &body[start..end]])
+            .collect();
+        for leaf in batch_hash::sha256_each(&leaves) {
+            tree.push(leaf);
         }
         tree.root()
     }
-}
-
-fn hash_leaf(bytes: &[u8]) -> [u8; 32] {
-    let mut context = Context::new(&SHA256);
-    context.update(&[0]);
-    context.update(bytes);
-    finish_digest(context)
 }
 
 fn hash_node(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
@@ -117,6 +114,13 @@ mod tests {
                 hash_node(&reference_root(&leaves[..half]), &reference_root(&leaves[half..]))
             }
         }
+    }
+
+    fn hash_leaf(bytes: &[u8]) -> [u8; 32] {
+        let mut context = Context::new(&SHA256);
+        context.update(&[0]);
+        context.update(bytes);
+        finish_digest(context)
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! While privacy is on, customers' text is encrypted under the keys of its accounts instead; see [`account_keys`].
 //! A transfer's ciphertext may follow the headers of an [`Envelope`].
 
-use account_keys::{AccountCipher, AccountKeys, Header, KeySet, KeyStore};
+use account_keys::{AccountCipher, AccountKeys, AccountText, Header, KeySet, KeyStore};
 use ledger::envelope::Envelope;
 use ledger::{AccountId, EncryptedMetadata};
 use std::collections::BTreeMap;
@@ -110,13 +110,15 @@ impl MetadataKeys {
     }
 
     fn encrypt(&self, plaintext: &[u8]) -> EncryptedMetadata {
-        encrypt(&self.encryption_key, &self.nonce_key, plaintext)
+        encrypt(&self.encryption_key, self.nonce_key.mac(plaintext), plaintext)
     }
 
     fn encrypt_all(&self, plaintexts: &[Vec<u8>]) -> Vec<EncryptedMetadata> {
+        let macs = self.nonce_key.mac_each(plaintexts.iter().map(Vec::as_slice));
         plaintexts
             .iter()
-            .map(|plaintext| self.encrypt(plaintext))
+            .zip(macs)
+            .map(|(plaintext, mac)| encrypt(&self.encryption_key, mac, plaintext))
             .collect()
     }
 }
@@ -147,13 +149,20 @@ impl MetadataCipher {
         accounts: &[AccountId],
         plaintext: &[u8],
     ) -> Option<EncryptedMetadata> {
-        let accounts = (!accounts.contains(&AccountId(0))).then(|| accounts.iter().map(|id| id.0))?;
-        let encrypted = self
-            .current
-            .get()
-            .account_cipher
-            .encrypt(set, accounts, plaintext);
-        encrypted.map(Into::into)
+        let accounts = &Vec::from_iter(accounts.iter().map(|id| id.0));
+        self.encrypt_each_for(set, &[AccountText { accounts, plaintext }])
+            .pop()?
+            .map(Into::into)
+    }
+
+    /// Like [`Self::encrypt_for`] for each text, but faster.
+    pub fn encrypt_each_for(&self, set: &KeySet, texts: &[AccountText<'_>]) -> Vec<Option<Vec<u8>>> {
+        let encrypted = self.current.get().account_cipher.encrypt_each(set, texts);
+        encrypted
+            .into_iter()
+            .zip(texts)
+            .map(|(it, text)| it.filter(|_| !text.accounts.contains(&0)))
+            .collect()
     }
 
     /// The accounts whose keys encrypt a text. There are none for text under a data key alone.
@@ -189,8 +198,14 @@ impl MetadataCipher {
 
     /// The key under which the index lists a reference.
     pub(crate) fn reference_hash(&self, reference: &str) -> u32 {
-        let mac = self.reference_key.get().mac(reference.as_bytes());
-        u32::from_be_bytes([mac[0], mac[1], mac[2], mac[3]]) >> (u32::BITS - REFERENCE_HASH_BITS)
+        self.reference_hashes([reference].into_iter())[0]
+    }
+
+    pub(crate) fn reference_hashes<'a>(&self, references: impl Iterator<Item = &'a str>) -> Vec<u32> {
+        let macs = self.reference_key.get().mac_each(references.map(str::as_bytes));
+        macs.iter()
+            .map(|mac| u32::from_be_bytes(mac.as_chunks().0[0]) >> (u32::BITS - REFERENCE_HASH_BITS))
+            .collect()
     }
 
     /// Decrypts stored text, which may have the headers of an [`Envelope`].
@@ -251,10 +266,8 @@ impl MetadataCipher {
     }
 }
 
-fn encrypt(encryption_key: &DataKey, nonce_key: &DataKey, plaintext: &[u8]) -> EncryptedMetadata {
-    let nonce: Nonce = nonce_key.mac(plaintext)[..NONCE_BYTES]
-        .try_into()
-        .expect("a MAC is longer than a nonce");
+fn encrypt(encryption_key: &DataKey, mac: [u8; 32], plaintext: &[u8]) -> EncryptedMetadata {
+    let nonce: Nonce = mac.as_chunks().0[0];
     let mut encrypted = Vec::with_capacity(HEADER_BYTES + plaintext.len());
     encrypted.extend_from_slice(&encryption_key.id().0.to_le_bytes());
     encrypted.extend_from_slice(&nonce);

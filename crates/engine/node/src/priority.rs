@@ -1,4 +1,4 @@
-//! CPU and I/O scheduling priorities of the process's threads. This is the only `unsafe` code in the product.
+//! CPU and I/O scheduling priorities of the process's threads.
 //!
 //! With more busy threads than cores, a waking thread waits for the running thread's time slice, which adds
 //! milliseconds to a request. Threads on the request path therefore ask for short slices (Linux 6.12 and

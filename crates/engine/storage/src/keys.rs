@@ -4,7 +4,7 @@
 //! printed.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce as AeadNonce, UnboundKey};
-use aws_lc_rs::hmac;
+use batch_hash::HmacKey;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ pub struct DataKey {
     id: KeyId,
     key: LessSafeKey,
     /// Most keys never compute a MAC.
-    mac_key: OnceLock<Box<hmac::Key>>,
+    mac_key: OnceLock<Box<HmacKey>>,
     bytes: [u8; 32],
 }
 
@@ -168,18 +168,21 @@ impl DataKey {
             .or(Err(KeyError::Authentication(self.id.0)))
     }
 
-    fn mac_key(&self) -> &hmac::Key {
-        self.mac_key
-            .get_or_init(|| Box::new(hmac::Key::new(hmac::HMAC_SHA256, &self.bytes)))
+    fn mac_key(&self) -> &HmacKey {
+        self.mac_key.get_or_init(|| Box::new(HmacKey::new(&self.bytes)))
     }
 
     /// HMAC-SHA-256 of the bytes under this key.
     #[must_use]
     pub fn mac(&self, bytes: &[u8]) -> [u8; 32] {
-        hmac::sign(self.mac_key(), bytes)
-            .as_ref()
-            .try_into()
-            .expect("HMAC-SHA-256 gives 32 bytes")
+        self.mac_key().sign(&[bytes])
+    }
+
+    /// Like [`Self::mac`] for each message, but faster.
+    #[must_use]
+    pub fn mac_each<'a>(&self, messages: impl Iterator<Item = &'a [u8]>) -> Vec<[u8; 32]> {
+        self.mac_key()
+            .sign_each(&Vec::from_iter(messages.map(|it| [it, &[]])))
     }
 
     /// Derives a subkey for one purpose, such as a file or a kind of data, with HKDF-Expand (SHA-256). The id
@@ -187,16 +190,7 @@ impl DataKey {
     #[must_use]
     pub fn derive(&self, purpose: &[u8]) -> Self {
         // One block of HKDF-Expand (RFC 5869) with the data key as the pseudorandom key.
-        let mut context = hmac::Context::with_key(self.mac_key());
-        context.update(b"shanraq ");
-        context.update(purpose);
-        context.update(&[1]);
-        let bytes = context
-            .sign()
-            .as_ref()
-            .try_into()
-            .expect("HMAC-SHA-256 gives 32 bytes");
-        Self::new(self.id, bytes)
+        Self::new(self.id, self.mac_key().sign(&[b"shanraq ", purpose, &[1]]))
     }
 }
 

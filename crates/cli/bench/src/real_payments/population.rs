@@ -1,7 +1,10 @@
 //! The customers, counterparties and listed parties of `real-payments`. Each is a function of its number.
 
-use crate::parties::{BANK_CODES, Choices, ENDINGS, GIVEN_NAMES, LEGAL_FORMS, SYLLABLES, TRADES, dutch_iban};
+use crate::parties::{
+    BANK_CODES, Choices, ENDINGS, GIVEN_NAMES, LEGAL_FORMS, SYLLABLES, TRADES, digits, dutch_iban,
+};
 use anyhow::{Result, ensure};
+use smol_str::SmolStr;
 use wire::v1 as proto;
 
 /// The customers' accounts follow it.
@@ -14,16 +17,19 @@ const FIRST_REGULAR: u64 = 1 << 41;
 const FIRST_LISTED: u64 = 1 << 42;
 const FIRST_NEW_PARTY: u64 = 1 << 62;
 
+#[derive(Clone)]
 pub struct Population {
     pub customers: u64,
     /// Whether no name ever repeats.
     has_only_new_names: bool,
-    given_names: Vec<String>,
-    surnames: Vec<String>,
+    has_text: bool,
+    given_names: Vec<SmolStr>,
+    surnames: Vec<SmolStr>,
 }
 
 fn invented_surname(choices: &mut Choices, syllables: usize) -> String {
-    let mut surname: String = (0..syllables).map(|_| choices.pick(SYLLABLES)).collect();
+    let mut surname = String::with_capacity(24);
+    surname.extend((0..syllables).map(|_| choices.pick(SYLLABLES)));
     surname[..1].make_ascii_uppercase();
     surname + choices.pick(ENDINGS)
 }
@@ -69,13 +75,18 @@ impl Population {
                 .next()?
                 .split_whitespace()
                 .filter(|it| it.chars().all(char::is_alphabetic));
-            Some((words.next()?.to_owned(), words.next_back()?.to_owned()))
+            Some((SmolStr::new(words.next()?), SmolStr::new(words.next_back()?)))
         };
-        let (given_names, surnames): (Vec<String>, Vec<String>) = match names {
+        let (given_names, surnames): (Vec<SmolStr>, Vec<SmolStr>) = match names {
             Some(names) => names.lines().filter_map(first_and_last).unzip(),
             None => (0..COMMON_SURNAMES)
                 .map(Choices)
-                .map(|mut it| (it.pick(GIVEN_NAMES).to_owned(), invented_surname(&mut it, 2)))
+                .map(|mut it| {
+                    (
+                        SmolStr::new(it.pick(GIVEN_NAMES)),
+                        SmolStr::new(invented_surname(&mut it, 2)),
+                    )
+                })
                 .unzip(),
         };
         ensure!(
@@ -85,9 +96,18 @@ impl Population {
         Ok(Self {
             customers,
             has_only_new_names,
+            has_text: true,
             given_names,
             surnames,
         })
+    }
+
+    /// The same payments as bare transfers.
+    pub fn without_text(&self) -> Self {
+        Self {
+            has_text: false,
+            ..self.clone()
+        }
     }
 
     fn name(&self, party: u64) -> String {
@@ -96,13 +116,13 @@ impl Population {
             .map(|words| &words[choices.below(words.len() as u64) as usize]);
         // A small vocabulary would flatter any cache of words.
         let rare = (choices.below(5) == 0).then(|| invented_surname(&mut choices, 4));
-        let surname = rare.as_ref().unwrap_or(common);
+        let surname = rare.as_deref().unwrap_or(common);
         match choices.below(100) {
-            0..45 => format!("{given} {surname}"),
-            45..60 => format!("{given} {middle} {surname}"),
-            60..70 => format!("{surname} {given}").to_uppercase(),
-            70..80 => format!("{given} {middle:.1}. {surname}"),
-            _ => format!("{surname} {} {}", choices.pick(TRADES), choices.pick(LEGAL_FORMS)),
+            0..45 => [given, " ", surname].concat(),
+            45..60 => [given, " ", middle, " ", surname].concat(),
+            60..70 => [surname, " ", given].concat().to_uppercase(),
+            70..80 => [given, " ", &middle[..middle.ceil_char_boundary(1)], ". ", surname].concat(),
+            _ => [surname, " ", choices.pick(TRADES), " ", choices.pick(LEGAL_FORMS)].concat(),
         }
     }
 
@@ -130,21 +150,30 @@ impl Population {
         });
         let other_name = self.name(counterparty);
         let ((own_iban, _), (other_iban, bank)) = (account_of(customer), account_of(counterparty));
-        let (invoice, contract) = (choices.below(100_000_000), choices.below(1_000_000));
-        let json = format!(
-            "{{\"{own}_name\":\"{own_name}\",\"{own}_account\":\"{own_iban}\",\"{other}_name\":\"{other_name}\",\
-             \"{other}_account\":\"{other_iban}\",\"{other}_agent\":\"{bank}NL2A\",\
-             \"end_to_end_id\":\"E2E-{invoice:08}-C{contract:06}\",\
-             \"remittance\":\"Invoice {invoice:08} for our contract {contract:06}\"}}"
+        let (invoice, contract) = (
+            digits::<8>(choices.below(100_000_000)),
+            digits::<6>(choices.below(1_000_000)),
         );
+        // The generator shares the server's cores, and `format!` is slow.
+        #[rustfmt::skip]
+        let json = [
+            "{\"", own, "_name\":\"", &own_name,
+            "\",\"", own, "_account\":\"", &own_iban,
+            "\",\"", other, "_name\":\"", &other_name,
+            "\",\"", other, "_account\":\"", &other_iban,
+            "\",\"", other, "_agent\":\"", bank,
+            "NL2A\",\"end_to_end_id\":\"E2E-", &invoice, "-C", &contract,
+            "\",\"remittance\":\"Invoice ", &invoice, " for our contract ", &contract, "\"}",
+        ].concat();
         proto::Transfer {
             debit_account_id,
             credit_account_id,
             amount: 100 + choices.below(200_000),
             ledger: 1,
             code: 1,
-            metadata_json: wire::reference::join(&format!("ORDER-{invoice:08}"), &json)
-                .expect("the reference is one line"),
+            metadata_json: wire::reference::join(&["ORDER-", &invoice].concat(), &json)
+                .filter(|_| self.has_text)
+                .unwrap_or_default(),
             ..proto::Transfer::default()
         }
     }

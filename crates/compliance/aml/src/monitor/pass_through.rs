@@ -1,5 +1,6 @@
 //! Matches an account's outgoing payments with the money that just arrived, first in, first out.
 
+use super::rare::HasInitial;
 use super::window::{Renumbering, Sequence, Slot, Window, position};
 use super::{percent_of, push_bounded};
 use crate::settings::PassThrough;
@@ -8,7 +9,7 @@ use crate::settings::PassThrough;
 const MAX_OPEN_RECEIPTS: usize = 100;
 
 /// How far an account has forwarded its incoming payments.
-#[derive(Default)]
+#[derive(Clone)]
 pub(super) struct Forwarding {
     /// Incoming payments before this one are forwarded or too old.
     next_receipt: Sequence,
@@ -16,6 +17,14 @@ pub(super) struct Forwarding {
     spent: u128,
     /// The latest forwarded payments, oldest first, each with the outgoing payment that completed it.
     pub completed: Vec<[Sequence; 2]>,
+}
+
+impl HasInitial for Forwarding {
+    const INITIAL: &'static Self = &Self {
+        next_receipt: 0,
+        spent: 0,
+        completed: Vec::new(),
+    };
 }
 
 impl Forwarding {
@@ -63,7 +72,7 @@ pub(super) fn forward(
 
     if amount - unfunded >= percent_of(amount, rule.match_percent) {
         let account = window.account_mut(payer);
-        let state = &mut account.forwarding;
+        let state = account.forwarding.make_mut();
         (state.next_receipt, state.spent) = (next_receipt, spent);
         for link in account.incoming.links.range(first..first + completed) {
             push_bounded(&mut state.completed, [link.sequence, outgoing], rule.min_payments);

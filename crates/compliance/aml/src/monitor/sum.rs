@@ -1,15 +1,23 @@
 //! The running sum of an account's payments in one direction.
 
+use super::rare::HasInitial;
 use super::window::{Renumbering, Sequence, release_spare};
 use std::collections::VecDeque;
 
 const MAX_EVIDENCE: usize = 200;
 
 /// Holds no more of the latest payments than it takes to reach the threshold.
-#[derive(Default)]
+#[derive(Clone)]
 pub(super) struct RunningSum {
     amounts: VecDeque<(Sequence, u128)>,
     pub total: u128,
+}
+
+impl HasInitial for RunningSum {
+    const INITIAL: &'static Self = &Self {
+        amounts: VecDeque::new(),
+        total: 0,
+    };
 }
 
 impl RunningSum {

@@ -8,6 +8,7 @@ mod eviction;
 pub(super) use eviction::Renumbering;
 
 use super::pass_through::Forwarding;
+use super::rare::Rare;
 use super::sum::RunningSum;
 use crate::{Customers, OutsideParties, Payment, Rule};
 use foldhash::HashMap;
@@ -59,8 +60,8 @@ pub(super) struct Flow {
     /// The latest payment of each of the latest counterparties. Some may have left the window.
     pub counterparties: Vec<Link>,
     /// The latest payments just under the threshold. Some may have left the window.
-    pub near_threshold: Vec<Sequence>,
-    pub sum: RunningSum,
+    pub near_threshold: Rare<Vec<Sequence>>,
+    pub sum: Rare<RunningSum>,
 }
 
 /// An exempt account has only an identity: its lists stay empty.
@@ -77,9 +78,9 @@ pub(super) struct Account {
     latest: Sequence,
     pub incoming: Flow,
     pub outgoing: Flow,
-    pub forwarding: Forwarding,
+    pub forwarding: Rare<Forwarding>,
     /// For each rule, the payment that suppresses further alerts until it leaves the rule's window.
-    pub reported: [Sequence; Rule::ALL.len()],
+    pub reported: Rare<[Sequence; Rule::ALL.len()]>,
 }
 
 impl Account {
@@ -171,12 +172,7 @@ impl Window {
         for account in &accounts {
             let lengths =
                 [&account.incoming, &account.outgoing].map(|it| [it.links.len(), it.counterparties.len()]);
-            black_box((
-                lengths,
-                account.is_exempt,
-                account.latest,
-                account.forwarding.completed.len(),
-            ));
+            black_box((lengths, account.is_exempt, account.latest));
         }
         for flow in accounts.iter().flat_map(|it| [&it.incoming, &it.outgoing]) {
             black_box([flow.links.back().copied(), flow.counterparties.first().copied()]);
@@ -248,7 +244,9 @@ impl Window {
                 let flow = account.flow_mut(direction);
                 flow.links.pop_front();
                 release_spare(&mut flow.links);
-                flow.sum.forget_before(self.first + 1);
+                if let Some(sum) = flow.sum.get_mut() {
+                    sum.forget_before(self.first + 1);
+                }
             }
         }
         self.first += 1;

@@ -5,6 +5,7 @@
 
 use crate::bank_accounts::{Holder, holder_of, may_be_derived, opening_number};
 use crate::compute;
+use crate::screener::compact;
 use aml::{Customers, OutsideParties, Payment, Rules};
 use boxed_async::boxed;
 use foldhash::{HashMap, HashSet};
@@ -101,20 +102,28 @@ impl PartyReader {
                 .account_number(*id)?
                 .or_else(|| self.intermediaries[&id.0].clone());
         }
-        let (stored, hasher) = (stored_parties(node, stored).await?, node.account_number_hasher());
+        let (stored, node) = (stored_parties(node, stored).await?, node.clone());
         compute(move || {
             let stated = stated
                 .into_iter()
-                .map(|(crossing, text)| (text.party(crossing.role), crossing));
-            for (party, crossing) in stated.chain(stored) {
-                let own = own_numbers[&crossing.account].as_deref();
-                let id = party
-                    .account_number
-                    .and_then(|it| outside_id(&it, party.bank.as_deref(), own));
+                .map(|(crossing, text)| (text.account_of(crossing.role), crossing));
+            let (accounts, crossings): (Vec<_>, Vec<_>) = stated
+                .chain(stored)
+                .filter_map(|(party, crossing)| {
+                    let own = own_numbers[&crossing.account].as_deref();
+                    Some((
+                        outside_account(&party.account_number?, party.bank.as_deref(), own)?,
+                        crossing,
+                    ))
+                })
+                .unzip();
+            // Without a currency, a hash equals none in the directory of account numbers.
+            let ids = node.hash_account_numbers(&payments::account_ids(AccountKind::Own, &accounts, ""));
+            for (crossing, id) in crossings.into_iter().zip(ids) {
                 let outside = &mut observed[crossing.position].outside;
                 match crossing.role {
-                    Role::Debtor => outside.payer = id.map(&hasher),
-                    Role::Creditor => outside.payee = id.map(&hasher),
+                    Role::Debtor => outside.payer = Some(id),
+                    Role::Creditor => outside.payee = Some(id),
                 }
             }
             observed
@@ -228,28 +237,19 @@ async fn stored_parties(
     .await
 }
 
-/// An unkeyed id for the stated account, unless that is the intermediary's `own` number.
-fn outside_id(stated: &str, bank: Option<&str>, own: Option<&str>) -> Option<AccountId> {
-    let normalize = |text: &str| match text.bytes().all(|it| it.is_ascii_alphanumeric()) {
-        true => text.to_ascii_uppercase(),
-        false => text.replace(|it: char| !it.is_alphanumeric(), "").to_uppercase(),
-    };
-    let id = normalize(stated);
-    if id.is_empty() || own.is_some_and(|own| normalize(own) == id) {
+/// The canonical form of the stated account, unless that is the intermediary's `own` number.
+fn outside_account(stated: &str, bank: Option<&str>, own: Option<&str>) -> Option<AccountRef> {
+    let id = compact(stated);
+    if id.is_empty() || own.is_some_and(|own| compact(own) == id) {
         return None;
     }
     // Only an IBAN is unique without its bank.
     let bank = bank
         .filter(|_| payments::parse_iban(&id).is_err())
-        .map(normalize)
+        .map(compact)
         .unwrap_or_default();
     let scheme = bank.strip_suffix("XXX").unwrap_or(&bank).to_owned();
-    // Without a currency, the hash equals none in the directory of account numbers.
-    Some(payments::account_id(
-        AccountKind::Own,
-        &AccountRef::Other { scheme, id },
-        "",
-    ))
+    Some(AccountRef::Other { scheme, id })
 }
 
 #[cfg(test)]
@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn an_outside_account_has_one_id_however_it_is_written() {
-        let id = |stated, bank| outside_id(stated, bank, Some("KZ16"));
+        let id = |stated, bank| outside_account(stated, bank, Some("KZ16"));
         assert_eq!(
             id("de89 3704 0044 0532 0130 00", None),
             id("DE89370400440532013000", Some("COBADEFF"))

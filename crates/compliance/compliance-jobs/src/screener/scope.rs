@@ -25,8 +25,14 @@ fn is_filler(number: &str, names_bank: bool) -> bool {
     repeats || counts_by(1) || counts_by(9)
 }
 
-pub(super) fn compact(text: &str) -> String {
-    text.replace(|it: char| !it.is_alphanumeric(), "").to_uppercase()
+/// The letters and digits, in upper case.
+pub(crate) fn compact(text: &str) -> String {
+    if text.bytes().all(|it| it.is_ascii_alphanumeric()) {
+        return text.to_ascii_uppercase();
+    }
+    let mut kept = text.to_owned();
+    kept.retain(char::is_alphanumeric);
+    kept.to_uppercase()
 }
 
 /// Each value's folded path without dots, and its letters and digits in upper case.

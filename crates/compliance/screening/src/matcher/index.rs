@@ -104,7 +104,7 @@ impl Index {
         is_wanted: impl Fn(&Hit) -> bool,
         best: &mut BTreeMap<EntryId, Hit>,
     ) {
-        for found in self.verbatim.find(text) {
+        for found in self.verbatim.find(text, threshold) {
             let NameId { entry, position } = found.id;
             if found.score < threshold || best.get(&entry).is_some_and(|hit| hit.score >= found.score) {
                 continue;

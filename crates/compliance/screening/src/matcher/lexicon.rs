@@ -120,8 +120,8 @@ pub(super) struct Lexicon {
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
     pub legal_forms: Vec<(Vec<&'static str>, u16)>,
-    /// For each length of a word, the positions of the legal forms that can begin with it.
-    pub legal_forms_by_length: Vec<Vec<usize>>,
+    /// For each length of a word, the positions of the legal forms that can begin with it, and their first word's [`ends`].
+    legal_forms_by_length: Vec<Vec<(u8, Ends)>>,
 }
 
 pub(super) static LEXICON: LazyLock<Lexicon> = LazyLock::new(Lexicon::new);
@@ -160,6 +160,15 @@ impl Lexicon {
             legal_forms_by_length: by_length(&legal_forms),
             legal_forms,
         }
+    }
+
+    /// The legal forms that may begin with this word, longest first.
+    pub fn legal_forms_near(&self, word: &str) -> impl Iterator<Item = &(Vec<&'static str>, u16)> {
+        let [first, last] = ends(word);
+        let forms = self.legal_forms_by_length.get(word.len()).into_iter().flatten();
+        forms
+            .filter(move |(_, it)| it[0] == first || it[1] == last)
+            .map(|(position, _)| &self.legal_forms[usize::from(*position)])
     }
 
     pub fn class(&self, word: &str) -> Option<Class> {
@@ -235,13 +244,20 @@ pub(super) fn allows_typo(form: &[&str], word: &str) -> bool {
     form.len() > 1 && word.len() >= 5 || word.len() >= 7
 }
 
-fn by_length(legal_forms: &[(Vec<&str>, u16)]) -> Vec<Vec<usize>> {
+/// The first and the last letter. A typing error leaves one of them intact.
+type Ends = [Option<u8>; 2];
+
+fn ends(word: &str) -> Ends {
+    [word.bytes().next(), word.bytes().next_back()]
+}
+
+fn by_length(legal_forms: &[(Vec<&str>, u16)]) -> Vec<Vec<(u8, Ends)>> {
     let mut table = Vec::new();
-    for (position, (form, _)) in legal_forms.iter().enumerate() {
+    for ((form, _), position) in legal_forms.iter().zip(0..) {
         let (length, slack) = (form[0].len(), usize::from(allows_typo(form, form[0])));
         table.resize(table.len().max(length + slack + 1), Vec::new());
         for positions in &mut table[length - slack..=length + slack] {
-            positions.push(position);
+            positions.push((position, ends(form[0])));
         }
     }
     table

@@ -38,7 +38,7 @@ mod words;
 pub use index::Index;
 pub(crate) use shortlist::Shortlist;
 pub(crate) use verbatim::fold;
-pub(crate) use words::separate;
+pub(crate) use words::{is_alphabetic, is_alphanumeric, separate};
 
 use crate::list::{Entry, EntryKind, List, ListedName, Source};
 use serde::{Deserialize, Serialize};

@@ -222,11 +222,12 @@ pub(super) fn tokenize(words: &[Word]) -> Vec<Token> {
         } else {
             Uses::default()
         };
+        let is_patronymic = is_patronymic(&spelling.text);
         tokens.push(Token {
             uses,
-            is_patronymic: is_patronymic(&spelling.text),
+            is_patronymic,
             written: word.written,
-            weight: weight_of(&spelling, role, uses),
+            weight: weight_of(&spelling, role, uses, is_patronymic),
             spelling,
             role,
             place: word.place,
@@ -316,9 +317,8 @@ fn join_spaced_letters(mut words: &[Word]) -> Cow<'_, [Word]> {
 /// The number of words and the row of the legal form that starts at `position`.
 fn legal_form_at(words: &[Word], position: usize) -> Option<(usize, u16)> {
     let find = |rest: &[Word]| {
-        let candidates = LEXICON.legal_forms_by_length.get(rest.first()?.ascii.len())?;
-        candidates.iter().find_map(|&index| {
-            let (form, row) = &LEXICON.legal_forms[index];
+        let mut candidates = LEXICON.legal_forms_near(&rest.first()?.ascii);
+        candidates.find_map(|(form, row)| {
             let is_same = |(expected, word): (&&str, &Word)| {
                 **expected == word.ascii
                     || allows_typo(form, expected)
@@ -359,7 +359,7 @@ fn role_of(word: &Word, is_first: bool, is_last: bool) -> Role {
     }
 }
 
-fn weight_of(spelling: &Spelling, role: Role, uses: Uses) -> f32 {
+fn weight_of(spelling: &Spelling, role: Role, uses: Uses, is_patronymic: bool) -> f32 {
     let length = spelling.text.len();
     match role {
         Role::Particle => 0.1,
@@ -370,7 +370,7 @@ fn weight_of(spelling: &Spelling, role: Role, uses: Uses) -> f32 {
         Role::Generic => 0.4,
         Role::Word if LEXICON.class(&spelling.text) == Some(Class::Prefix) => 0.25,
         Role::Word if matches!(spelling.script, Script::Han | Script::Hangul) => 0.5,
-        Role::Word if is_patronymic(&spelling.text) => 0.7,
+        Role::Word if is_patronymic => 0.7,
         Role::Word => match (LEXICON.frequency(spelling), length) {
             (Frequency::VeryCommon, _) => 0.45,
             (_, ..=3) => 0.5,

@@ -177,7 +177,9 @@ impl Spelling {
                 b"j" if script == Script::Alphabet => (1, &b"i"[..]),
                 _ => SOUNDS
                     .iter()
-                    .find(|(group, _)| group.as_bytes()[0] == first && rest.starts_with(group.as_bytes()))
+                    .find(|(group, _)| {
+                        group.as_bytes()[0] == first && rest.iter().take(group.len()).eq(group.as_bytes())
+                    })
                     .map_or((1, &rest[..1]), |(group, sound)| (group.len(), sound.as_bytes())),
             };
             for &symbol in sound {

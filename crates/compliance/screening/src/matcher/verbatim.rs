@@ -7,7 +7,7 @@ use super::bloom::BloomFilter;
 use super::lexicon::{Class, Frequency, LEXICON};
 use super::spelling::Spelling;
 use super::vocabulary::Uses;
-use super::words::{Script, is_alphanumeric, is_composed_latin, is_ignored, script_of};
+use super::words::{Script, is_alphanumeric, is_ignored, is_normalized, script_of};
 use crate::EntryKind;
 use any_ascii::any_ascii_char;
 use foldhash::HashMap;
@@ -32,11 +32,13 @@ const SHIP_WORDS: [&str; 11] = [
 ];
 /// How many letters a Chinese or Korean syllable counts as.
 const SYLLABLE_LETTERS: usize = 2;
-/// A name is stored under the longest of these prefixes that it has.
-const PREFIX_BYTES: [usize; 2] = [7, 2];
+/// Of the names that start at one place, those of at least this length are reported first.
+const PREFERRED_BYTES_MIN: usize = 7;
 
 struct Pattern<T> {
     folded: SmolStr,
+    /// Its place in the order in which names were added.
+    number: u32,
     /// By the number of attached ends.
     scores: [f32; 3],
     /// Whether it is a ship or an aircraft whose name is one known word.
@@ -124,27 +126,30 @@ impl<T> Contained<T> {
 }
 
 pub(super) struct VerbatimNames<T> {
-    by_prefix: HashMap<u64, Vec<Pattern<T>>>,
+    by_head: HashMap<u64, Vec<Pattern<T>>>,
     /// The longest of each name's [`heads`].
     heads: BloomFilter,
+    count: u32,
 }
 
 impl<T: Copy> VerbatimNames<T> {
     pub fn with_capacity(names: usize) -> Self {
         Self {
-            by_prefix: HashMap::default(),
+            by_head: HashMap::default(),
             heads: BloomFilter::with_capacity(names),
+            count: 0,
         }
     }
 
     pub fn add(&mut self, name: &str, kind: EntryKind, id: T) {
         let folded = fold(name);
-        let Some(prefix) = prefixes(folded.as_bytes()).next() else {
+        let Some(head) = heads(folded.as_bytes()).last() else {
             return;
         };
-        self.heads
-            .insert(heads(folded.as_bytes()).last().unwrap_or_default());
-        self.by_prefix.entry(prefix).or_default().push(Pattern {
+        self.heads.insert(head);
+        self.count += 1;
+        self.by_head.entry(head).or_default().push(Pattern {
+            number: self.count,
             scores: scores(&folded),
             is_namesake: matches!(kind, EntryKind::Vessel | EntryKind::Aircraft)
                 && only_word(&folded).is_some_and(|it| Uses::of(it).has(Uses::ANY)),
@@ -153,7 +158,8 @@ impl<T: Copy> VerbatimNames<T> {
         });
     }
 
-    pub fn find(&self, text: &str) -> Vec<Contained<T>> {
+    /// An occurrence that scores below `threshold` may be left out.
+    pub fn find(&self, text: &str, threshold: f32) -> Vec<Contained<T>> {
         let (text, mut found) = (fold(text), Vec::new());
         let is_letter = |byte: Option<&u8>| usize::from(byte.is_some_and(|it| *it != b' '));
         for start in 0..text.len() {
@@ -161,16 +167,23 @@ impl<T: Copy> VerbatimNames<T> {
             if !heads(rest).fold(false, |is_known, it| is_known | self.heads.may_contain(it)) {
                 continue;
             }
-            for pattern in prefixes(rest).filter_map(|it| self.by_prefix.get(&it)).flatten() {
-                if let Some(after) = rest.strip_prefix(pattern.folded.as_bytes()) {
-                    let attached_ends = is_letter(before.last()) + is_letter(after.first());
-                    found.push(Contained {
-                        id: pattern.id,
-                        score: pattern.scores[attached_ends].min(pattern.score_at(&text, start)),
-                        is_attached: attached_ends > 0,
-                    });
+            let patterns = heads(rest)
+                .filter(|it| self.heads.may_contain(*it))
+                .filter_map(|it| self.by_head.get(&it));
+            let mut here = Vec::new();
+            for pattern in patterns.flatten() {
+                let attached_ends = is_letter(before.last()) + is_letter(rest.get(pattern.folded.len()));
+                let is_too_weak = pattern.scores[attached_ends] < threshold;
+                if !is_too_weak && rest.starts_with(pattern.folded.as_bytes()) {
+                    here.push((pattern, attached_ends));
                 }
             }
+            here.sort_by_key(|(it, _)| (it.folded.len() < PREFERRED_BYTES_MIN, it.number));
+            found.extend(here.into_iter().map(|(pattern, attached_ends)| Contained {
+                id: pattern.id,
+                score: pattern.scores[attached_ends].min(pattern.score_at(&text, start)),
+                is_attached: attached_ends > 0,
+            }));
         }
         found
     }
@@ -183,11 +196,6 @@ fn heads(text: &[u8]) -> impl Iterator<Item = u64> {
         Some(*key)
     };
     text.iter().take(8).scan(0, append).skip(1)
-}
-
-fn prefixes(text: &[u8]) -> impl Iterator<Item = u64> {
-    let prefixes = PREFIX_BYTES.into_iter().filter_map(|length| text.get(..length));
-    prefixes.map(|bytes| bytes.iter().fold(0, |key, byte| key << 8 | u64::from(*byte)))
 }
 
 /// A name's only word of more than two letters. "Anna S" is as much a part of "Anna Schmidt" as "Anna" is.
@@ -248,7 +256,7 @@ pub(crate) fn fold(text: &str) -> String {
         }
     };
     for character in text.chars().filter(|&it| !is_ignored(it)) {
-        match is_composed_latin(character) {
+        match is_normalized(character) {
             true => push(character),
             false => std::iter::once(character)
                 .nfkc()

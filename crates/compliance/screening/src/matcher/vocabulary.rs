@@ -1,6 +1,7 @@
 //! How words are used, according to public data. `NOTICE` names the sources of the table.
 
 use foldhash::HashMap;
+use smol_str::SmolStr;
 use std::sync::LazyLock;
 
 /// The letters of the table in the order of their bits: given name, surname, everyday word and place. A capital means a common one.
@@ -11,7 +12,8 @@ const FLAGS: &str = "gswpGSWPnf";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Uses(u16);
 
-static TABLE: LazyLock<HashMap<&str, Uses>> = LazyLock::new(|| {
+/// The words lie within the table, which saves a cache miss.
+static TABLE: LazyLock<HashMap<SmolStr, Uses>> = LazyLock::new(|| {
     let rows = include_str!("../../data/words.txt")
         .lines()
         .filter_map(|line| line.split_once(' '));
@@ -23,7 +25,7 @@ static TABLE: LazyLock<HashMap<&str, Uses>> = LazyLock::new(|| {
                 .fold(0, |set, bit| set | 1 << bit),
         )
     };
-    rows.map(|(word, flags)| (word, parse(flags))).collect()
+    rows.map(|(word, flags)| (word.into(), parse(flags))).collect()
 });
 
 impl Uses {
@@ -54,6 +56,6 @@ impl Uses {
         TABLE
             .iter()
             .filter(move |(_, uses)| uses.has(self))
-            .map(|(word, _)| *word)
+            .map(|(word, _)| word.as_str())
     }
 }

@@ -3,6 +3,7 @@
 use super::places::detach_places;
 use any_ascii::any_ascii_char;
 use smol_str::{SmolStr, StrExt};
+use std::ops::RangeInclusive;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
@@ -53,8 +54,8 @@ pub(super) struct Place {
     pub delimiter: Option<char>,
 }
 
-/// Greek starts here, and the other scripts follow it.
-const FIRST_NON_LATIN: char = '\u{370}';
+const GREEK_AND_CYRILLIC: RangeInclusive<char> = '\u{370}'..='\u{52f}';
+const HANGUL: RangeInclusive<char> = '\u{ac00}'..='\u{d7a3}';
 
 const LOOKALIKES: [(&str, &str); 3] = [
     ("АВЕКМНОРСТУХІЈЅԚԜҮҺӀ", "ABEKMHOPCTYXIJSQWYHI"),
@@ -101,11 +102,15 @@ pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {
         (reading, words)
     };
     let mut readings = vec![read(Reading::Plain, &written)];
-    if written
-        .iter()
-        .any(|(word, _)| word.contains(|it| it >= FIRST_NON_LATIN))
-    {
-        for reading in [Reading::Lookalike, Reading::Korean] {
+    for (reading, letters) in [
+        (Reading::Lookalike, GREEK_AND_CYRILLIC),
+        (Reading::Korean, HANGUL),
+    ] {
+        if !text.is_ascii()
+            && written
+                .iter()
+                .any(|(word, _)| word.contains(|it| letters.contains(&it)))
+        {
             let other = read(reading, &written);
             if other.1 != readings[0].1 {
                 readings.push(other);
@@ -148,8 +153,8 @@ pub(crate) fn separate(text: &str) -> Option<String> {
                     .all(|it| it.is_alphabetic())
         }
         ([.., 'M', 'c'], _) | ([.., 'G' | ' ', 'm', 'b'], ['H', ..]) | ([.., 'S', 'p'], ['A', ..]) => false,
-        ([.., before, last], [next, rest @ ..]) if before.is_alphabetic() && last.is_alphabetic() => {
-            let is_long = position > 2 && characters[position - 3].is_alphabetic();
+        ([.., before, last], [next, rest @ ..]) if is_alphabetic(*before) && is_alphabetic(*last) => {
+            let is_long = position > 2 && is_alphabetic(characters[position - 3]);
             next.is_numeric() && (is_long || last.is_lowercase())
                 || next.is_uppercase()
                     && (last.is_lowercase() || rest.first().is_some_and(|it| it.is_lowercase()))
@@ -171,7 +176,7 @@ pub(crate) fn separate(text: &str) -> Option<String> {
 fn split(text: &str) -> Vec<(String, Place)> {
     let visible = text.chars().filter(|&character| !is_ignored(character));
     let mut characters = Vec::with_capacity(text.len());
-    match text.chars().all(is_composed_latin) {
+    match text.chars().all(is_normalized) {
         true => characters.extend(visible),
         false => characters.extend(visible.nfkc().filter(|&character| !is_ignored(character))),
     }
@@ -211,14 +216,24 @@ fn split(text: &str) -> Vec<(String, Place)> {
     words
 }
 
-/// Whether a character is ASCII or a letter of Latin-1. Normalization does not change a text of these.
-pub(super) fn is_composed_latin(character: char) -> bool {
-    matches!(character, '\0'..='\x7f' | 'À'..='ÿ')
+/// Whether a character is one of the usual letters of a widely used script. Unicode's tables are slow to search.
+fn is_common_letter(character: char) -> bool {
+    matches!(character, 'À'..='Ö' | 'Ø'..='ö' | 'ø'..='ı' | 'Ł'..='ň' | 'Ō'..='ž' | 'ά'..='ώ' | 'Ѐ'..='џ' | '\u{5d0}'..='\u{5ea}'
+        | '\u{621}'..='\u{64a}' | '\u{4e00}'..='\u{9fff}' | '\u{ac00}'..='\u{d7a3}')
 }
 
-/// Like [`char::is_alphanumeric`], which is slow for accented letters.
-pub(super) fn is_alphanumeric(character: char) -> bool {
-    matches!(character, 'À'..='Ö' | 'Ø'..='ö' | 'ø'..='ɏ') || character.is_alphanumeric()
+/// Normalization does not change a text of these characters.
+pub(super) fn is_normalized(character: char) -> bool {
+    character.is_ascii() || is_common_letter(character)
+}
+
+pub(crate) fn is_alphabetic(character: char) -> bool {
+    character.is_ascii_alphabetic()
+        || !character.is_ascii() && (is_common_letter(character) || character.is_alphabetic())
+}
+
+pub(crate) fn is_alphanumeric(character: char) -> bool {
+    is_alphabetic(character) || character.is_numeric()
 }
 
 /// Apostrophes and invisible characters, which neither belong to a word nor end it.
@@ -238,7 +253,7 @@ pub(super) fn script_of(character: char) -> Script {
     match character {
         '\u{590}'..='\u{8ff}' | '\u{900}'..='\u{eff}' => Script::Consonantal,
         '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{323af}' => Script::Han,
-        '\u{ac00}'..='\u{d7a3}' => Script::Hangul,
+        _ if HANGUL.contains(&character) => Script::Hangul,
         _ => Script::Alphabet,
     }
 }
@@ -270,7 +285,7 @@ fn transliterate(written: &str, place: Place, reading: Reading, words: &mut Vec<
     }
     let stem = written.trim_end_matches(|character: char| character.is_ascii_digit());
     let digits = &written[stem.len()..];
-    if stem.len() > 2 && !matches!(digits, "" | "0" | "3" | "4") {
+    if stem.len() > 2 && !matches!(digits.as_bytes(), [] | [b'0' | b'3' | b'4']) {
         push(stem, digits_as_letters(to_ascii(stem, script)), place);
         return push(digits, digits.into(), attached);
     }
@@ -290,7 +305,7 @@ fn to_ascii(word: &str, script: Script) -> String {
         '!' => ascii.push('i'),
         '\0'..='\x7f' => ascii.push(character),
         '\u{300}'..='\u{7ff}' | '\u{1ab0}'..='\u{20ff}' if is_combining_mark(character) => {}
-        ..FIRST_NON_LATIN => ascii.push_str(any_ascii_char(character)),
+        ..'\u{590}' | '\u{700}'.. => ascii.push_str(any_ascii_char(character)),
         _ => {
             let own = CONSONANTAL_LETTERS
                 .iter()
@@ -316,14 +331,10 @@ fn unify_script(word: &str, reading: Reading) -> String {
     };
     let as_latin = |letter| pairs().find(|pair| pair.0 == letter).map(|pair| pair.1);
     let as_foreign = |letter| pairs().find(|pair| pair.1 == letter).map(|pair| pair.0);
-    let foreign = || {
-        word.chars()
-            .filter(|letter| matches!(letter, '\u{370}'..='\u{52f}'))
-    };
+    let foreign = || word.chars().filter(|letter| GREEK_AND_CYRILLIC.contains(letter));
     let latin_count = word.chars().filter(char::is_ascii_alphabetic).count();
-    let looks_latin = foreign().all(|letter| as_latin(letter).is_some());
     let is_latin = match reading {
-        Reading::Lookalike => looks_latin,
+        Reading::Lookalike => foreign().all(|letter| as_latin(letter).is_some()),
         _ => latin_count >= foreign().count(),
     };
     let convert = |letter| {
@@ -334,7 +345,7 @@ fn unify_script(word: &str, reading: Reading) -> String {
         }
         .unwrap_or(letter)
     };
-    if foreign().next().is_none() {
+    if foreign().next().is_none() || !is_latin && latin_count == 0 {
         word.to_owned()
     } else {
         word.chars().map(convert).collect()
@@ -371,4 +382,18 @@ fn conventional_korean(syllable: &str) -> String {
         };
     }
     letters.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use unicode_normalization::{IsNormalized, is_nfkc_quick};
+
+    #[test]
+    fn the_shortcuts_agree_with_unicode() {
+        for letter in ('\0'..=char::MAX).filter(|it| is_common_letter(*it)) {
+            assert!(letter.is_alphabetic() && !is_combining_mark(letter), "{letter}");
+            assert_eq!(is_nfkc_quick([letter].into_iter()), IsNormalized::Yes, "{letter}");
+        }
+    }
 }

@@ -55,6 +55,8 @@ impl CaseOutline {
 pub(super) struct CaseTable {
     /// A change of a case's status must go through [`Self::insert`].
     pub(super) open: Map<u64, ComplianceCase>,
+    /// How many of the open cases are sanctions hits.
+    pub(super) open_hits: usize,
     /// As JSON.
     closed: SpillMap<8>,
     closed_outlines: SpillMap<8>,
@@ -94,6 +96,7 @@ impl CaseTable {
     pub(super) fn insert(&mut self, case: ComplianceCase) {
         self.remove(case.id);
         if !case.status.is_closed() {
+            self.open_hits += usize::from(case.evidence.is_some());
             self.open.insert_mut(case.id, case);
             return;
         }
@@ -107,6 +110,7 @@ impl CaseTable {
     }
 
     pub(super) fn remove(&mut self, id: u64) {
+        self.open_hits -= usize::from(self.open.get(&id).is_some_and(|it| it.evidence.is_some()));
         self.open.remove_mut(&id);
         self.closed.remove(id.to_be_bytes());
         self.closed_outlines.remove(id.to_be_bytes());
@@ -220,6 +224,10 @@ mod tests {
         assert_eq!(serde_json::to_string(&table).unwrap(), json);
         for table in [table, serde_json::from_str(&json).unwrap()] {
             let newest = || model.values().rev();
+            assert_eq!(
+                table.open_hits,
+                newest().filter(|it| !it.status.is_closed()).count()
+            );
             assert!(
                 table
                     .before(50)

@@ -8,7 +8,7 @@ use std::fmt;
 
 /// Every snapshot holds the open cases. Beyond this many, a payment with a hit is refused without a case.
 const OPEN_CASES_MAX: usize = 100_000;
-/// Monitoring stops earlier, so that its alerts never crowd out sanctions hits.
+/// Monitoring may open only this many of them, so that its alerts never crowd out sanctions hits.
 const OPEN_CASES_MAX_FOR_MONITORING: usize = 50_000;
 const COMMENTS_MAX: usize = 1_000;
 /// A shorter list may lose any share of its entries.
@@ -127,18 +127,28 @@ impl Compliance {
     /// Whether each of the findings could open a case.
     #[must_use]
     pub fn has_room_for(&self, findings: &[Finding]) -> bool {
-        let limit = match findings.iter().all(|it| it.target == Target::Pattern) {
-            true => OPEN_CASES_MAX_FOR_MONITORING,
-            false => OPEN_CASES_MAX,
-        };
-        let count = findings.iter().filter(|it| it.opens_case()).count();
-        count == 0 || self.open_case_count() + count <= limit
+        self.has_room_under(crate::REVIEWS_SINCE, findings)
     }
 
-    /// How many more cases monitoring may open.
+    pub(crate) fn has_room_under(&self, rules_version: u32, findings: &[Finding]) -> bool {
+        let room = match findings.iter().all(|it| it.target == Target::Pattern) {
+            true => self.room_for_patterns(rules_version),
+            false => OPEN_CASES_MAX.saturating_sub(self.open_case_count()),
+        };
+        findings.iter().filter(|it| it.opens_case()).count() <= room
+    }
+
+    /// How many more cases monitoring may open. Earlier rules count sanctions hits against its share.
     #[must_use]
-    pub fn room_for_patterns(&self) -> usize {
-        OPEN_CASES_MAX_FOR_MONITORING.saturating_sub(self.open_case_count())
+    pub fn room_for_patterns(&self, rules_version: u32) -> usize {
+        let hits = if rules_version >= crate::REVIEWS_SINCE {
+            self.cases.by_id.open_hits
+        } else {
+            0
+        };
+        OPEN_CASES_MAX
+            .min(OPEN_CASES_MAX_FOR_MONITORING + hits)
+            .saturating_sub(self.open_case_count())
     }
 
     /// A stale or partial download must not silently replace a good list.

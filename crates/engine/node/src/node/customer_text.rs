@@ -3,7 +3,7 @@
 use super::Node;
 use crate::metadata::account_header;
 use crate::{PlainText, ReadError, Withheld};
-use account_keys::{AccountKeys, KeySet};
+use account_keys::{AccountKeys, AccountText, KeySet};
 use ledger::envelope::{Envelope, PartyChange};
 use ledger::{AccountId, EncryptedMetadata};
 use std::sync::Arc;
@@ -66,6 +66,52 @@ impl Node {
             ciphertext: Some(&ciphertext[..]),
         };
         stored.encode()
+    }
+
+    /// Like [`Node::encrypt_event_text`] for each text and the accounts at its position, but faster.
+    #[must_use]
+    pub fn encrypt_event_texts(
+        &self,
+        set: Option<&KeySet>,
+        accounts: &[[AccountId; 2]],
+        texts: Vec<PlainText>,
+    ) -> Vec<EncryptedMetadata> {
+        let cipher = &self.inner.metadata_cipher;
+        let mut hashes = cipher
+            .reference_hashes(texts.iter().filter_map(|it| it.reference.as_deref()))
+            .into_iter();
+        let hashes: Vec<_> = texts
+            .iter()
+            .map(|it| it.reference.as_ref().and_then(|_| hashes.next()))
+            .collect();
+        let plaintexts: Vec<_> = texts.into_iter().map(PlainText::into_bytes).collect();
+        let stored = |position: usize, ciphertext: &[u8]| {
+            let envelope = Envelope {
+                transaction_id: None,
+                reference_hash: hashes[position],
+                ciphertext: Some(ciphertext),
+            };
+            envelope.encode()
+        };
+        let Some(set) = set else {
+            let encrypted = cipher.encrypt_all(&plaintexts).into_iter().enumerate();
+            return encrypted.map(|(position, it)| stored(position, &it)).collect();
+        };
+        let accounts: Vec<_> = accounts.iter().map(|pair| pair.map(|id| id.0)).collect();
+        let texts = accounts
+            .iter()
+            .zip(&plaintexts)
+            .map(|(accounts, plaintext)| AccountText { accounts, plaintext });
+        let encrypted = cipher
+            .encrypt_each_for(set, &Vec::from_iter(texts))
+            .into_iter()
+            .enumerate();
+        encrypted
+            .map(|(position, it)| match it {
+                Some(ciphertext) => stored(position, &ciphertext),
+                None => stored(position, &cipher.encrypt(&plaintexts[position])),
+            })
+            .collect()
     }
 
     /// Makes sure that a later erasure can destroy this text. Text that no account key can encrypt is discarded.

@@ -288,8 +288,10 @@ async fn replace(
     } else {
         // If this fails or takes too long, the index is built after the import.
         let time_left = call.deadline.saturating_duration_since(std::time::Instant::now());
-        let _prepared =
-            tokio::time::timeout(time_left / 2, service.prepare_import(&list.summary, &encoded)).await;
+        if service.check_import(action.clone()).is_ok() {
+            let _prepared =
+                tokio::time::timeout(time_left / 2, service.prepare_import(&list.summary, &encoded)).await;
+        }
         state
             .gateway
             .record_compliance(call.auth_request(), action, encoded)

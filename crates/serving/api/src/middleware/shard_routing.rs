@@ -170,7 +170,7 @@ impl ApiState {
             return error_response(no_writer_error(), is_grpc);
         }
         let result = match self.other_shard_for(&context, &mut request) {
-            Ok(None) => match self.wait_for_catch_up(&context).await {
+            Ok(None) => match Box::pin(self.wait_for_catch_up(&context)).await {
                 Ok(()) => return next.run(request).await,
                 Err(error) => Err(error),
             },

@@ -23,6 +23,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use connect::tls::PeerCertificate;
 use std::borrow::Cow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -163,10 +164,11 @@ pub(super) async fn request_middleware(
                 request = request.map(|body| with_deadline(body, deadline));
             }
             request.extensions_mut().insert(request_context);
+            // Each scope would otherwise hold two copies of the future.
+            let routed = pin!(state.route_to_shard(request, next));
+            let timed = pin!(stages.scope(routed));
             let response;
-            (response, stages) = log_context
-                .scope(stages.scope(state.route_to_shard(request, next)))
-                .await;
+            (response, stages) = log_context.scope(timed).await;
             response
         }
         Err(error) => error_response(error, is_grpc),

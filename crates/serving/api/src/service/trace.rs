@@ -3,6 +3,7 @@
 
 pub use ::service::request_context::{RequestLogContext, TraceId};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use data_encoding::HEXLOWER;
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// Vendor-specific trace data. It is meaningless without `traceparent`.
@@ -24,8 +25,11 @@ pub(crate) fn propagate(trace: TraceId, headers: &mut HeaderMap) {
 }
 
 fn header_value(trace: TraceId, span_id: u64, is_sampled: bool) -> HeaderValue {
-    let text = format!("00-{trace}-{span_id:016x}-0{}", u8::from(is_sampled));
-    HeaderValue::try_from(text).expect("the value is printable ASCII")
+    let mut text = *b"00-00000000000000000000000000000000-0000000000000000-00";
+    HEXLOWER.encode_mut(&trace.0.to_be_bytes(), &mut text[3..35]);
+    HEXLOWER.encode_mut(&span_id.to_be_bytes(), &mut text[36..52]);
+    text[54] += u8::from(is_sampled);
+    HeaderValue::from_bytes(&text).expect("the value is printable ASCII")
 }
 
 /// A request's trace context, either supplied by the caller or generated here.

@@ -59,6 +59,8 @@ fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> V
 
 fn has_card_number(stated: &StatedPayment) -> bool {
     match stated.flat() {
+        // Most texts have no run of digits, which one pass over all members shows.
+        Some(_) if !card_numbers::may_contain(stated.json()) => false,
         Some(mut members) => {
             members.any(|(key, text)| card_numbers::contains(key) || card_numbers::contains(text))
         }
@@ -76,17 +78,40 @@ impl Gateway {
         events: Vec<Account>,
         metadata: Vec<(u32, String)>,
     ) -> Result<Events<Account>, AuthError> {
-        let set = self.node.key_set().ok().flatten();
-        let metadata = metadata.into_iter().map(|(index, json)| {
+        let texts = metadata.into_iter().map(|(index, json)| {
             let position = (events.len() > 1).then_some(index);
-            let text = self.checked_text(Some(&StatedPayment::read(json)), None, position)?;
-            let sealed =
-                self.node
-                    .encrypt_event_text(set.as_deref(), &events[index as usize].accounts(), None, text);
-            Ok(EventMetadata { index, sealed })
+            Ok((
+                index,
+                self.checked_text(Some(&StatedPayment::read(json)), None, position)?,
+            ))
         });
-        let metadata = metadata.collect::<Result<_, AuthError>>()?;
-        Ok(Events { events, metadata })
+        let texts = texts.collect::<Result<_, AuthError>>()?;
+        Ok(self.with_encrypted_texts(events, texts))
+    }
+
+    /// Each text comes with the index of its event.
+    fn with_encrypted_texts<E: HasAccounts>(
+        &self,
+        events: Vec<E>,
+        texts: Vec<(u32, PlainText)>,
+    ) -> Events<E> {
+        let mut metadata = Vec::new();
+        if !texts.is_empty() {
+            let (indexes, texts): (Vec<u32>, Vec<_>) = texts.into_iter().unzip();
+            let accounts: Vec<_> = indexes
+                .iter()
+                .map(|index| events[*index as usize].accounts())
+                .collect();
+            let set = self.node.key_set().ok().flatten();
+            let encrypted = self.node.encrypt_event_texts(set.as_deref(), &accounts, texts);
+            metadata.extend(
+                indexes
+                    .into_iter()
+                    .zip(encrypted)
+                    .map(|(index, sealed)| EventMetadata { index, sealed }),
+            );
+        }
+        Events { events, metadata }
     }
 
     /// Like [`Self::build_accounts`], for transfers, which may have references.
@@ -115,16 +140,8 @@ impl Gateway {
         stated: Vec<(u32, StatedPayment)>,
         references: Vec<(u32, String)>,
     ) -> Result<Payments, AuthError> {
-        let set = self.node.key_set().ok().flatten();
-        if let Some(set) = &set {
-            set.prefetch(
-                stated
-                    .iter()
-                    .flat_map(|(index, _)| events[*index as usize].accounts())
-                    .map(|id| id.0),
-            );
-        }
-        let (mut metadata, mut texts) = (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
+        let (mut plaintexts, mut texts) =
+            (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
         let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
         while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
             .into_iter()
@@ -134,18 +151,14 @@ impl Gateway {
             let own = stated.next_if(|it| it.0 == index).map(|(_, it)| Arc::new(it));
             let reference = references.next_if(|it| it.0 == index).map(|(_, it)| it);
             let text = self.checked_text(own.as_deref(), reference, (events.len() > 1).then_some(index))?;
-            let transfer = &events[index as usize];
-            let sealed = self
-                .node
-                .encrypt_event_text(set.as_deref(), &transfer.accounts(), None, text);
-            metadata.push(EventMetadata { index, sealed });
+            plaintexts.push((index, text));
             texts.extend(own.map(|stated| StatedText {
                 index: index as usize,
                 stated,
             }));
         }
         Ok(Payments {
-            stored: Events { events, metadata },
+            stored: self.with_encrypted_texts(events, plaintexts),
             texts,
         })
     }

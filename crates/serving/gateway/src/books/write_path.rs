@@ -78,8 +78,7 @@ impl Gateway {
             (Permissions::All, _) => true,
             (Permissions::ProbeLedgerOnly, _) if !has_only_probe_ids(write) => false,
             (_, Write::Transfers(events)) => {
-                return self
-                    .authorize_transfer_effects(deadline, permissions, &events.events)
+                return Box::pin(self.authorize_transfer_effects(deadline, permissions, &events.events))
                     .await;
             }
             (_, Write::Accounts(events)) => events
@@ -148,9 +147,7 @@ impl<'a> Admission<'a> {
             let unused = &mut self.preconditions.unused_transfers;
             unused.extend(Box::pin(gateway.encrypt_for_holds(deadline, &mut payments.stored)).await?);
             unused.extend(
-                gateway
-                    .mark_party_changes(deadline, payments, self.options.is_refund)
-                    .await?,
+                Box::pin(gateway.mark_party_changes(deadline, payments, self.options.is_refund)).await?,
             );
         }
         Ok(())

@@ -271,6 +271,17 @@ impl Gateway {
         let Some((key, kind)) = key else {
             return self.execute_write(request, write, options_with(None)).await;
         };
+        Box::pin(self.execute_keyed_write(request, write, key, kind, options_with)).await
+    }
+
+    async fn execute_keyed_write(
+        &self,
+        request: Request<'_>,
+        write: Write,
+        key: &RequestKey,
+        kind: RequestKind,
+        options_with: impl Fn(Option<IdempotencyMarkers>) -> WriteOptions,
+    ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
         let markers = match write.has_metadata() && key.file_markers.is_none() {
             true => key.markers(kind, &self.canonical_request(&write)?),
             false => key.markers(kind, &write),

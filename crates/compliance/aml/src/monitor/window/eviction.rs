@@ -113,7 +113,7 @@ impl Window {
                     1 => NEAR_THRESHOLD,
                     _ => REPEATED_NEAR_THRESHOLD,
                 };
-                for &sequence in &flow.near_threshold {
+                for &sequence in flow.near_threshold.iter() {
                     lower(sequence, start(Rule::Structuring), rank);
                 }
             }
@@ -135,12 +135,17 @@ impl Account {
             super::release_spare(&mut flow.links);
             flow.counterparties
                 .retain_mut(|link| renumbering.apply(&mut link.sequence));
-            flow.near_threshold
-                .retain_mut(|sequence| renumbering.apply(sequence));
-            flow.sum.renumber(renumbering);
+            if let Some(latest) = flow.near_threshold.get_mut() {
+                latest.retain_mut(|sequence| renumbering.apply(sequence));
+            }
+            if let Some(sum) = flow.sum.get_mut() {
+                sum.renumber(renumbering);
+            }
         }
-        self.forwarding.renumber(renumbering);
-        for sequence in &mut self.reported {
+        if let Some(forwarding) = self.forwarding.get_mut() {
+            forwarding.renumber(renumbering);
+        }
+        for sequence in self.reported.get_mut().into_iter().flatten() {
             renumbering.apply(sequence);
         }
     }
